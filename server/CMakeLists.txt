@@ -57,6 +57,7 @@ lignum_library(lignum_group
     group/compaction_queue.cc
     group/disk_limit.cc
     group/group.cc
+    group/footer_loader.cc
     group/group_backup_reader.cc
     group/host/cluster_bootstrap.cc
     group/host/data_directory.cc

@@ -44,6 +44,7 @@ lignum_library(lignum_segment_format
   SOURCES
     log/frame_codec.cc
     log/segment_index.cc
+    log/footer_set.cc
   PUBLIC lignum_formats
   PRIVATE fmt::fmt)
 

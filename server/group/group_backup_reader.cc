@@ -30,6 +30,7 @@
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 
@@ -180,8 +181,13 @@ void GroupBackupReader::close(const GroupBatchesRequest& request, Reply<GroupBat
   CHECK(waits.has_value());
 }
 
-void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> reply) {
-  const Index first = replica_.log().index_at(request.after);
+void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> reply,
+                              storage::FooterSet footers) {
+  const Index first = replica_.log().index_at(request.after, footers);
+  if (footers.incomplete()) {
+    return footer_loader_.retry(std::move(footers), std::move(reply),
+                                std::bind_front(&GroupBackupReader::fetch, this, request));
+  }
   const Index to = replica_.applied().index;
   if (first > to) return finish(request, {}, to, std::move(reply));
   using Items = Result<std::vector<storage::RetainedItem>>;

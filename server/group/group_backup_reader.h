@@ -18,9 +18,11 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
+#include "server/group/footer_loader.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -76,7 +78,8 @@ class GroupBackupReader {
 
  private:
   void close(const GroupBatchesRequest& request, Reply<GroupBatches> reply);
-  void fetch(const GroupBatchesRequest& request, Reply<GroupBatches> reply);
+  void fetch(const GroupBatchesRequest& request, Reply<GroupBatches> reply,
+             storage::FooterSet footers = {});
   void finish(const GroupBatchesRequest& request, Result<std::vector<storage::RetainedItem>> items,
               Index to, Reply<GroupBatches> reply);
   [[nodiscard]] bool is_retained(const EntryHeader& batch) const;
@@ -87,6 +90,7 @@ class GroupBackupReader {
   const StateMachine& machine_;
   // `machine_` as a ShardState. Null for the metadata group.
   const ShardState* const shards_;
+  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

@@ -152,6 +152,8 @@ struct ReadRequest {
   // Append time of the record before `from`, if the reader knows it. The group compares it with its
   // own record, to detect that the shard's history differs from what the reader has seen.
   std::optional<WallTime> after = std::nullopt;
+  // For a search: set by the group once it has found no such difference.
+  bool after_matches = false;
   // The size limit for the batches of the reply.
   std::size_t bytes_max = 0;
   // If no committed record exists at `from` yet, the read waits for one until this time. A time in

@@ -28,6 +28,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/base/env.h"
 #include "server/group/data/data_group.h"
 #include "server/group/data/shard_change_notifier.h"
 #include "server/group/requests.h"
@@ -41,6 +42,7 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -128,23 +130,39 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   }
 
   void find_offsets(DataGroup& group) {
+    for (int i = 0; i < request_.shards_size(); ++i) reply_.add_results();
+    group.footer_loader().for_each(
+        static_cast<std::size_t>(request_.shards_size()),
+        [this, &group](std::size_t index, storage::FooterSet& footers) {
+          add_offsets(group, static_cast<int>(index), footers);
+        },
+        finisher());
+  }
+
+  void add_offsets(const DataGroup& group, int index, storage::FooterSet& footers) {
     const wire::OffsetsRequest& wanted = request_.offsets();
-    const WallTime now = context_.router.now().wall;
-    for (const wire::BulkShard& shard : request_.shards()) {
-      wire::BulkResult& result = *reply_.add_results();
-      const auto section = find(group, shard, result);
-      // The start of a shard that has moved may lie in another group.
-      if (!section || net::section_of(section->stored) > 0) continue;
-      OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
-      if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
-      // The offsets of a compacted shard do not tell its number of records.
-      if (section->state->compaction &&
-          (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
-        continue;
-      }
-      encode_offsets(group.offsets_now(*section->state, request), now, *result.mutable_offsets());
+    wire::BulkResult& result = *reply_.mutable_results(index);
+    const auto section = find(group, request_.shards(index), result);
+    // The start of a shard that has moved may lie in another group.
+    if (!section || net::section_of(section->stored) > 0) return;
+    OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
+    if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
+    // The offsets of a compacted shard do not tell its number of records.
+    if (section->state->compaction &&
+        (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
+      return;
     }
-    finish();
+    const OffsetsOutcome outcome = group.offsets_now(*section->state, request, footers);
+    if (footers.incomplete()) return;
+    encode_offsets(outcome, context_.router.now().wall, *result.mutable_offsets());
+  }
+
+  // Returns the completion of a FooterLoader loop. It keeps this request alive for the steps.
+  WorkDone finisher() {
+    return [self = shared_from_this()](const Result<void>& outcome) {
+      if (!outcome) return self->respond_(failure(outcome.error()));
+      self->finish();
+    };
   }
 
   void begin_reads(DataGroup& group) {
@@ -185,8 +203,13 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (--open_reads_ > 0) return;
       if (!collect_wave()) return;
     }
-    if (!net::is_count(request_.read())) add_next_times(group);
-    finish();
+    if (net::is_count(request_.read())) return finish();
+    group.footer_loader().for_each(
+        unread_.size(),
+        [this, &group](std::size_t index, storage::FooterSet& footers) {
+          add_next_time(group, index, footers);
+        },
+        finisher());
   }
 
   void start_reads(DataGroup& group) {
@@ -274,22 +297,20 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   }
 
   // With the time of its next batch, the client can merge a shard without holding that batch.
-  void add_next_times(DataGroup& group) {
-    for (const Unread& unread : unread_) {
-      const wire::BulkShard& shard = request_.shards(unread.index);
-      wire::BulkResult& result = *reply_.mutable_results(unread.index);
-      const bool wanted = result.has_read()
-                              ? result.read().next_offset() < result.read().watermark()
-                              : result.postponed() && !shard.knows_next_time();
-      if (!wanted) continue;
-      const Offset next(result.has_read() ? result.read().next_offset() : shard.from_offset());
-      const Shard* const state = group.state().find(unread.stored);
-      if (state == nullptr || next >= state->next) continue;
-      const auto time = group.replica().log().append_time_at(unread.stored, next);
-      if (time) result.set_next_time_us(to_micros(*time));
-      // That batch may be newer than the request, and follow an announcement of more shards.
-      result.set_stream_shards(static_cast<std::uint32_t>(state->announced.groups.size()));
-    }
+  void add_next_time(DataGroup& group, std::size_t index, storage::FooterSet& footers) {
+    const Unread& unread = unread_[index];
+    const wire::BulkShard& shard = request_.shards(unread.index);
+    wire::BulkResult& result = *reply_.mutable_results(unread.index);
+    const bool wanted = result.has_read() ? result.read().next_offset() < result.read().watermark()
+                                          : result.postponed() && !shard.knows_next_time();
+    if (!wanted) return;
+    const Offset next(result.has_read() ? result.read().next_offset() : shard.from_offset());
+    const Shard* const state = group.state().find(unread.stored);
+    if (state == nullptr || next >= state->next) return;
+    const auto time = group.replica().log().append_time_at(unread.stored, next, footers);
+    if (time) result.set_next_time_us(to_micros(*time));
+    // That batch may be newer than the request, and follow an announcement of more shards.
+    result.set_stream_shards(static_cast<std::uint32_t>(state->announced.groups.size()));
   }
 
   void finish() {

@@ -12,9 +12,10 @@
 // when the leader accepted it.
 //
 // A Log belongs to one replica and is called on that replica's reactor (event loop) thread. It does
-// not block on the disk, except to read a single footer (the table that locates the entries of a
-// sealed segment) or frame (an encoded entry). FlushJobs and ReadPlans perform all other I/O and
-// may run on any thread. docs/log_format.md describes the format, and segmented_log.h the files.
+// not block on the disk, except in truncate_after(). FlushJobs and ReadPlans perform all other I/O
+// and may run on any thread. A lookup that may need a footer (the table that locates the entries of
+// a sealed segment) takes a FooterSet, and its result is valid only if that set stays complete.
+// docs/log_format.md describes the format, and segmented_log.h the files.
 //
 // Durability: append() and truncate_after() only stage changes, that is, buffer them in memory.
 // take_flush() returns everything staged as one job, which is run once on another thread.
@@ -37,6 +38,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/offset_set.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log_position.h"
 
 namespace lignum::storage {
@@ -112,6 +114,13 @@ struct ShardSegment {
   Offset end;
   WallTime last_append{};
   std::uint64_t bytes = 0;
+};
+
+// The size of some batches of a shard.
+struct ShardBytes {
+  std::uint64_t bytes = 0;
+  // False if a footer was missing or unreadable, so that `bytes` is an estimate.
+  bool exact = true;
 };
 
 // The deferred reads that Log::read_retained() and Log::find_position() return. Such a function
@@ -334,14 +343,15 @@ class Log {
   [[nodiscard]] virtual std::vector<ShardSegment> segments_of(ShardKey shard) const = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after
   // `time`, or nullopt if there is no such entry.
-  [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, WallTime time) const = 0;
+  [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, WallTime time,
+                                                        FooterSet& footers) const = 0;
   // Returns the append time of the entry that holds `offset`, or nullopt if the offset is not in
   // the log or its segment's footer cannot be read.
-  [[nodiscard]] virtual std::optional<WallTime> append_time_at(ShardKey shard,
-                                                               Offset offset) const = 0;
+  [[nodiscard]] virtual std::optional<WallTime> append_time_at(ShardKey shard, Offset offset,
+                                                               FooterSet& footers) const = 0;
   // Returns the index of the first record batch appended after `time`, or the one after last() if
   // there is none. If a footer cannot be read, the result may be an earlier index.
-  [[nodiscard]] virtual Index index_at(WallTime time) const = 0;
+  [[nodiscard]] virtual Index index_at(WallTime time, FooterSet& footers) const = 0;
 
   // Declares the records of `shard` below `start` as no longer needed. (An entry that contains
   // `start` is retained in full.) `at` is the index of the entry that made this change, and must
@@ -500,9 +510,15 @@ class Log {
   // finds out here for which dropped shards it must call set_shard_start() again.
   [[nodiscard]] virtual std::vector<ShardKey> shards() const = 0;
   // Returns how many bytes a trim of the shard to `offset` would free: its entries that end at or
-  // below `offset` and are still live. Returns nullopt if a footer cannot be read.
-  [[nodiscard]] virtual std::optional<std::uint64_t> shard_bytes_below(ShardKey shard,
-                                                                       Offset offset) const = 0;
+  // below `offset` and are still live.
+  [[nodiscard]] virtual ShardBytes shard_bytes_below(ShardKey shard, Offset offset,
+                                                     FooterSet& footers) const = 0;
+  // The same without loading footers. The error is at most 1/256 of a segment at either end, so the
+  // result is good for reports and scheduling, but must not decide what is deleted.
+  [[nodiscard]] std::uint64_t estimate_bytes_below(ShardKey shard, Offset offset) const {
+    FooterSet none;
+    return shard_bytes_below(shard, offset, none).bytes;
+  }
 };
 
 // How long a log must be idle before a sync marker is written.

@@ -22,6 +22,7 @@
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
 #include "storage/io/file.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
@@ -387,21 +388,19 @@ void LogCleaner::forget_purged() {
   std::erase_if(truncated_, [&listed](SegmentId id) { return !listed.contains(id); });
 }
 
-std::optional<std::uint64_t> LogCleaner::bytes_below(const Segment& segment, ShardKey shard,
-                                                     Offset offset) const {
-  const auto summary = segment.shards().find(shard);
-  if (summary == segment.shards().end() || offset <= summary->second.first) return 0;
-  if (offset >= summary->second.end) return summary->second.bytes;
-  const auto index = contents_.footers->get(segment);
-  if (!index) return std::nullopt;
-  const auto* const batches = (*index)->find(shard);
-  if (batches == nullptr) return 0;
+ShardBytes LogCleaner::bytes_below(const SegmentPtr& segment, ShardKey shard, Offset offset,
+                                   FooterSet& footers) const {
+  const ByteEstimate estimate = segment->bytes_below(shard, offset);
+  if (estimate.least == estimate.most) return {.bytes = estimate.likely};
+  const auto index = footers.find(segment, contents_.footers);
+  const auto* const batches = index == nullptr ? nullptr : index->find(shard);
+  if (batches == nullptr) return {.bytes = estimate.likely, .exact = false};
   std::uint64_t bytes = 0;
   for (const ShardEntry& batch : *batches) {
     if (batch.base + batch.count > offset) break;
     bytes += batch.bytes;
   }
-  return bytes;
+  return {.bytes = bytes};
 }
 
 // The exact figure would require the footer. Too high a figure could evict records that fit,
@@ -664,26 +663,26 @@ SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until) const 
   return forecast;
 }
 
-std::optional<std::uint64_t> LogCleaner::shard_bytes_below(ShardKey shard, Offset offset) const {
+ShardBytes LogCleaner::shard_bytes_below(ShardKey shard, Offset offset, FooterSet& footers) const {
   const auto start = starts_.find(shard);
   const Offset from = start == starts_.end() ? Offset(0) : start->second;
-  if (offset <= from) return 0;
-  std::uint64_t bytes = 0;
+  if (offset <= from) return {};
+  ShardBytes total;
   for (const SegmentPtr& segment : contents_.segments) {
     if (!segment->record().sealed) continue;
-    const auto below = bytes_below(*segment, shard, offset);
-    const auto gone = bytes_below(*segment, shard, from);
-    if (!below || !gone) return std::nullopt;
-    bytes += *below - *gone;
+    const ShardBytes below = bytes_below(segment, shard, offset, footers);
+    const ShardBytes gone = bytes_below(segment, shard, from, footers);
+    total.bytes += below.bytes - std::min(below.bytes, gone.bytes);
+    total.exact = total.exact && below.exact && gone.exact;
   }
   const auto active = contents_.active_index.shards().find(shard);
-  if (active == contents_.active_index.shards().end()) return bytes;
+  if (active == contents_.active_index.shards().end()) return total;
   for (const ShardEntry& batch : active->second) {
     const Offset end = batch.base + batch.count;
     if (end > offset) break;
-    if (end > from) bytes += batch.bytes;
+    if (end > from) total.bytes += batch.bytes;
   }
-  return bytes;
+  return total;
 }
 
 }  // namespace lignum::storage

@@ -18,6 +18,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/log/log_read_path.h"
 #include "storage/log/segment.h"
@@ -74,9 +75,9 @@ class LogCleaner {
   // The accounts in these two results cover only the sealed segments.
   [[nodiscard]] Log::Usage usage() const;
   [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const;
-  // Returns how many bytes a trim of the shard to `offset` would free, or nothing if the index of a
-  // segment cannot be read.
-  [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard, Offset offset) const;
+  // Returns how many bytes a trim of the shard to `offset` would free.
+  [[nodiscard]] ShardBytes shard_bytes_below(ShardKey shard, Offset offset,
+                                             FooterSet& footers) const;
 
   // True while a cleaning job is outstanding.
   [[nodiscard]] bool busy() const { return clean_in_flight_; }
@@ -128,9 +129,8 @@ class LogCleaner {
                                    const EvictableUntil& evictable_until) const;
   // A segment is sparse, and is rewritten, if less than this percentage of it is live.
   [[nodiscard]] std::uint64_t sparse_percent() const;
-  // Empty if the footer cannot be read.
-  [[nodiscard]] std::optional<std::uint64_t> bytes_below(const Segment& segment, ShardKey shard,
-                                                         Offset offset) const;
+  [[nodiscard]] ShardBytes bytes_below(const SegmentPtr& segment, ShardKey shard, Offset offset,
+                                       FooterSet& footers) const;
   // True if a sealed segment may have records that are erased but are not placeholders yet.
   [[nodiscard]] bool has_unchecked_erasures(const Segment& segment) const;
   // True if a sealed segment has entries that were dead at the last purge_dead().

@@ -21,6 +21,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/retained_entry_reader.h"
@@ -366,12 +367,8 @@ std::unique_ptr<ReadPlan> LogContents::read_shard(ShardKey shard,
                  active_index, footers);
 }
 
-std::shared_ptr<const SegmentIndex> LogContents::index_of(const SegmentPtr& segment) const {
-  auto index = footers->get(*segment);
-  return index ? *index : nullptr;
-}
-
-std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time) const {
+std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time,
+                                             FooterSet& loaded) const {
   const auto first_since = [time](const std::vector<ShardEntry>& batches) -> std::optional<Offset> {
     const auto at =
         std::partition_point(batches.begin(), batches.end(),
@@ -384,7 +381,8 @@ std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time) cons
         summary->second.last_time < time) {
       continue;
     }
-    const auto index = index_of(segment);
+    if (summary->second.first_time >= time) return summary->second.first;
+    const auto index = loaded.find(segment, footers);
     // If the footer is corrupt, start at the segment's first offset: too early rather than too
     // late. Reading the shard reports the corruption.
     const auto batches = index == nullptr ? nullptr : index->find(shard);
@@ -394,7 +392,8 @@ std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time) cons
   return newest == active_index.shards().end() ? std::nullopt : first_since(newest->second);
 }
 
-std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offset) const {
+std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offset,
+                                                    FooterSet& loaded) const {
   const auto time_in = [offset](const std::vector<ShardEntry>* batches) -> std::optional<WallTime> {
     if (batches == nullptr) return std::nullopt;
     const auto after =
@@ -412,7 +411,8 @@ std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offse
     }
     // Searches often continue here, and then need no footer.
     if (offset.next() == summary->second.end) return summary->second.last_time;
-    const auto index = index_of(segment);
+    if (offset == summary->second.first) return summary->second.first_time;
+    const auto index = loaded.find(segment, footers);
     return index == nullptr ? std::nullopt : time_in(index->find(shard));
   }
   return time_in(active_index.find(shard));
@@ -429,12 +429,12 @@ std::vector<ShardSegment> LogContents::segments_of(ShardKey shard) const {
   return parts;
 }
 
-Index LogContents::index_at(WallTime time) const {
+Index LogContents::index_at(WallTime time, FooterSet& loaded) const {
   for (const SegmentPtr& segment : segments) {
     const SegmentRecord& record = segment->record();
     if (record.sealed && record.after.append_time <= time) continue;
     if (!record.sealed) return active_index.first_after(time).value_or(position.id.index.next());
-    const auto index = index_of(segment);
+    const auto index = loaded.find(segment, footers);
     if (index == nullptr) return record.before.id.index.next();
     if (const auto first = index->first_after(time)) return *first;
   }

@@ -15,6 +15,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/retained_entry_reader.h"
@@ -80,10 +81,12 @@ struct LogContents {
                                         std::shared_ptr<columns::ColumnCache> metadata) const;
   // Lookups by append time, the time at which the leader accepted an entry: the shard's first
   // offset at or after `time`, the time of an offset, and the first batch after `time`.
-  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const;
-  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard, Offset offset) const;
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time,
+                                                FooterSet& loaded) const;
+  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard, Offset offset,
+                                                       FooterSet& loaded) const;
   [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const;
-  [[nodiscard]] Index index_at(WallTime time) const;
+  [[nodiscard]] Index index_at(WallTime time, FooterSet& loaded) const;
   // Every shard that has entries in the log.
   [[nodiscard]] std::vector<ShardKey> shards() const;
   // For copying the log to another replica: the ends of sealed segments, newest first; the first of
@@ -107,8 +110,6 @@ struct LogContents {
 
  private:
   [[nodiscard]] RetainedSource retained_source() const;
-  // Null if the footer cannot be read.
-  [[nodiscard]] std::shared_ptr<const SegmentIndex> index_of(const SegmentPtr& segment) const;
 };
 
 }  // namespace lignum::storage

@@ -209,9 +209,9 @@ Result<void> Segment::hold_open() {
   return {};
 }
 
-bool Segment::index_resident() const {
+std::shared_ptr<const SegmentIndex> Segment::resident_index() const {
   const MutexLock lock(mutex_);
-  return resident_ != nullptr;
+  return resident_;
 }
 
 Result<void> Segment::read_exactly(std::uint64_t position, std::span<std::byte> out) const {
@@ -229,10 +229,7 @@ Result<void> Segment::read_exactly(const File& file, std::uint64_t position,
 }
 
 Result<std::shared_ptr<const SegmentIndex>> Segment::load_index() const {
-  {
-    const MutexLock lock(mutex_);
-    if (resident_ != nullptr) return resident_;
-  }
+  if (auto resident = resident_index()) return resident;
   std::vector<std::byte> footer(record_.footer_bytes);
   TRY(read_exactly(record_.footer_at, footer));
   auto index = SegmentIndex::decode(footer, owner_.group, id_);
@@ -346,7 +343,7 @@ Result<std::uint64_t> Segment::verify_compressed() {
   return record_.file_bytes;
 }
 
-Result<std::shared_ptr<const SegmentIndex>> FooterCache::get(const Segment& segment) {
+std::shared_ptr<const SegmentIndex> FooterCache::find(const Segment& segment) {
   const Index last = segment.record().after.id.index;
   {
     const MutexLock lock(mutex_);
@@ -358,10 +355,15 @@ Result<std::shared_ptr<const SegmentIndex>> FooterCache::get(const Segment& segm
       return found->index;
     }
   }
+  return segment.resident_index();
+}
+
+Result<std::shared_ptr<const SegmentIndex>> FooterCache::get(const Segment& segment) {
+  if (auto found = find(segment)) return found;
   // Load outside the lock, so that readers of other footers are not blocked.
   TRY_ASSIGN(index, segment.load_index());
   const MutexLock lock(mutex_);
-  cached_.push_front({.id = segment.id(), .last = last, .index = index});
+  cached_.push_front({.id = segment.id(), .last = segment.record().after.id.index, .index = index});
   if (cached_.size() > kFootersMax) cached_.pop_back();
   return index;
 }

@@ -195,7 +195,8 @@ class Segment {
   [[nodiscard]] Result<void> hold_open() EXCLUDES(mutex_);
   // True while the segment index is in memory, from seal() to release(). During that time the
   // manifest may not list the segment as sealed yet.
-  [[nodiscard]] bool index_resident() const EXCLUDES(mutex_);
+  [[nodiscard]] bool index_resident() const { return resident_index() != nullptr; }
+  [[nodiscard]] std::shared_ptr<const SegmentIndex> resident_index() const EXCLUDES(mutex_);
 
   // Returns the verified segment index of a sealed segment, from memory or from the footer. It
   // omits entries that a truncation of the Raft log has removed. Errors: kCorrupt (also if the file
@@ -278,6 +279,8 @@ class FooterCache {
   // Returns the result of segment.load_index(), from the cache if possible.
   [[nodiscard]] Result<std::shared_ptr<const SegmentIndex>> get(const Segment& segment)
       EXCLUDES(mutex_);
+  // Like get(), but returns null instead of reading the file.
+  [[nodiscard]] std::shared_ptr<const SegmentIndex> find(const Segment& segment) EXCLUDES(mutex_);
 
  private:
   struct Cached {

@@ -62,6 +62,7 @@
 #include "raft/entry.h"
 #include "storage/format/offset_set.h"
 #include "storage/io/file.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
@@ -189,14 +190,17 @@ class SegmentedLog final : public Log {
   [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const override {
     return contents_.segments_of(shard);
   }
-  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const override {
-    return contents_.find_time(shard, time);
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time,
+                                                FooterSet& footers) const override {
+    return contents_.find_time(shard, time, footers);
   }
-  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard,
-                                                       Offset offset) const override {
-    return contents_.append_time_at(shard, offset);
+  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard, Offset offset,
+                                                       FooterSet& footers) const override {
+    return contents_.append_time_at(shard, offset, footers);
   }
-  [[nodiscard]] Index index_at(WallTime time) const override { return contents_.index_at(time); }
+  [[nodiscard]] Index index_at(WallTime time, FooterSet& footers) const override {
+    return contents_.index_at(time, footers);
+  }
   [[nodiscard]] std::vector<ShardKey> shards() const override { return contents_.shards(); }
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const override {
     return contents_.boundaries(count_max);
@@ -252,9 +256,9 @@ class SegmentedLog final : public Log {
   void request_roll() override;
   [[nodiscard]] bool roll_if_stale(WallTime now) override;
   [[nodiscard]] Usage usage() const override;
-  [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard,
-                                                               Offset offset) const override {
-    return cleaner_.shard_bytes_below(shard, offset);
+  [[nodiscard]] ShardBytes shard_bytes_below(ShardKey shard, Offset offset,
+                                             FooterSet& footers) const override {
+    return cleaner_.shard_bytes_below(shard, offset, footers);
   }
   // Number of shard start offsets that the cleaner tracks.
   [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }

@@ -20,6 +20,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
@@ -135,7 +136,8 @@ class MemoryLog final : public storage::Log {
     }
     return plan;
   }
-  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time) const override {
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time,
+                                                storage::FooterSet& /*footers*/) const override {
     for (const Entry& entry : entries_) {
       if (entry.header.shard == shard && entry.header.append_time >= time) {
         return entry.header.base_offset;
@@ -146,8 +148,8 @@ class MemoryLog final : public storage::Log {
   [[nodiscard]] std::vector<storage::ShardSegment> segments_of(ShardKey /*shard*/) const override {
     return {};
   }
-  [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard,
-                                                       Offset offset) const override {
+  [[nodiscard]] std::optional<WallTime> append_time_at(
+      ShardKey shard, Offset offset, storage::FooterSet& /*footers*/) const override {
     for (const Entry& entry : entries_) {
       const EntryHeader& header = entry.header;
       if (header.kind == EntryKind::kBatch && header.shard == shard &&
@@ -157,7 +159,7 @@ class MemoryLog final : public storage::Log {
     }
     return std::nullopt;
   }
-  [[nodiscard]] Index index_at(WallTime time) const override {
+  [[nodiscard]] Index index_at(WallTime time, storage::FooterSet& /*footers*/) const override {
     for (const Entry& entry : entries_) {
       const EntryHeader& header = entry.header;
       if (header.kind == EntryKind::kBatch && header.append_time > time) return header.index;
@@ -205,9 +207,9 @@ class MemoryLog final : public storage::Log {
     }
     return found;
   }
-  [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey /*shard*/,
-                                                               Offset /*offset*/) const override {
-    return 0;
+  [[nodiscard]] storage::ShardBytes shard_bytes_below(
+      ShardKey /*shard*/, Offset /*offset*/, storage::FooterSet& /*footers*/) const override {
+    return {};
   }
 
  private:

@@ -32,6 +32,7 @@
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/compacted_chunk.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -90,13 +91,17 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
   if (now.monotonic >= next_tick_) {
     // The group's timer may come a little early.
     next_tick_ = now.monotonic + kSecond * 9 / 10;
-    check_shards(now);
+    if (!checking_) check_shards();
   }
   if (now.monotonic >= paused_until_) end_compactions();
   if (attempt_ != nullptr) {
     if (retry_at_ && *retry_at_ <= now.monotonic) step();
     return retry_at_;
   }
+  return planning_ ? std::nullopt : start_attempt(now, {});
+}
+
+std::optional<MonotonicTime> Compactor::start_attempt(const Now& now, storage::FooterSet footers) {
   if (due_.empty() || now.monotonic < next_attempt_) return std::nullopt;
   CompactionQueue& queue = deps_.router.compactions();
   if (!queue.try_acquire(deps_.replica.group(), now.monotonic)) {
@@ -104,8 +109,15 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
   }
   while (attempt_ == nullptr && !due_.empty()) {
     auto next = due_.upper_bound(last_started_);
-    last_started_ = due_.extract(next == due_.end() ? due_.begin() : next).value();
-    attempt_ = plan(last_started_, now);
+    if (next == due_.end()) next = due_.begin();
+    AttemptPtr planned = plan(*next, now, footers);
+    if (footers.incomplete()) {
+      start_when_loaded(std::move(footers));
+      return std::nullopt;
+    }
+    footers.shrink();
+    last_started_ = due_.extract(next).value();
+    attempt_ = std::move(planned);
   }
   if (attempt_ == nullptr) {
     queue.release(deps_.replica.group());
@@ -113,6 +125,18 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
     step();
   }
   return retry_at_;
+}
+
+void Compactor::start_when_loaded(storage::FooterSet footers) {
+  planning_ = true;
+  auto resume = [this](Result<storage::FooterSet> loaded) {
+    planning_ = false;
+    // The shard is still due, so the timer tries again after an error.
+    if (!loaded || !deps_.replica.admitting()) return;
+    const auto wake_at = start_attempt(deps_.env.now(), *std::move(loaded));
+    if (wake_at) deps_.replica.wake_by(*wake_at);
+  };
+  footer_loader_.load(std::move(footers), lifetime_.guard(resume));
 }
 
 void Compactor::end() {
@@ -138,22 +162,33 @@ void Compactor::pause(Duration duration) {
 
 // ---------------------------------------------------------------- finding work
 
-void Compactor::check_shards(const Now& now) {
+void Compactor::check_shards() {
   const auto table = deps_.router.table();
   if (table == nullptr) return;
   const auto& shards = deps_.state.shards();
   auto next = last_checked_ ? shards.upper_bound(*last_checked_) : shards.begin();
-  for (std::size_t i = 0; i < kShardsPerTickMax && next != shards.end(); ++i, ++next) {
-    last_checked_ = next->first;
-    check_shard(*table, next->first, next->second, now);
+  std::vector<ShardKey> keys;
+  for (; keys.size() < kShardsPerTickMax && next != shards.end(); ++next) {
+    keys.push_back(next->first);
   }
-  if (next != shards.end()) return;
-  last_checked_.reset();
-  dirty_bytes_ = std::exchange(dirty_bytes_so_far_, 0);
+  last_checked_ = next == shards.end() ? std::nullopt : std::optional(keys.back());
+  checking_ = true;
+  const std::size_t count = keys.size();
+  footer_loader_.for_each(
+      count,
+      [this, table, keys = std::move(keys)](std::size_t index, storage::FooterSet& footers) {
+        const Shard* const shard = deps_.state.find(keys[index]);
+        if (shard == nullptr || !deps_.replica.admitting()) return;
+        check_shard(*table, keys[index], *shard, footers);
+      },
+      lifetime_.guard([this](const Result<void>& /*outcome*/) {
+        checking_ = false;
+        if (!last_checked_) dirty_bytes_ = std::exchange(dirty_bytes_so_far_, 0);
+      }));
 }
 
 void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const Shard& shard,
-                            const Now& now) {
+                            storage::FooterSet& footers) {
   if (net::is_compacted_log(key)) {
     // It may have been opened while its stream was being deleted.
     if (table.is_deleted(key.stream)) deps_.reconcile();
@@ -161,21 +196,22 @@ void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const 
   }
   const auto config = config_to_compact(table, key, shard);
   if (!config) return;
-  dirty_bytes_so_far_ += deps_.replica.log().shard_bytes_below(key, shard.next).value_or(0);
   if (const CompactedRange* const range = range_in_progress(&shard)) {
     (deps_.state.compaction_position(key) == range->below ? copied_ : due_).insert(key);
-  } else if (due_range(key, shard, *config, now)) {
+  } else if (due_range(key, shard, *config, deps_.env.now(), footers) && !footers.incomplete()) {
     due_.insert(key);
   }
+  if (footers.incomplete()) return;
+  dirty_bytes_so_far_ += deps_.replica.log().estimate_bytes_below(key, shard.next);
 }
 
 Offset Compactor::first_younger(ShardKey key, const Shard& shard, std::int64_t age_ms,
-                                const Now& now) const {
+                                const Now& now, storage::FooterSet& footers) const {
   if (age_ms == 0 || shard.stored_from() == shard.next) return shard.next;
   const std::optional<WallTime> until = deps_.ages.appended_before(age_ms, now);
   if (!until) return shard.stored_from();
   if (*until >= shard.last_append) return shard.next;
-  const auto first = deps_.replica.log().find_time(key, *until + Duration(1));
+  const auto first = deps_.replica.log().find_time(key, *until + Duration(1), footers);
   return std::clamp(first.value_or(shard.stored_from()), shard.stored_from(), shard.next);
 }
 
@@ -190,9 +226,10 @@ Offset Compactor::expired_tombstones(const Shard& shard, const CompactionConfig&
 }
 
 std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
-                                           const CompactionConfig& config, const Now& now) const {
+                                           const CompactionConfig& config, const Now& now,
+                                           storage::FooterSet& footers) const {
   const Offset dirty_from = shard.stored_from();
-  const Offset below = first_younger(key, shard, config.lag_min_ms, now);
+  const Offset below = first_younger(key, shard, config.lag_min_ms, now, footers);
   // Each compaction rewrites the whole shard, so age causes at most one per maximum lag. Otherwise
   // the records that were too young for one compaction would be overdue right after it.
   const bool rested = !shard.compaction || deps_.ages.appended_before(config.lag_max_ms, now) >=
@@ -203,26 +240,26 @@ std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
   }
   if (below == dirty_from) return std::nullopt;
   if ((rested || shortened_.contains(key)) &&
-      first_younger(key, shard, config.lag_max_ms, now) > dirty_from) {
+      first_younger(key, shard, config.lag_max_ms, now, footers) > dirty_from) {
     return below;
   }
 
   const storage::Log& log = deps_.replica.log();
-  const std::uint64_t dirty = log.shard_bytes_below(key, below).value_or(0);
+  const std::uint64_t dirty = log.estimate_bytes_below(key, below);
   const Shard* const compacted = deps_.state.find(net::compacted_log_of(key));
   const std::uint64_t clean =
-      compacted == nullptr
-          ? 0
-          : log.shard_bytes_below(net::compacted_log_of(key), compacted->next).value_or(0);
+      compacted == nullptr ? 0
+                           : log.estimate_bytes_below(net::compacted_log_of(key), compacted->next);
   if (static_cast<double>(dirty) < config.dirty_ratio * static_cast<double>(dirty + clean)) {
     return std::nullopt;
   }
   const bool enough = dirty >= config.dirty_bytes_min ||
-                      first_younger(key, shard, config.dirty_ms, now) > dirty_from;
+                      first_younger(key, shard, config.dirty_ms, now, footers) > dirty_from;
   return enough ? std::optional(below) : std::nullopt;
 }
 
-Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now) const {
+Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now,
+                                      storage::FooterSet& footers) const {
   const Shard* const shard = deps_.state.find(key);
   const auto table = deps_.router.table();
   if (shard == nullptr || table == nullptr) return nullptr;
@@ -238,7 +275,7 @@ Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now) const {
     options.range = *range;
     options.keys_max.reset();
   } else {
-    const std::optional<Offset> below = due_range(key, *shard, *config, now);
+    const std::optional<Offset> below = due_range(key, *shard, *config, now, footers);
     if (!below) return nullptr;
     const Shard* const log = deps_.state.find(net::compacted_log_of(key));
     options.range = {

@@ -24,11 +24,13 @@
 #include "server/base/env.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/footer_loader.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum {
 struct CompactedChunk;
@@ -88,23 +90,28 @@ class Compactor {
   struct Attempt;
   using AttemptPtr = std::shared_ptr<Attempt>;
 
-  void check_shards(const Now& now);
+  void check_shards();
   void check_shard(const net::RoutingTable& table, ShardKey key, const Shard& shard,
-                   const Now& now);
+                   storage::FooterSet& footers);
   // Returns the end of the range to compact, or nullopt if no compaction is due.
   [[nodiscard]] std::optional<Offset> due_range(ShardKey key, const Shard& shard,
-                                                const CompactionConfig& config,
-                                                const Now& now) const;
+                                                const CompactionConfig& config, const Now& now,
+                                                storage::FooterSet& footers) const;
   // Returns the first dirty offset that is younger than `age_ms`.
   [[nodiscard]] Offset first_younger(ShardKey key, const Shard& shard, std::int64_t age_ms,
-                                     const Now& now) const;
+                                     const Now& now, storage::FooterSet& footers) const;
   // Returns the offset below which the shard's tombstones may be removed.
   [[nodiscard]] Offset expired_tombstones(const Shard& shard, const CompactionConfig& config,
                                           const Now& now) const;
   // Returns null if the shard is no longer due.
-  [[nodiscard]] AttemptPtr plan(ShardKey key, const Now& now) const;
+  [[nodiscard]] AttemptPtr plan(ShardKey key, const Now& now, storage::FooterSet& footers) const;
   // Proposes EndCompaction for the shards of copied_.
   void end_compactions();
+  // Begins with the next shard that is due, if it is this group's turn. Returns when to call
+  // on_timer() again.
+  [[nodiscard]] std::optional<MonotonicTime> start_attempt(const Now& now,
+                                                           storage::FooterSet footers);
+  void start_when_loaded(storage::FooterSet footers);
 
   // Takes the next step of attempt_.
   void step();
@@ -139,6 +146,10 @@ class Compactor {
   MonotonicTime next_attempt_;
   Duration backoff_{};
   MonotonicTime paused_until_;
+  // True while check_shards() and start_attempt(), respectively, wait for a footer.
+  bool checking_ = false;
+  bool planning_ = false;
+  FooterLoader footer_loader_{deps_.replica, deps_.env};
   Lifetime lifetime_;
 };
 

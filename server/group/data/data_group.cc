@@ -51,6 +51,7 @@
 #include "storage/format/checksums.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -144,7 +145,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
               .reconcile = hooks_.leads}),
       load_(env.now().monotonic),
       retention_manager_(
-          replica_, *state_, router, sizes,
+          replica_, env, *state_, router, sizes,
           [this](Payload command) {
             return propose_command(std::move(command), EntryUse::kFreesSpace).has_value();
           },
@@ -534,18 +535,20 @@ void DataGroup::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   reader_.read_when_confirmed(request, std::move(reply));
 }
 
-OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& request) const {
+OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& request,
+                                      storage::FooterSet& footers) const {
   OffsetsOutcome outcome{.bounds = bounds_of(shard), .offset = std::nullopt};
   outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
   if (request.with_bytes) outcome.bytes = shard_bytes(request.shard, shard);
   const Offset stored_from = shard.stored_from();
   if (request.at) {
-    const auto found = replica_.log().find_time(request.shard, *request.at);
+    const auto found = replica_.log().find_time(request.shard, *request.at, footers);
     // Exclude records that are not applied yet or already trimmed.
     Offset first = std::max(found.value_or(shard.next), stored_from);
     // If the preceding record's time is unknown, it may match too. Err on the early side.
     if (found && first > stored_from) {
-      const auto before = replica_.log().append_time_at(request.shard, Offset(first.value() - 1));
+      const auto before =
+          replica_.log().append_time_at(request.shard, Offset(first.value() - 1), footers);
       if (!before || *before >= *request.at) first = stored_from;
     }
     if (first < shard.next) outcome.offset = first;
@@ -553,7 +556,7 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
     outcome.offset = std::max(*request.from, shard.start);
   }
   if (outcome.offset) {
-    outcome.offset_time = replica_.log().append_time_at(request.shard, *outcome.offset);
+    outcome.offset_time = replica_.log().append_time_at(request.shard, *outcome.offset, footers);
   }
   if (request.with_splits && (outcome.offset || !request.at)) {
     const Offset from = std::max(outcome.offset.value_or(stored_from), stored_from);
@@ -564,7 +567,7 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
 }
 
 std::uint64_t DataGroup::shard_bytes(ShardKey key, const Shard& shard) const {
-  const std::uint64_t bytes = replica_.log().shard_bytes_below(key, shard.next).value_or(0);
+  const std::uint64_t bytes = replica_.log().estimate_bytes_below(key, shard.next);
   const Shard* const log = shard.compaction ? state_->find(net::compacted_log_of(key)) : nullptr;
   return bytes + (log == nullptr ? 0 : shard_bytes(net::compacted_log_of(key), *log));
 }
@@ -575,14 +578,22 @@ bool DataGroup::finds_compacted(const Shard& shard, const OffsetsRequest& reques
   return request.from && *request.from < shard.stored_from();
 }
 
-void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
+void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply,
+                             storage::FooterSet footers) {
   const Shard* shard = state_->find(request.shard);
   if (shard == nullptr) return reply(refuse(not_open(request.shard)));
-  if (!finds_compacted(*shard, request)) return reply(offsets_now(*shard, request));
+  if (!finds_compacted(*shard, request)) {
+    OffsetsOutcome found = offsets_now(*shard, request, footers);
+    if (footers.incomplete()) {
+      return footer_loader_.retry(std::move(footers), std::move(reply),
+                                  std::bind_front(&DataGroup::find_offsets, this, request));
+    }
+    return reply(std::move(found));
+  }
   OffsetsRequest rest = request;
   rest.at.reset();
   rest.from.reset();
-  const OffsetsOutcome outcome = offsets_now(*shard, rest);
+  const OffsetsOutcome outcome = offsets_now(*shard, rest, footers);
   find_compacted(std::bind_front(&ShardReader::read, &reader_), request, outcome.bounds,
                  [result = outcome, reply = std::move(reply)](
                      const std::expected<TimePosition, Refusal>& found) mutable {
@@ -625,7 +636,7 @@ std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key)
                             .chain = shard->chain,
                             .producers = static_cast<std::uint32_t>(shard->producers.size())};
   if (!shard->compaction) return status;
-  status.dirty_bytes = replica_.log().shard_bytes_below(key, shard->next).value_or(0);
+  status.dirty_bytes = replica_.log().estimate_bytes_below(key, shard->next);
   status.compaction_finished = shard->compaction->finished;
   if (const auto position = state_->compaction_position(key); position && shard->compaction->next) {
     status.compacting = OffsetRange{.from = *position, .to = shard->compaction->next->below};
@@ -682,17 +693,28 @@ void DataGroup::erase(const EraseRequest& request, Reply<Done> reply) {
   when_confirmed(request.deadline, [this, request, reply = std::move(reply)](
                                        const std::expected<Done, Refusal>& confirmed) mutable {
     if (!confirmed) return reply(confirmed);
+    admit_erase(request, std::move(reply), {});
+  });
+}
+
+void DataGroup::admit_erase(const EraseRequest& request, Reply<Done> reply,
+                            storage::FooterSet footers) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  Result<void> checked = check_erase(request);
+  if (checked) checked = check_history(request, footers);
+  if (footers.incomplete()) {
+    return footer_loader_.retry(std::move(footers), std::move(reply),
+                                std::bind_front(&DataGroup::admit_erase, this, request));
+  }
+  if (!checked) return reply(refuse(checked.error()));
+  erase_admission_.admit(request, [this, alive = alive(), request,
+                                   reply = std::move(reply)](const Result<void>& admitted) mutable {
+    if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
     if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-    if (const auto checked = check_erase(request); !checked) return reply(refuse(checked.error()));
-    erase_admission_.admit(request, [this, alive = alive(), request, reply = std::move(reply)](
-                                        const Result<void>& admitted) mutable {
-      if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
-      if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-      // The shard may have changed while its batches were read.
-      const auto valid = admitted ? check_erase(request) : admitted;
-      if (!valid) return reply(refuse(valid.error()));
-      propose_erase(request, std::move(reply));
-    });
+    // The shard may have changed while its batches were read.
+    const auto valid = admitted ? check_erase(request) : admitted;
+    if (!valid) return reply(refuse(valid.error()));
+    propose_erase(request, std::move(reply));
   });
 }
 
@@ -709,9 +731,15 @@ Result<void> DataGroup::check_erase(const EraseRequest& request) const {
                 fmt::format("offset {} is beyond the end of the shard ({}); nothing was erased",
                             last.value(), shard->next.value()));
   }
+  return {};
+}
+
+Result<void> DataGroup::check_history(const EraseRequest& request,
+                                      storage::FooterSet& footers) const {
+  const Offset last(request.offsets.end_offset().value() - 1);
   // A trimmed record cannot be compared. Then all the offsets are trimmed, so none is readable.
-  if (!request.last_append || last < shard->start) return {};
-  const auto appended = replica_.log().append_time_at(request.shard, last);
+  if (!request.last_append || last < state_->find(request.shard)->start) return {};
+  const auto appended = replica_.log().append_time_at(request.shard, last, footers);
   if (appended == request.last_append) return {};
   if (!appended) {
     return fail(Errc::kUnavailable,

@@ -43,6 +43,7 @@
 #include "server/group/data/shard_reader.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
+#include "server/group/footer_loader.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
 #include "server/group/requests.h"
@@ -52,6 +53,7 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -132,8 +134,11 @@ class DataGroup final : public Group {
   // the first retained record at or after it.
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
   // Like offsets(), but returns immediately and never confirms leadership, so the result may be
-  // stale. `shard` is the shard named by the request, and finds_compacted() must be false.
-  [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
+  // stale. `shard` is the shard named by the request, and finds_compacted() must be false. The
+  // result is valid only if `footers` stays complete.
+  [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request,
+                                           storage::FooterSet& footers) const;
+  [[nodiscard]] const FooterLoader& footer_loader() const { return footer_loader_; }
   // True if the request's time or offset lies in the compacted part of the shard, which must be
   // read from disk.
   [[nodiscard]] static bool finds_compacted(const Shard& shard, const OffsetsRequest& request);
@@ -245,12 +250,17 @@ class DataGroup final : public Group {
   // outcome of that entry.
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
   // Replies to offsets() from the applied state.
-  void find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
-  // The size of a shard's records, including those in its compacted log. 0 if it is unknown.
+  void find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply,
+                    storage::FooterSet footers = {});
+  // The estimated size of a shard's records, including those in its compacted log.
   [[nodiscard]] std::uint64_t shard_bytes(ShardKey key, const Shard& shard) const;
 
   // The steps of erase(), once the applied state is known to be current.
+  void admit_erase(const EraseRequest& request, Reply<Done> reply, storage::FooterSet footers);
   [[nodiscard]] Result<void> check_erase(const EraseRequest& request) const;
+  // Compares the last record with the one that the client has read. check_erase() must have passed.
+  [[nodiscard]] Result<void> check_history(const EraseRequest& request,
+                                           storage::FooterSet& footers) const;
   void propose_erase(const EraseRequest& request, Reply<Done> reply);
 
   // Fails with kUnsupported if a node does not understand the command, because its replica would
@@ -308,6 +318,7 @@ class DataGroup final : public Group {
   bool disk_full_ = false;
   // forget_below_starts() has not run since startup, or since the last snapshot.
   bool starts_pending_ = true;
+  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

@@ -23,6 +23,7 @@
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -120,7 +121,7 @@ void Evictor::receive(const net::EvictionRequest& request) {
 void Evictor::continue_pass(MonotonicTime now) {
   const Replica& replica = deps_.replica;
   if (pass_ && (!replica.admitting() || now >= pass_->deadline)) pass_.reset();
-  if (!pass_ || now < pass_->confirm_at) return;
+  if (!pass_ || loading_footer_ || now < pass_->confirm_at) return;
   pass_->confirm_at = now + kRepeat;
   // A stream may just have been given the policy "never", on any node.
   deps_.when_current(lifetime_.guard([this] { trim_shards(); }));
@@ -131,6 +132,7 @@ void Evictor::trim_shards() {
   const Now now = deps_.env.now();
   if (stopped_ || !pass_ || !replica.admitting() || now.monotonic >= pass_->deadline) return;
   pass_->confirm_at = MonotonicTime();
+  if (loading_footer_) return;
   // The state does not show trims that are in flight, so they would be proposed again.
   const LogId applied = replica.applied();
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
@@ -138,26 +140,44 @@ void Evictor::trim_shards() {
   const NodeId requester = pass_->requester;
   const auto table = deps_.router.table();
   const auto& shards = deps_.state.shards();
+  storage::FooterSet footers = std::exchange(pass_->footers, {});
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
     const auto until = evictable_until(*table, each->first.stream, now);
-    if (until && !trim_shard(each->first, each->second, std::min(horizon, *until), requester)) {
+    if (until &&
+        !trim_shard(each->first, each->second, std::min(horizon, *until), requester, footers)) {
       break;
     }
+    footers.shrink();
   }
   if (each == shards.end()) {
     pass_.reset();
   } else if (pass_) {
     pass_->next = each->first;
+    if (footers.incomplete()) load_footer(std::move(footers));
   }
 }
 
-bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester) {
+void Evictor::load_footer(storage::FooterSet footers) {
+  loading_footer_ = true;
+  auto resume = [this](Result<storage::FooterSet> loaded) {
+    loading_footer_ = false;
+    if (!loaded || stopped_ || !pass_) return;
+    pass_->footers = *std::move(loaded);
+    // The policies may have changed during the read, so they are confirmed again.
+    continue_pass(deps_.env.now().monotonic);
+  };
+  footer_loader_.load(std::move(footers), lifetime_.guard(resume));
+}
+
+bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester,
+                         storage::FooterSet& footers) {
   // Recovered metadata may have forgotten that the stream is compacted.
   if (shard.start == shard.next || shard.compaction || net::is_compacted_log(key)) return true;
+  const auto younger = deps_.replica.log().find_time(key, until + Duration(1), footers);
+  if (footers.incomplete()) return false;
   // Entries in flight are at or above `next`.
-  const Offset start = std::min(
-      deps_.replica.log().find_time(key, until + Duration(1)).value_or(shard.next), shard.next);
+  const Offset start = std::min(younger.value_or(shard.next), shard.next);
   if (start <= shard.start) return true;
   if (!deps_.is_oldest(key)) {
     trim_older_sections(key, shard);

@@ -21,9 +21,11 @@
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
+#include "server/group/footer_loader.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -84,6 +86,8 @@ class Evictor {
     ShardKey next{};
     // When to ask again whether the routing table is current.
     MonotonicTime confirm_at{};
+    // The footers that were loaded for the shard `next`.
+    storage::FooterSet footers{};
   };
 
   // Gives the log its policy. Returns true if the node is above its limit.
@@ -97,8 +101,10 @@ class Evictor {
   void continue_pass(MonotonicTime now);
   // Trims the next shards of the pass. The routing table must be current.
   void trim_shards();
-  // Returns false if the trim could not be proposed.
-  [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester);
+  void load_footer(storage::FooterSet footers);
+  // Returns false if the trim could not be proposed, or if a footer is missing.
+  [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester,
+                                storage::FooterSet& footers);
   void trim_older_sections(ShardKey key, const Shard& shard) const;
 
   const Deps deps_;
@@ -111,8 +117,10 @@ class Evictor {
   WallTime requested_;
   MonotonicTime requested_at_;
   std::optional<Pass> pass_;
+  bool loading_footer_ = false;
   // The last trim that this replica has proposed.
   LogId last_trim_;
+  FooterLoader footer_loader_{deps_.replica, deps_.env};
   Lifetime lifetime_;
 };
 

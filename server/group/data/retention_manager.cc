@@ -7,11 +7,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -26,6 +28,7 @@
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/text/units.h"
 
@@ -120,12 +123,13 @@ std::optional<WallTime> AgeTracker::appended_before(std::int64_t age_ms, const N
   return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kMillisecond);
 }
 
-RetentionManager::RetentionManager(Replica& replica, const ShardState& state, const Router& router,
-                                   SizeRetentionState& sizes,
+RetentionManager::RetentionManager(Replica& replica, Env& env, const ShardState& state,
+                                   const Router& router, SizeRetentionState& sizes,
                                    const std::function<bool(Payload)>& propose,
                                    std::function<bool(ShardKey)> is_oldest,
                                    std::function<void(Task)> when_current, Trimmer& trimmer)
     : replica_(replica),
+      env_(env),
       state_(state),
       router_(router),
       sizes_(sizes),
@@ -138,18 +142,18 @@ MonotonicTime RetentionManager::on_timer(const Now& now) {
   if (next_tick_ <= now.monotonic) {
     next_tick_ = now.monotonic + kTick;
     ages_.on_tick(now, shortest_ms_);
-    check_shards(now);
+    if (!checking_) check_shards();
     trimmer_.on_tick(now);
   }
   return next_tick_;
 }
 
-void RetentionManager::check_shards(const Now& now) {
+void RetentionManager::check_shards() {
   const auto& shards = state_.shards();
   auto next = last_checked_ ? shards.upper_bound(*last_checked_) : shards.begin();
   const std::size_t count = std::min(shards.size(), kShardsPerTickMax);
   const auto table = router_.table();
-  std::vector<DueTrim> due;
+  std::vector<ShardKey> limited;
   for (std::size_t i = 0; i < count; ++i) {
     if (next == shards.end()) next = shards.begin();
     if (next == shards.begin()) shortest_ms_ = std::exchange(shortest_so_far_ms_, kForever);
@@ -166,27 +170,44 @@ void RetentionManager::check_shards(const Now& now) {
     if (const auto config = stream != nullptr ? compaction_config(*stream) : std::nullopt) {
       shortest_so_far_ms_ = std::min(shortest_so_far_ms_, config->shortest_ms());
     }
-    if (const auto trim = check_shard(key, shard, now)) due.push_back(*trim);
+    if (shard.retention_ms >= 0 || shard.retention_bytes >= 0) limited.push_back(key);
   }
-  if (due.empty()) return;
-  if (++unconfirmed_ticks_ % (kMinute / kTick) == 0) trimmer_.warn_retention_paused();
-  // A longer retention is acknowledged before the leaders on other nodes have copied it to their
-  // shards. The confirmation follows the decision, so it sees every change that preceded it
-  // (invariant E9).
-  when_current_(lifetime_.guard([this, due = std::move(due)] { trim_confirmed(due); }));
+  if (!limited.empty()) find_trims(std::move(limited));
 }
 
-std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(ShardKey key,
-                                                                       const Shard& shard,
-                                                                       const Now& now) {
-  if ((shard.retention_ms < 0 && shard.retention_bytes < 0) || shard.compaction)
-    return std::nullopt;
-  const Offset fitting = size_limit_start(key, shard, now);
+void RetentionManager::find_trims(std::vector<ShardKey> keys) {
+  checking_ = true;
+  const auto due = std::make_shared<std::vector<DueTrim>>();
+  const std::size_t count = keys.size();
+  auto check = [this, due, keys = std::move(keys)](std::size_t index, storage::FooterSet& footers) {
+    const auto trim = check_shard(keys[index], footers);
+    if (trim && !footers.incomplete()) due->push_back(*trim);
+  };
+  // After an error, the remaining shards wait for their next turn.
+  auto confirm = [this, due](const Result<void>& /*outcome*/) {
+    checking_ = false;
+    if (due->empty() || !replica_.admitting()) return;
+    if (++unconfirmed_ticks_ % (kMinute / kTick) == 0) trimmer_.warn_retention_paused();
+    // A longer retention is acknowledged before the leaders on other nodes have copied it to their
+    // shards. The confirmation follows the decision, so it sees every change that preceded it
+    // (invariant E9).
+    when_current_(lifetime_.guard([this, due] { trim_confirmed(*due); }));
+  };
+  footer_loader_.for_each(count, std::move(check), lifetime_.guard(std::move(confirm)));
+}
+
+std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(
+    ShardKey key, storage::FooterSet& footers) {
+  const Shard* const found = state_.find(key);
+  if (found == nullptr || found->compaction) return std::nullopt;
+  const Shard& shard = *found;
+  const Now now = env_.now();
+  const Offset fitting = size_limit_start(key, shard, now, footers);
   if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return std::nullopt;
   const storage::Log& log = replica_.log();
   const RetentionView view{
       .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
-      .find_time = [&log, key](WallTime time) { return log.find_time(key, time); },
+      .find_time = [&](WallTime time) { return log.find_time(key, time, footers); },
       .fitting = fitting};
   const auto start = retention_start(shard, view);
   if (!start) return std::nullopt;
@@ -222,7 +243,8 @@ void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
   }
 }
 
-Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, const Now& now) {
+Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, const Now& now,
+                                          storage::FooterSet& footers) {
   if (shard.retention_bytes < 0 || !replica_.admitting()) {
     sizes_.forget(key);
     return shard.start;
@@ -230,21 +252,28 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   const auto limit = static_cast<std::uint64_t>(shard.retention_bytes);
   const storage::Log& log = replica_.log();
   const WallTime cut = sizes_.cut(key, limit);
-  const Offset start = cut == WallTime()
-                           ? shard.start
-                           : std::clamp(log.find_time(key, cut + Duration(1)).value_or(shard.next),
-                                        shard.start, shard.next);
-  const auto gone = log.shard_bytes_below(key, start);
-  const SizeView view{.start = start,
-                      .next = shard.next,
-                      .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
-                        const auto bytes = log.shard_bytes_below(key, offset);
-                        if (!bytes || !gone) return std::nullopt;
-                        return *bytes - std::min(*bytes, *gone);
-                      },
-                      .time_at = [&](Offset offset) { return log.append_time_at(key, offset); }};
-  sizes_.report({.key = key, .cut = cut, .size = measure_shard(sizes_.retained(key, limit), view)},
-                limit, now.monotonic);
+  const Offset start =
+      cut == WallTime()
+          ? shard.start
+          : std::clamp(log.find_time(key, cut + Duration(1), footers).value_or(shard.next),
+                       shard.start, shard.next);
+  const storage::ShardBytes gone = log.shard_bytes_below(key, start, footers);
+  SizeView view{.start = start,
+                .next = shard.next,
+                .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
+                  const auto below = log.shard_bytes_below(key, offset, footers);
+                  if (!below.exact || !gone.exact) return std::nullopt;
+                  return below.bytes - std::min(below.bytes, gone.bytes);
+                },
+                .time_at = [&](Offset offset) { return log.append_time_at(key, offset, footers); }};
+  for (const storage::ShardSegment& part : log.segments_of(key)) {
+    view.segment_ends.push_back(part.end);
+  }
+  auto size = measure_shard(sizes_.retained(key, limit), view);
+  // Without the footer, `start` may be too low. The records up to the cut would then count again,
+  // and the stream would lose others in their place.
+  if (footers.incomplete()) return shard.start;
+  sizes_.report({.key = key, .cut = cut, .size = std::move(size)}, limit, now.monotonic);
   return start;
 }
 

@@ -23,11 +23,13 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/trimmer.h"
+#include "server/group/footer_loader.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -84,7 +86,7 @@ class RetentionManager {
   // trimmed. `sizes` tracks the total size of streams whose shards are in several groups.
   // `router` provides the minimum ages for eviction, which AgeTracker must resolve, too.
   // `when_current` runs a task once the routing table is known to be current, or never.
-  RetentionManager(Replica& replica, const ShardState& state, const Router& router,
+  RetentionManager(Replica& replica, Env& env, const ShardState& state, const Router& router,
                    SizeRetentionState& sizes, const std::function<bool(Payload)>& propose,
                    std::function<bool(ShardKey)> is_oldest, std::function<void(Task)> when_current,
                    Trimmer& trimmer);
@@ -108,16 +110,18 @@ class RetentionManager {
     std::int64_t limit = 0;
   };
 
-  void check_shards(const Now& now);
-  [[nodiscard]] std::optional<DueTrim> check_shard(ShardKey key, const Shard& shard,
-                                                   const Now& now);
+  void check_shards();
+  void find_trims(std::vector<ShardKey> keys);
+  [[nodiscard]] std::optional<DueTrim> check_shard(ShardKey key, storage::FooterSet& footers);
   // Proposes the trims that the routing table, which must be current, also allows.
   void trim_confirmed(const std::vector<DueTrim>& due);
   // Leader only: reports the shard's size if its stream has a limit. Returns the first offset to
   // keep.
-  Offset size_limit_start(ShardKey key, const Shard& shard, const Now& now);
+  Offset size_limit_start(ShardKey key, const Shard& shard, const Now& now,
+                          storage::FooterSet& footers);
 
   Replica& replica_;
+  Env& env_;
   const ShardState& state_;
   const Router& router_;
   SizeRetentionState& sizes_;
@@ -126,6 +130,8 @@ class RetentionManager {
   Trimmer& trimmer_;
   AgeTracker ages_;
   MonotonicTime next_tick_;
+  // True while find_trims() waits for a footer.
+  bool checking_ = false;
   // The last shard that was checked.
   std::optional<ShardKey> last_checked_;
   // The shortest retention time or minimum age: of all shards, and of those checked so far in this
@@ -135,6 +141,7 @@ class RetentionManager {
   // The last trim that was proposed, and the ticks with due trims since the last confirmation.
   LogId last_trim_;
   std::int64_t unconfirmed_ticks_ = 0;
+  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

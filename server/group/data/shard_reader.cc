@@ -30,6 +30,7 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 
@@ -168,6 +169,11 @@ ShardReader::ShardReader(Replica& replica, Env& env, BoundsOf bounds_of,
       is_compacted_(std::move(is_compacted)) {}
 
 void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
+  try_read(request, std::move(reply), {});
+}
+
+void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
+                           storage::FooterSet footers) {
   const auto bounds = bounds_of_(request.shard);
   if (!bounds) {
     return reply(
@@ -195,7 +201,11 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
     // The offset may exist: followers can apply an entry before the leader's own disk has it.
     return read_when_confirmed(request, std::move(reply));
   }
-  if (!continues(request, *bounds)) return reply(other_history(*bounds));
+  if (!continues(request, *bounds, footers)) return reply(other_history(*bounds));
+  if (footers.incomplete()) {
+    return footer_loader_.retry(std::move(footers), std::move(reply),
+                                std::bind_front(&ShardReader::try_read, this, request));
+  }
   if (request.from > bounds->next) {
     return reply(std::unexpected(Refusal{
         .error =
@@ -259,7 +269,8 @@ std::optional<Refusal> ShardReader::wait_refusal(std::optional<WallTime> close,
                                               to_millis(*close - now.wall)))};
 }
 
-bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bounds) const {
+bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bounds,
+                            storage::FooterSet& footers) const {
   if (!request.after) return true;
   if (request.from > bounds.next) return false;
   if (request.from == bounds.next) {
@@ -274,7 +285,8 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
   if (request.from == bounds.start) {
     return !bounds.before_start || bounds.before_start == request.after;
   }
-  const auto time = replica_.log().append_time_at(request.shard, Offset(request.from.value() - 1));
+  const auto time =
+      replica_.log().append_time_at(request.shard, Offset(request.from.value() - 1), footers);
   return !time || time == request.after;
 }
 
@@ -306,7 +318,8 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
   if (request.search) {
     std::vector<PendingRead> alone;
     alone.push_back({.request = request, .reply = std::move(reply)});
-    return search(std::move(alone));
+    alone.front().request.after_matches = true;
+    return admit_search(std::move(alone));
   }
   if (request.from < bounds.dirty_from()) return fetch_compacted(request, bounds, std::move(reply));
   storage::ShardReadOptions options = read_options(request, bounds);
@@ -381,6 +394,22 @@ void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds&
 }
 
 void ShardReader::search(std::vector<PendingRead> reads) {
+  const auto pending = std::make_shared<std::vector<PendingRead>>(std::move(reads));
+  footer_loader_.for_each(
+      pending->size(),
+      [this, pending](std::size_t index, storage::FooterSet& footers) {
+        ReadRequest& request = (*pending)[index].request;
+        const auto bounds = bounds_of_(request.shard);
+        request.after_matches =
+            bounds && continues(request, *bounds, footers) && !footers.incomplete();
+      },
+      [this, pending](const Result<void>& compared) {
+        if (compared) return admit_search(std::move(*pending));
+        for (PendingRead& read : *pending) read.reply(refuse(compared.error()));
+      });
+}
+
+void ShardReader::admit_search(std::vector<PendingRead> reads) {
   if (stopping_) {
     for (PendingRead& read : reads) read.reply(shutting_down());
     return;
@@ -428,7 +457,7 @@ std::vector<ShardReader::PlannedSearch> ShardReader::plan_job(std::vector<Pendin
     auto bounds = bounds_of_(request.shard);
     // The shard may have changed while the job was waiting.
     if (!bounds || request.from < bounds->start || request.from >= bounds->next ||
-        !continues(request, *bounds)) {
+        !request.after_matches) {
       request.search = nullptr;
       read(request, std::move(each.reply));
       continue;
@@ -487,7 +516,7 @@ void ShardReader::finish_search(PlannedSearch& step) {
 }
 
 void ShardReader::resume_search(std::uint64_t ticket) {
-  if (auto queued = queued_searches_.extract(ticket)) search(std::move(queued.mapped()));
+  if (auto queued = queued_searches_.extract(ticket)) admit_search(std::move(queued.mapped()));
 }
 
 ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest& request,
@@ -716,7 +745,7 @@ void ShardReader::try_advance_closed_time(const Now& now) {
 
 void ShardReader::stop() {
   stopping_ = true;
-  for (auto& [ticket, reads] : std::exchange(queued_searches_, {})) search(std::move(reads));
+  for (auto& [ticket, reads] : std::exchange(queued_searches_, {})) admit_search(std::move(reads));
   for (const ShardKey shard : parked_shards()) wake(shard);
 }
 

@@ -27,10 +27,12 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/group/footer_loader.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -142,11 +144,17 @@ class ShardReader {
     net::Grant slot;
   };
 
+  // Implements read(), with the footers that earlier attempts have loaded.
+  void try_read(const ReadRequest& request, Reply<ReadOutcome> reply, storage::FooterSet footers);
+  // Continues search() once the positions of the readers have been compared with the log.
+  void admit_search(std::vector<PendingRead> reads);
+
   // Replies to a read that has caught up with its shard, or parks it until something changes.
   void read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
                          Reply<ReadOutcome> reply);
   // Returns false if the record before `from` is not the one that the reader knows.
-  [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
+  [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds,
+                               storage::FooterSet& footers) const;
   void park(const ReadRequest& request, Reply<ReadOutcome> reply, net::Grant slot);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
   void fetch_compacted(const ReadRequest& request, const ShardBounds& bounds,
@@ -226,6 +234,7 @@ class ShardReader {
   // Rate limiter state: the time until which the closed-time entries so far use up
   // kClosedTimeEntriesPerSecond.
   MonotonicTime close_budget_until_;
+  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

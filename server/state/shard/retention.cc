@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <optional>
 
 #include "net/peer/peer_message.h"
@@ -36,7 +37,10 @@ std::optional<Offset> end_above(std::uint64_t bytes, const SizeView& view) {
   Offset low = view.start;
   Offset high = view.next;
   while (low < high) {
-    const Offset middle = low + (high - low) / 2;
+    // Find the segment first. Otherwise most steps would load the footer of another one.
+    const auto first = std::ranges::lower_bound(view.segment_ends, low);
+    const auto ends = std::distance(first, std::ranges::lower_bound(view.segment_ends, high));
+    const Offset middle = ends > 0 ? first[ends / 2] : low + (high - low) / 2;
     const auto below = view.bytes_below(middle);
     if (!below) return std::nullopt;
     if (*below > bytes) {

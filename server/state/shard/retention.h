@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <vector>
 
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
@@ -44,6 +45,8 @@ struct SizeView {
   std::function<std::optional<std::uint64_t>(Offset)> bytes_below;
   // Returns the append time of the entry that contains an offset.
   std::function<std::optional<WallTime>(Offset)> time_at;
+  // The offsets at which segments end, ascending. For these, bytes_below() needs no further footer.
+  std::vector<Offset> segment_ends{};
 };
 
 // Measures a range of a shard for the metadata leader, which enforces the size limit of the whole

@@ -628,6 +628,27 @@ TEST_F(EvictionTest, LeaderWithStaleMetadataDoesNotApplyOldRetention) {
   EXPECT_EQ(start("app"), 5U);
 }
 
+TEST_F(EvictionTest, RetentionWaitsForAFooterAndThenObeysTheCurrentSetting) {
+  serve();
+  create("app", kNever);
+  set_retention("app", kMinute);
+  advance(3 * kSecond);
+  // The first segment is sealed with records of both ages.
+  append("app", 5);
+  advance(50 * kSecond);
+  append("app", 30);
+  cluster->node(0).world.hold_reads(true);
+  advance(20 * kSecond);
+  EXPECT_EQ(start("app"), 0U);
+  set_retention("app", kHour);
+  cluster->node(0).world.hold_reads(false);
+  advance(kRound);
+  EXPECT_EQ(start("app"), 0U);
+  set_retention("app", kMinute);
+  advance(kRound);
+  EXPECT_EQ(start("app"), 5U);
+}
+
 TEST_F(EvictionTest, EachCauseIsReportedAtOnceAndThenHourly) {
   serve();
   const auto audited = std::make_shared<std::vector<std::string>>();

@@ -15,6 +15,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/segmented_log.h"
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
@@ -53,7 +54,13 @@ std::string difference_of_seek(const SegmentedLog& log, const LogModel& model, S
         start != model.starts.end() && header.base_offset + header.record_count <= start->second;
     if (!trimmed && !alive) alive = header.base_offset;
   }
-  const auto found = log.find_time(shard, time);
+  FooterSet footers;
+  auto found = log.find_time(shard, time, footers);
+  if (footers.incomplete()) {
+    footers.load();
+    found = log.find_time(shard, time, footers);
+  }
+  if (footers.incomplete()) return "a seek needed two footers";
   if (alive && !found) return "a seek found nothing";
   if (alive && *found > *alive) return "a seek landed too late";
   if (found && (!first || *found < *first)) return "a seek landed too early";

@@ -24,9 +24,11 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment.h"
 #include "tests/storage/log_fixture.h"
 
 namespace lignum::storage {
@@ -213,6 +215,30 @@ TEST_F(Segmented, AccountsReadNoFileAndNeverOverstateLiveBytes) {
     live -= frame_bytes(kEntryHeaderBytes, entry.payload.size());
   }
   EXPECT_EQ(disk_.faults_injected(), 0U);
+}
+
+TEST_F(Segmented, LookupsReadNoFileAndKeepMoreFootersThanTheCache) {
+  constexpr std::size_t kSealed = FooterCache::kFootersMax + 2;
+  for (std::size_t i = 0; i < kSealed; ++i) fill_segment(shard_key(0));
+  const Log& log = world_.log();
+  FooterSet footers;
+  for (std::size_t loads = 0; loads <= kSealed; ++loads) {
+    if (loads > 0) footers.load();
+    disk_.fail({.op = jepsen::DiskOp::kRead, .span = jepsen::FaultSpan::kUntilCleared});
+    for (const auto& [index, entry] : world_.model.entries) {
+      const EntryHeader& batch = entry.header;
+      const auto offset = log.find_time(batch.shard, batch.append_time, footers);
+      const auto time = log.append_time_at(batch.shard, batch.base_offset, footers);
+      const Index next = log.index_at(batch.append_time, footers);
+      if (footers.incomplete()) break;
+      EXPECT_EQ(offset, batch.base_offset);
+      EXPECT_EQ(time, batch.append_time);
+      EXPECT_EQ(next, index.next());
+    }
+    EXPECT_EQ(disk_.faults_injected(), 0U);
+    disk_.clear_faults();
+    ASSERT_EQ(footers.incomplete(), loads < kSealed);
+  }
 }
 
 class Cleaning : public Segmented {

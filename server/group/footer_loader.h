@@ -1,0 +1,60 @@
+#pragma once
+
+// Loads footers on Pool::kRead for the lookups that a group makes in its log.
+
+#include <cstddef>
+#include <functional>
+#include <utility>
+
+#include "raft/base/error.h"
+#include "server/base/env.h"
+#include "server/group/requests.h"
+#include "server/replica/replica.h"
+#include "storage/log/footer_set.h"
+
+namespace lignum::server {
+
+// Only the read leaves the reactor. The caller then starts over with the current state, so no
+// decision combines a lookup with a shard that has changed since.
+//
+// Used on the group's reactor. The completions run exactly once. They receive kOverloaded if the
+// pool is full, and kShuttingDown if the replica was retired or the loader destroyed, so after an
+// error they must not assume that the loader's owner still exists.
+class FooterLoader {
+ public:
+  using Loaded = std::move_only_function<void(Result<storage::FooterSet>)>;
+  // A step must have no effect if it leaves `footers` incomplete, because it is then repeated.
+  using Step = std::move_only_function<void(std::size_t index, storage::FooterSet& footers)>;
+
+  FooterLoader(const Replica& replica, Env& env) : replica_(replica), env_(env) {}
+
+  // Passes the set, which must be incomplete, to `done` once it has its missing footer.
+  void load(storage::FooterSet footers, Loaded done) const;
+  // Like load(), for a request: calls `again(reply, footers)`, or replies with the error.
+  template <class T, class Again>
+  void retry(storage::FooterSet footers, Reply<T> reply, Again again) const {
+    load(std::move(footers), [reply = std::move(reply),
+                              again = std::move(again)](Result<storage::FooterSet> loaded) mutable {
+      if (!loaded) return reply(refuse(loaded.error()));
+      again(std::move(reply), *std::move(loaded));
+    });
+  }
+  // Runs `step` for each index below `count` in order, and then `done`. If no footer is missing,
+  // all that happens within this call. After an error, the remaining steps are skipped.
+  void for_each(std::size_t count, Step step, WorkDone done) const;
+
+ private:
+  struct Loop {
+    std::size_t next = 0;
+    std::size_t count = 0;
+    Step step;
+    WorkDone done;
+  };
+  void resume(Loop loop, storage::FooterSet footers) const;
+
+  const Replica& replica_;
+  Env& env_;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server
