@@ -44,6 +44,7 @@
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/checksums.h"
 #include "storage/io/file.h"
+#include "storage/io/reactor_reads.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 
@@ -398,7 +399,10 @@ bool Replica::apply_one(const Entry& entry, const Hash128& chain) {
 bool Replica::replay(Index to) {
   while (applied_.id.index < to) {
     auto plan = log_->read(applied_.id.index.next(), to, kReplayBytes);
-    auto entries = plan->run();
+    auto entries = [&plan] {
+      const auto scope = storage::ReadScope::exception(storage::ReactorRead::kReplay);
+      return plan->run();
+    }();
     if (!entries && is_shortage(entries.error())) {
       apply_waits_ = true;
       wake_by(env_.now().monotonic + tick_);

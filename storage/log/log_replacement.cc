@@ -15,6 +15,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
+#include "storage/io/reactor_reads.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
@@ -151,6 +152,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   const bool in_sealed = !in_active && (*gone)->record().before.id.index != last_kept;
   Cut point;
   if (in_active || in_sealed) {
+    const auto scope = ReadScope::exception(ReactorRead::kTruncation);
     TRY_ASSIGN(found, in_active
                           ? cut_point(*contents_.active(), contents_.active_index, last_kept)
                           : sealed_cut_point(*contents_.footers, *std::prev(gone), last_kept));

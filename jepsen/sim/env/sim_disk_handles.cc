@@ -19,6 +19,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
+#include "storage/io/reactor_reads.h"
 
 namespace lignum::jepsen {
 
@@ -40,6 +41,8 @@ class SimFile final : public storage::File {
   SimFile& operator=(const SimFile&) = delete;
 
   Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
+    // An error could go unnoticed, because the server tolerates failed reads.
+    CHECK(storage::ReadScope::allows_reads());
     return world_->read(*inode_, access_.path, position, out);
   }
   Result<void> write_at(std::uint64_t position, Bytes data) override {

@@ -17,6 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
+#include "storage/io/reactor_reads.h"
 
 namespace lignum::jepsen {
 
@@ -72,6 +73,7 @@ void SimThreadPools::start(Queue& queue) {
 }
 
 void SimThreadPools::run(Queue& queue, Job job) {
+  const auto scope = storage::ReadScope::simulate(/*serving_reactor=*/false);
   Result<void> outcome = job.work();
   job.work = nullptr;
   --queue.running;

@@ -53,6 +53,7 @@
 #include "storage/io/data_layout.h"
 #include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
+#include "storage/io/reactor_reads.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
 
@@ -334,7 +335,10 @@ void SimNode::run(EventQueue::Action action) {
     deferred_.push_back(std::move(action));
     return;
   }
-  action();
+  {
+    const auto scope = storage::ReadScope::simulate(/*serving_reactor=*/state_ == State::kServing);
+    action();
+  }
   settle();
 }
 
@@ -477,6 +481,8 @@ void SimNode::set_pace(const DiskLatency& pace) {
 void SimNode::send(net::PeerMessage message) {
   if (server::GroupHost* const running = host())
     message.feature_level = running->router().feature_level();
+  // The checkers compare the message with what is on the disk.
+  const auto scope = storage::ReadScope::simulate(/*serving_reactor=*/false);
   watcher_.on_send(*this, message);
   if (const auto* const raft = std::get_if<raft::Message>(&message.body)) {
     world_.trace_event(TraceKind::kSend, number_, message.group.value(), raft->body.index(), [&] {

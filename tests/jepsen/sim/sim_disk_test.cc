@@ -18,6 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
+#include "storage/io/reactor_reads.h"
 #include "tests/support/errc_of.h"
 
 namespace lignum::jepsen {
@@ -290,6 +291,19 @@ TEST(SimDisk, FullDiskRecoversWhenSpaceIsFreed) {
   EXPECT_TRUE(b->write_at(0, filled(600, 'y')));
   disk.set_capacity(2000);
   EXPECT_EQ(root->free_bytes(), 1400U);
+}
+
+TEST(SimDisk, ReadFromAServingReactorAborts) {
+  SimDisk disk;
+  const auto root = disk.root();
+  made(*root, "a");
+  const auto file = *root->open("a", OpenMode::kRead);
+  const auto turn = storage::ReadScope::simulate(/*serving_reactor=*/true);
+  {
+    const auto scope = storage::ReadScope::exception(storage::ReactorRead::kReplay);
+    EXPECT_TRUE(file->read_at(0, {}));
+  }
+  EXPECT_DEATH(EXPECT_TRUE(file->read_at(0, {})), "allows_reads");
 }
 
 TEST(SimDisk, DirectIoRequiresAlignment) {
