@@ -44,7 +44,6 @@ lignum_library(lignum_segment_format
   SOURCES
     log/frame_codec.cc
     log/segment_index.cc
-    log/footer_set.cc
   PUBLIC lignum_formats
   PRIVATE fmt::fmt)
 
@@ -88,6 +87,7 @@ lignum_library(lignum_log
     log/log_replacement.cc
     log/staged_log.cc
     log/corruption_map.cc
+    log/footer_set.cc
     log/segment.cc
     log/segment_builder.cc
     log/space_ledger.cc
