@@ -257,12 +257,16 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
           ? shard.start
           : std::clamp(log.find_time(key, cut + Duration(1), footers).value_or(shard.next),
                        shard.start, shard.next);
+  // If a footer is unreadable or does not fit into the set, `start` may be too low. The records up
+  // to the cut would then count again, and the stream would lose others in their place.
+  const bool past_cut =
+      cut == WallTime() || start == shard.next || log.append_time_at(key, start, footers) > cut;
   const storage::ShardBytes gone = log.shard_bytes_below(key, start, footers);
   SizeView view{.start = start,
                 .next = shard.next,
                 .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
                   const auto below = log.shard_bytes_below(key, offset, footers);
-                  if (!below.exact || !gone.exact) return std::nullopt;
+                  if (!past_cut || !below.exact || !gone.exact) return std::nullopt;
                   return below.bytes - std::min(below.bytes, gone.bytes);
                 },
                 .time_at = [&](Offset offset) { return log.append_time_at(key, offset, footers); }};
@@ -270,8 +274,6 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
     view.segment_ends.push_back(part.end);
   }
   auto size = measure_shard(sizes_.retained(key, limit), view);
-  // Without the footer, `start` may be too low. The records up to the cut would then count again,
-  // and the stream would lose others in their place.
   if (footers.incomplete()) return shard.start;
   sizes_.report({.key = key, .cut = cut, .size = std::move(size)}, limit, now.monotonic);
   return start;
