@@ -196,7 +196,7 @@ void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBat
                   [this, alive = lifetime_.flag(), request, to,
                    reply = std::move(reply)](Result<Items> items) mutable {
                     if (!items) return reply(refuse(items.error()));
-                    if (!*alive)
+                    if (!*alive || replica_.retired())
                       return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
                     finish(request, std::move(*items), to, std::move(reply));
                   });
