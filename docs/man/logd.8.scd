@@ -204,7 +204,8 @@ rejected.
 *--limits-disk* _AMOUNT_ (*LOGD_LIMITS_DISK*, _limits.disk_)
 	Disk space that the logs may take: a percentage of the file system, such as 80%, a size, or off.
 	Above it, the oldest records of the streams that allow eviction are deleted on all replicas. Files
-	of other programs do not count. Default: off.
+	of other programs do not count. Preallocated segments and internal streams count only if the file
+	system has no room for them above the limit. Default: off.
 
 *--outbound-allow* _NETWORKS_ (*LOGD_OUTBOUND_ALLOW*, _outbound.allow_)
 	The loopback, private and link-local networks in which the node may reach

@@ -51,7 +51,10 @@ std::uint64_t DiskLimit::highest_for(std::uint64_t capacity) {
 void DiskLimit::set(const Size& size) {
   CHECK(size.limit > 0);
   const MutexLock lock(mutex_);
-  if (size.limit != size_.limit) plan_ = {};
+  if (size.limit != size_.limit) {
+    plan_ = {};
+    room_taken_ = false;
+  }
   size_ = size;
   is_set_ = true;
 }
@@ -60,9 +63,9 @@ storage::DiskLimitPolicy DiskLimit::report_usage(GroupId group, const Usage& usa
                                                  std::size_t groups, MonotonicTime now) {
   const MutexLock lock(mutex_);
   Report& report = reports_[group];
-  used_ = used_ - report.usage.bytes + usage.bytes;
   report.usage = usage;
   report.at = now;
+  add_up_reports();
   const bool above = used_ > size_.limit;
   if (!above) {
     report.forecast.reset();
@@ -72,6 +75,25 @@ storage::DiskLimitPolicy DiskLimit::report_usage(GroupId group, const Usage& usa
   const std::uint64_t share =
       std::max<std::uint64_t>(size_.limit / std::max<std::size_t>(groups, 1), 1);
   return {.segment_bytes_max = size_.space.segment_bytes(share), .above_limit = above};
+}
+
+std::uint64_t DiskLimit::exempt_part(std::uint64_t overhead) const {
+  // Unlike a temporary file, the overhead stays, so the room for it must be known to exist.
+  return size_.capacity == 0 || room_taken_ ? 0 : std::min(overhead, room_above_limit(size_));
+}
+
+void DiskLimit::add_up_reports() {
+  std::uint64_t bytes = 0;
+  std::uint64_t overhead = 0;
+  bool full = false;
+  for (const auto& [group, report] : reports_) {
+    bytes += report.usage.bytes;
+    overhead += report.usage.overhead_bytes;
+    full = full || report.usage.disk_full;
+  }
+  // Groups report forecasts only above the limit, and make_plan() needs them to judge a full disk.
+  exempt_ = full ? 0 : exempt_part(overhead);
+  used_ = bytes - exempt_;
 }
 
 void DiskLimit::update_pacing(MonotonicTime now) {
@@ -95,15 +117,18 @@ void DiskLimit::update_pacing(MonotonicTime now) {
 
 void DiskLimit::report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now) {
   const MutexLock lock(mutex_);
-  reports_.at(group).forecast = std::move(forecast);
+  Report& report = reports_.at(group);
+  report.forecast_overhead = std::min(report.usage.overhead_bytes, forecast.accounts.live);
+  report.forecast = std::move(forecast);
   plan_ = make_plan(now);
+  // If the logs themselves have filled the disk, the room returns when they shrink.
+  if (plan_.stuck && used_ < highest_limit(size_)) room_taken_ = true;
 }
 
 void DiskLimit::forget(GroupId group) {
   const MutexLock lock(mutex_);
-  const auto report = reports_.extract(group);
-  if (report.empty()) return;
-  used_ -= report.mapped().usage.bytes;
+  if (reports_.erase(group) == 0) return;
+  add_up_reports();
   plan_ = {};
 }
 
@@ -117,7 +142,7 @@ std::optional<WallTime> DiskLimit::horizon(GroupId group) const {
 std::uint64_t DiskLimit::compression_allowance() const {
   if (size_.capacity == 0) return size_.limit / 8;
   const std::uint64_t usable = usable_disk_bytes(size_);
-  return std::min(size_.limit / 8, (usable - std::min(usable, size_.limit)) / 2);
+  return std::min(size_.limit / 8, (usable - std::min(usable, size_.limit + exempt_)) / 2);
 }
 
 DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
@@ -125,6 +150,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   bool full = false;
   std::uint64_t about_to_be_freed = ledger_->reserved_bytes();
   std::uint64_t unmeasured = 0;
+  std::uint64_t overhead = 0;
   std::vector<std::pair<storage::SpaceForecast::Step, GroupId>> steps;
   for (const auto& [group, report] : reports_) {
     const bool silent = report.at + kSilent < now;
@@ -136,6 +162,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     const storage::SpaceForecast& forecast = *report.forecast;
     plan.accounts += forecast.accounts;
     unmeasured += forecast.unmeasured_bytes;
+    overhead += report.forecast_overhead;
     plan.protected_bytes += forecast.protected_bytes;
     plan.young_bytes += forecast.young_bytes;
     if (silent) continue;
@@ -151,10 +178,11 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   // Other files may have taken the room above the limit. A log learns of freed space only when it
   // retries, so the disk must stay full for a while.
   if (full && about_to_be_freed == 0) plan.full_since = plan_.full_since.value_or(now);
-  const bool stuck = plan.full_since && now >= *plan.full_since + kWarningDelay;
-  const std::uint64_t room = stuck ? 0 : room_above_limit(size_);
+  plan.stuck = plan.full_since && now >= *plan.full_since + kWarningDelay;
+  const std::uint64_t exempt = plan.stuck ? 0 : exempt_part(std::min(overhead, plan.accounts.live));
+  const std::uint64_t room = plan.stuck ? 0 : room_above_limit(size_) - exempt;
   plan.unfitting_bytes = temporary - std::min(temporary, room);
-  std::uint64_t expected = plan.accounts.live + plan.unfitting_bytes;
+  std::uint64_t expected = plan.accounts.live + plan.unfitting_bytes - exempt;
   if (expected <= size_.limit) return plan;
   std::ranges::sort(steps, {},
                     [](const auto& each) { return std::pair(each.first.horizon, each.second); });

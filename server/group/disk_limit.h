@@ -9,6 +9,10 @@
 // the disk space of deleted records some time after their deletion. Only live bytes
 // (storage::SpaceAccounts) cause an eviction (invariant E5). If compression falls behind, appends
 // are paced instead.
+//
+// The overhead is the part of the live bytes that eviction cannot free and that is no user's
+// history: the segments for new records, and the internal streams. It counts toward the limit only
+// as far as the file system has no room for it above the limit.
 
 #include <atomic>
 #include <cstddef>
@@ -70,7 +74,8 @@ class DiskLimit {
 
   struct Usage {
     std::uint64_t bytes = 0;
-    // See storage::Log::compressible_bytes().
+    // See the methods of storage::Log with these names.
+    std::uint64_t overhead_bytes = 0;
     std::uint64_t compressible_bytes = 0;
     // True if the log cannot get its next segment for lack of space.
     bool disk_full = false;
@@ -93,6 +98,7 @@ class DiskLimit {
 
   struct Status {
     std::uint64_t limit = 0;
+    // The bytes that count toward the limit.
     std::uint64_t used = 0;
     // Why eviction cannot bring the node below the limit. Empty if it can.
     std::string warning;
@@ -106,6 +112,8 @@ class DiskLimit {
     Usage usage{};
     MonotonicTime at{};
     std::optional<storage::SpaceForecast> forecast{};
+    // The overhead at the time of the forecast.
+    std::uint64_t forecast_overhead = 0;
   };
   // What the forecasts call for.
   struct Plan {
@@ -119,8 +127,13 @@ class DiskLimit {
     std::uint64_t unfitting_bytes = 0;
     // Since when the disk has been full without a job that is about to free space.
     std::optional<MonotonicTime> full_since{};
+    // True once that has lasted kWarningDelay.
+    bool stuck = false;
   };
 
+  // Returns how much of `overhead` does not count toward the limit.
+  [[nodiscard]] std::uint64_t exempt_part(std::uint64_t overhead) const REQUIRES(mutex_);
+  void add_up_reports() REQUIRES(mutex_);
   // Returns an empty plan until every group that is not silent has a forecast.
   [[nodiscard]] Plan make_plan(MonotonicTime now) const REQUIRES(mutex_);
   // Returns the size up to which the backlog is no reason to pace appends.
@@ -138,8 +151,12 @@ class DiskLimit {
   mutable Mutex mutex_;
   Size size_ GUARDED_BY(mutex_);
   std::map<GroupId, Report> reports_ GUARDED_BY(mutex_);
-  // The sum of the reports.
+  // The sum of the reports: the bytes that count toward the limit, and those that do not.
   std::uint64_t used_ GUARDED_BY(mutex_) = 0;
+  std::uint64_t exempt_ GUARDED_BY(mutex_) = 0;
+  // True if other files have been found to take the room above the limit. Using that room again
+  // would fill the disk after each eviction, so this lasts until the limit changes.
+  bool room_taken_ GUARDED_BY(mutex_) = false;
   Plan plan_ GUARDED_BY(mutex_);
   // The backlog for which appends are paced; 0 if they are not.
   std::uint64_t paced_backlog_ GUARDED_BY(mutex_) = 0;

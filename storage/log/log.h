@@ -383,6 +383,12 @@ class Log {
   virtual void set_disk_limit_policy(const DiskLimitPolicy& /*policy*/) {}
   // Returns Usage::disk_bytes plus the preallocated next segment. Reads no file.
   [[nodiscard]] virtual std::uint64_t disk_bytes() const { return 0; }
+  // Returns an upper bound for the live bytes that are in the active and the spare segment, or that
+  // belong to one of `internal_streams`. Reads no file.
+  [[nodiscard]] virtual std::uint64_t overhead_bytes(
+      std::span<const StreamId> /*internal_streams*/) const {
+    return 0;
+  }
   // Returns the part of the backlog that take_idle(applied) will work off without further entries,
   // and which is therefore safe for appends to wait for. Reads no file.
   [[nodiscard]] virtual std::uint64_t compressible_bytes(Index /*applied*/) const { return 0; }

@@ -562,11 +562,8 @@ SpaceAccounts LogCleaner::accounts_of(const Segment& segment, std::uint64_t live
     if (summary == segment.shards().end()) continue;
     copied += summary->second.bytes - segment.bytes_below(shard, from).least;
   }
-  // A copy may compress far worse than the records around it. Its proportional share could then be
-  // too low, and the rest would count as live and cause an eviction. So assume the worst.
-  const std::uint64_t share =
-      segment.disk_bytes() * copied / std::max<std::uint64_t>(segment.entry_bytes(), 1);
-  accounts.temporary = std::min(kept, std::max(copied, share));
+  // If the estimate were too low, the rest of the copy would count as live and cause an eviction.
+  accounts.temporary = std::min(kept, segment.disk_share_max(copied));
   accounts.live = kept - accounts.temporary;
   return accounts;
 }

@@ -141,6 +141,13 @@ ByteEstimate Segment::bytes_below(ShardKey shard, Offset offset) const {
           .most = likely + std::min(summary.error, high->before - likely)};
 }
 
+// The entries may compress far worse than those around them, so their proportional share is a bound
+// only if the segment is plain.
+std::uint64_t Segment::disk_share_max(std::uint64_t plain_bytes) const {
+  const std::uint64_t share = disk_bytes() * plain_bytes / std::max<std::uint64_t>(entry_bytes_, 1);
+  return std::min(disk_bytes(), std::max(plain_bytes, share));
+}
+
 void Segment::seal(const SegmentRecord& record, std::shared_ptr<const SegmentIndex> index) {
   record_ = record;
   entry_bytes_ = 0;

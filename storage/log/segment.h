@@ -147,6 +147,9 @@ class Segment {
   [[nodiscard]] const std::string& path() const { return path_; }
   // The shards that have batches in this segment. Empty until seal().
   [[nodiscard]] const std::map<ShardKey, ShardSummary>& shards() const { return shards_; }
+  // Returns an upper bound for the part of disk_bytes() that `plain_bytes` of the entries of a
+  // sealed segment take.
+  [[nodiscard]] std::uint64_t disk_share_max(std::uint64_t plain_bytes) const;
   // The total size of the frames that hold entries; 0 until seal().
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
   // Returns the size of the shard's batches that end at or below `offset`. Reads no file. The

@@ -136,6 +136,23 @@ SpaceAccounts SegmentedLog::unsealed_accounts() const {
   return accounts;
 }
 
+std::uint64_t SegmentedLog::overhead_bytes(std::span<const StreamId> internal_streams) const {
+  std::uint64_t bytes = unsealed_accounts().live;
+  for (const SegmentPtr& segment : contents_.segments) {
+    if (!segment->record().sealed || is_backlog(*segment, files_.options)) continue;
+    const auto& shards = segment->shards();
+    std::uint64_t plain = 0;
+    for (const StreamId stream : internal_streams) {
+      for (auto each = shards.lower_bound({.stream = stream, .shard = ShardNumber(0)});
+           each != shards.end() && each->first.stream == stream; ++each) {
+        plain += each->second.bytes;
+      }
+    }
+    bytes += segment->disk_share_max(plain);
+  }
+  return bytes;
+}
+
 bool SegmentedLog::admits_records(std::size_t pending_bytes) const {
   // With or without a limit, a nearly full disk gets one more segment for each that is compressed.
   // A new replica would otherwise fill it with plain segments, and the other groups would suffer.

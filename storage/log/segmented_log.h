@@ -242,6 +242,8 @@ class SegmentedLog final : public Log {
   }
   void set_disk_limit_policy(const DiskLimitPolicy& policy) override { files_.disk_limit = policy; }
   [[nodiscard]] std::uint64_t disk_bytes() const override;
+  [[nodiscard]] std::uint64_t overhead_bytes(
+      std::span<const StreamId> internal_streams) const override;
   [[nodiscard]] std::uint64_t compressible_bytes(Index applied) const override {
     return idle_.compressible_bytes(applied);
   }

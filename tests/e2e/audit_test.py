@@ -308,6 +308,23 @@ class Protection(Case):
         self.assertIsNone(first_refusal(ben, 5))
         self.assertIsNone(first_refusal(ada, 250))
 
+    def test_events_evict_no_records(self):
+        node = self.start("node", "--limits-disk", "16MiB", "--compress-segments=false", "--search-index=false")
+        ada = node.add_user("ada", "--admin")
+        node.logctl("streams", "create", "app", "--evict", "after:0s")
+        for _ in range(25):
+            node.logctl("append", "app", stdin=("x" * 9999 + "\n") * 50)
+        rule = {"name": "rule", "streams": ["app"], "paused": True}
+        self.assertLess(self.http(node, ada, "POST", "/v1/alerts", json.dumps(rule))[0], 300)
+        # With these 8 MiB of events, even the sealed segments exceed the limit.
+        connection = node.native(ada)
+        for number in range(1200):
+            body = json.dumps({"annotations": {"a": f"{number:04}" * 900}})
+            wait_for(lambda: not failure_of(connection, {ALERTS: {1: CHANGE_RULE, 3: "rule", 4: body}}))
+        self.verified_head(node)
+        self.assertLess(json.loads(node.logctl("stat", "-o", "json"))["disk_limit"]["used_bytes"], 16 << 20)
+        self.assertEqual(int(node.logctl("count", "app")), 1250)
+
     def test_reading_needs_the_exact_name(self):
         node = self.start()
         node.add_user("ada", "--admin")

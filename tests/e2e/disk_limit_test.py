@@ -85,7 +85,7 @@ class Limit(NodeCase):
         stat = self.logctl_json("stat")[0]
         self.assertLessEqual(stat["disk_limit"]["used_bytes"], 16 << 20)
         self.assertNotIn("warning", stat["disk_limit"])
-        self.assertTrue(4 << 20 < stat["disk_accounts"]["live_bytes"] <= 16 << 20, stat["disk_accounts"])
+        self.assertTrue(4 << 20 < stat["disk_accounts"]["live_bytes"] <= 24 << 20, stat["disk_accounts"])
         self.assertIn(" MiB live, 0 B waiting for compression, ", self.logctl("stat"))
         self.assertGreater(stat["evicted_records"], 0)
 

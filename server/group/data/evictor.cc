@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/client/call.h"
 #include "net/peer/peer_message.h"
@@ -18,6 +19,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/base/stream_validation.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/disk_limit.h"
 #include "server/group/trim_cause.h"
@@ -27,6 +29,20 @@
 #include "storage/log/log.h"
 
 namespace lignum::server {
+
+namespace {
+
+// Returns the streams that a user can make the nodes write to without any write permission.
+std::vector<StreamId> internal_streams_of(const net::RoutingTable* table) {
+  std::vector<StreamId> streams;
+  if (table == nullptr) return streams;
+  for (const auto name : {kAuditStream, kAlertsStream}) {
+    if (const net::StreamRoute* const stream = table->find(name)) streams.push_back(stream->id);
+  }
+  return streams;
+}
+
+}  // namespace
 
 Evictor::Evictor(Deps deps) : deps_(std::move(deps)) {}
 
@@ -56,6 +72,8 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
   const auto& error = replica.log().prepare_error();
   const DiskLimit::Usage usage{
       .bytes = replica.log().disk_bytes(),
+      .overhead_bytes =
+          replica.log().overhead_bytes(internal_streams_of(deps_.router.table().get())),
       .compressible_bytes = replica.log().compressible_bytes(replica.applied().index),
       .disk_full = error && error->code() == Errc::kNoSpace,
       .job_error = std::string(deps_.maintenance.last_error(now.monotonic))};

@@ -205,6 +205,19 @@ TEST_F(EvictionTest, NothingIsEvictedWithoutLimitOrBelowIt) {
   EXPECT_EQ(start("app"), 0U);
 }
 
+TEST_F(EvictionTest, SegmentsForNewRecordsEvictNothing) {
+  serve();
+  create("app", 0);
+  append("app", 100);
+  limit().set({.limit = (usage().segments - 1) * kSegment, .capacity = 100 * kLimit});
+  advance(kRound);
+  EXPECT_EQ(start("app"), 0U);
+  EXPECT_EQ(used(), limit().status().limit);
+  append("app", 30);
+  advance(kRound);
+  EXPECT_GT(start("app"), 0U);
+}
+
 TEST_F(EvictionTest, OldestRecordsOfAllGroupsGoFirst) {
   serve(1, 2);
   create("app", 0, 2);
@@ -770,6 +783,27 @@ TEST(DiskLimitTest, WorkInProgressCountsOnlyIfTheFileSystemCannotHoldIt) {
       EXPECT_EQ(limit.horizon(kGroup).has_value(), capacity == 11 * kGiB);
     }
   }
+}
+
+TEST(DiskLimitTest, OverheadCountsOnlyIfTheFileSystemCannotHoldIt) {
+  constexpr std::uint64_t kGiB = std::uint64_t{1} << 30;
+  DiskLimit limit;
+  limit.set({.limit = 8 * kGiB, .capacity = 10 * kGiB});
+  MonotonicTime now;
+  const auto evicts = [&](std::uint64_t overhead, bool disk_full) {
+    now += DiskLimit::kWarningDelay;
+    const std::uint64_t bytes = 8 * kGiB + overhead;
+    static_cast<void>(limit.report_usage(
+        kGroup, {.bytes = bytes, .overhead_bytes = overhead, .disk_full = disk_full}, 1, now));
+    limit.report_forecast(kGroup, {.accounts = {.live = bytes}, .steps = {{.bytes = kGiB}}}, now);
+    return limit.horizon(kGroup).has_value();
+  };
+  EXPECT_TRUE(evicts(2 * kGiB, false));
+  EXPECT_FALSE(evicts(kGiB, false));
+  // Other files have taken the room, which the node believes only once that has lasted.
+  EXPECT_FALSE(evicts(kGiB, true));
+  EXPECT_TRUE(evicts(kGiB, true));
+  EXPECT_TRUE(evicts(kGiB, false));
 }
 
 TEST(DiskLimitTest, CopyCountsOnceTheDiskHasStayedFull) {
