@@ -64,7 +64,7 @@ std::string_view change_of(const wire::UsersRequest& users) {
     case wire::UsersRequest::kRemoveProvider:
       return "remove provider";
     case wire::UsersRequest::kLogIn:
-      return "create session";
+      return kCreateSessionAction;
     case wire::UsersRequest::kLogOut:
       return "logout";
     case wire::UsersRequest::CHANGE_NOT_SET:

@@ -183,12 +183,11 @@ schema::AuditEvent AuditLog::event_of(const Caller& caller, const wire::Origin& 
 
 // ---------------------------------------------------------------- quotas
 
-std::uint64_t AuditLog::quota_rate(const schema::AuditEvent& event) const {
-  const std::string& name = event.user();
-  if (name == Caller::kNode || name == Caller::kToken) return 0;
+std::uint64_t AuditLog::quota_rate(const std::string& account) const {
+  if (account == Caller::kNode || account == Caller::kToken) return 0;
   // Administrators can delete every stream anyway, and so can all clients until there are users.
   const auto users = router_.users();
-  const auto user = users->find(name);
+  const auto user = users->find(account);
   const bool is_admin = user != users->end() && user->second.may(Permission::kAdmin, {});
   return is_admin || users->empty() ? 0 : kQuotaRate;
 }
@@ -199,13 +198,13 @@ Duration AuditLog::quota_delay(const AuditTicket& ticket) {
   if (event.action() == "remove key" || event.action() == "logout") return Duration::zero();
   // The event is charged later, because its details may be incomplete, and because a request that
   // is redirected to the leader stores nothing.
-  return quotas_.admit(event.user(), RateLimits::Flow::kAuditedChanges, quota_rate(event), 0,
-                       router_.now().monotonic);
+  return quotas_.admit(ticket.account, RateLimits::Flow::kAuditedChanges,
+                       quota_rate(ticket.account), 0, router_.now().monotonic);
 }
 
-void AuditLog::charge(RateLimits::Flow flow, const schema::AuditEvent& event) {
-  quotas_.charge(event.user(), flow, quota_rate(event), event.ByteSizeLong(),
-                 router_.now().monotonic);
+void AuditLog::charge(RateLimits::Flow flow, const std::string& account,
+                      const schema::AuditEvent& event) {
+  quotas_.charge(account, flow, quota_rate(account), event.ByteSizeLong(), router_.now().monotonic);
 }
 
 // ---------------------------------------------------------------- changes
@@ -215,6 +214,7 @@ std::shared_ptr<AuditTicket> AuditLog::begin(const Caller& caller, const wire::O
   if (!options_.enabled) return nullptr;
   auto ticket = std::make_shared<AuditTicket>();
   ticket->event = event_of(caller, origin, change);
+  ticket->account = ticket->event.user();
   ticket->without_users = options_.without_users;
   return ticket;
 }
@@ -225,6 +225,12 @@ Respond AuditLog::track_change(Call& call, const AuditedChange& change, Respond 
       change_details(call.request, change.detail, *router_.table(), *router_.users());
   call.audit = begin(call.caller, call.request.origin(),
                      {.action = change.action, .name = change.name, .detail = details});
+  if (call.request.users().has_log_in()) {
+    // The node has no quota, but the person decides how often to log in. This is no valid user
+    // name, so a user who has made too many changes can still log in.
+    const auto& login = call.request.users().log_in();
+    call.audit->account = fmt::format("{} {}", login.provider(), login.subject());
+  }
   return [this, ticket = call.audit, respond = std::move(respond)](ServiceReply reply) mutable {
     finish_change(*ticket, std::move(reply), std::move(respond));
   };
@@ -234,7 +240,7 @@ void AuditLog::finish_change(const AuditTicket& ticket, ServiceReply reply, Resp
   const TicketState state = ticket.state;
   if (state == TicketState::kHandedOver || !is_active()) return respond(std::move(reply));
   if (state == TicketState::kInCommand && !reply.response.create_stream().existed()) {
-    charge(RateLimits::Flow::kAuditedChanges, ticket.event);
+    charge(RateLimits::Flow::kAuditedChanges, ticket.account, ticket.event);
     copier_.wake();
   }
   if (const auto error = net::failure_of(reply.response)) {
@@ -338,7 +344,7 @@ void AuditLog::commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<G
 }
 
 void AuditLog::commit(schema::AuditEvent event, Duration limit, Reply<Done> reply) {
-  charge(RateLimits::Flow::kAuditedChanges, event);
+  charge(RateLimits::Flow::kAuditedChanges, event.user(), event);
   schema::AuditEvents batch;
   *batch.add_events() = std::move(event);
   {
@@ -450,7 +456,9 @@ void AuditLog::admit(const schema::AuditEvent& event, Sender sender) {
   same.clear_via();
   same.set_from(event.from().substr(0, event.from().rfind(':')));
   std::string key = same.SerializeAsString();
-  const bool identified = sender == Sender::kAuthenticated;
+  // Anyone with an account at a provider can cause failed logins in the name of the node.
+  const bool identified =
+      sender == Sender::kAuthenticated && event.action() != kCreateSessionAction;
   std::string_view budget = event.kind() == "query" ? "queries" : "users";
   // A user must not be able to displace the report of a deletion.
   if (event.user() == Caller::kNode) budget = "node";
@@ -458,8 +466,9 @@ void AuditLog::admit(const schema::AuditEvent& event, Sender sender) {
   const MonotonicTime now = router_.now().monotonic;
   // A client without a valid key can claim any name, and must not use up that user's quota.
   constexpr auto kFlow = RateLimits::Flow::kBestEffortEvents;
-  const bool above_quota = identified && quotas_.admit(event.user(), kFlow, quota_rate(event), 0,
-                                                       now) > Duration::zero();
+  const bool above_quota =
+      identified &&
+      quotas_.admit(event.user(), kFlow, quota_rate(event.user()), 0, now) > Duration::zero();
   {
     const MutexLock lock(mutex_);
     end_minute(now);
@@ -477,7 +486,7 @@ void AuditLog::admit(const schema::AuditEvent& event, Sender sender) {
     seen_.emplace(std::move(key), std::move(repeated));
     enqueue(event);
   }
-  if (identified) charge(kFlow, event);
+  if (identified) charge(kFlow, event.user(), event);
 }
 
 void AuditLog::enqueue(schema::AuditEvent event) {

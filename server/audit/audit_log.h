@@ -43,6 +43,9 @@ namespace lignum::server {
 // The protocol in the events of syslog senders, which have no login.
 inline constexpr std::string_view kSyslogProtocol = "syslog";
 
+// The action of a login through single sign-on, which a node requests in its own name.
+inline constexpr std::string_view kCreateSessionAction = "create session";
+
 // What a caller does or attempts: "delete stream", the name of the stream, and the new values or
 // the reason for a refusal. The last two may be empty, and any bytes.
 struct AuditedChange {
@@ -149,9 +152,10 @@ class AuditLog {
   [[nodiscard]] schema::AuditEvent event_of(const Caller& caller, const wire::Origin& origin,
                                             const AuditedChange& what) const;
   [[nodiscard]] std::string clean(std::string_view text, std::size_t bytes_max) const;
-  // Returns the quota of the event's user in bytes per second; 0: no limit.
-  [[nodiscard]] std::uint64_t quota_rate(const schema::AuditEvent& event) const;
-  void charge(RateLimits::Flow flow, const schema::AuditEvent& event) EXCLUDES(mutex_);
+  // Returns the quota of an account in bytes per second; 0: no limit.
+  [[nodiscard]] std::uint64_t quota_rate(const std::string& account) const;
+  void charge(RateLimits::Flow flow, const std::string& account, const schema::AuditEvent& event)
+      EXCLUDES(mutex_);
   void commit_and_proceed(Call call, Respond respond, std::function<void(Call, Respond)> proceed);
   void finish_change(const AuditTicket& ticket, ServiceReply reply, Respond respond);
   // Has the leader commit one event. If that fails, an event that is never refused is queued, and

@@ -33,6 +33,7 @@ from clients.raw import crc32c, pack, text
 FAILURE, ACTS_FOR, GROUP, ORIGIN = 2, 3, 4, 70
 APPEND, CREATE, DELETE, CHANGE, ERASE, AUDIT = 14, 17, 21, 25, 36, 71
 ALERTS, CHANGE_RULE = 65, 3
+USERS, LOG_IN = 31, 81
 TOPIC_AUTHORIZATION_FAILED = 29
 EXIT_NOT_FOUND, EXIT_PERMISSION, EXIT_CORRUPT = 3, 4, 7
 
@@ -307,6 +308,23 @@ class Protection(Case):
         self.assertIn(429, statuses)
         self.assertIsNone(first_refusal(ben, 5))
         self.assertIsNone(first_refusal(ada, 250))
+
+    def test_single_sign_on_has_a_quota_for_each_person(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        issuer = "https://127.0.0.1:1"
+        node.logctl("sso", "add", "id", "--issuer", issuer, "--client-id", "logs")
+        node.logctl("roles", "add", "all", "--read", "app", "--match", "id:sub=*")
+        connection = self.as_node(node)
+
+        def log_in(name):
+            login = {1: "id", 2: issuer, 3: name, 4: name, 5: {1: "sub", 2: "person"}, 6: 1}
+            return failure_of(connection, {ACTS_FOR: "__node", USERS: {LOG_IN: login}}) or ""
+
+        # Each event has more than 600 bytes.
+        self.assertEqual(log_in("e" * 255), "")
+        self.assertTrue(any("quota of audited changes" in log_in("e" * 255) for _ in range(2200)))
+        self.assertEqual(log_in("ben"), "")
 
     def test_events_evict_no_records(self):
         node = self.start("node", "--limits-disk", "16MiB", "--compress-segments=false", "--search-index=false")

@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <string>
 
 #include "net/proto/commands.pb.h"
 
@@ -20,6 +21,8 @@ struct AuditTicket {
   };
 
   schema::AuditEvent event;
+  // The name of the quota that pays for the event; usually its user.
+  std::string account;
   // The event is recorded even if the cluster has no users.
   bool without_users = false;
   std::atomic<State> state = State::kOpen;
