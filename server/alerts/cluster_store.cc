@@ -83,14 +83,15 @@ Result<void> ClusterStore::confirm_metadata() {
   return fail(Errc::kUnavailable, confirmed.error().message());
 }
 
-Result<void> ClusterStore::propose(schema::RuleCommand command,
+Result<void> ClusterStore::propose(schema::RuleCommand command, const std::string& author,
                                    std::shared_ptr<AuditTicket> audit) {
   schema::MetaCommand whole;
   *whole.mutable_rules() = std::move(command);
-  return call_meta([payload = payload_of(whole), audit = std::move(audit)](
+  return call_meta([payload = payload_of(whole), author, audit = std::move(audit)](
                        MetaGroup& meta, MonotonicTime deadline, Reply<Done> reply) mutable {
-    meta.with_audit(std::move(audit),
-                    [&] { meta.change_rules(std::move(payload), deadline, std::move(reply)); });
+    meta.with_audit(std::move(audit), [&] {
+      meta.change_rules(std::move(payload), author, deadline, std::move(reply));
+    });
   });
 }
 

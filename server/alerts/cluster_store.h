@@ -52,8 +52,8 @@ class ClusterStore final : public AlertStore {
   // Waits until this node's metadata includes every change that was committed before the call.
   [[nodiscard]] Result<void> confirm_metadata();
   // Changes the rules or receivers, and waits until this node has applied the change. The event of
-  // `audit`, which may be null, commits with it.
-  [[nodiscard]] Result<void> propose(schema::RuleCommand command,
+  // `audit`, which may be null, commits with it. For `author`, see MetaGroup::change_rules().
+  [[nodiscard]] Result<void> propose(schema::RuleCommand command, const std::string& author,
                                      std::shared_ptr<AuditTicket> audit);
   // Returns the newest events of `rule`, newest first. `is_visible` gets the rule as it was at the
   // time of an event. The read ends with the error of `check`.

@@ -247,7 +247,7 @@ class RuleRequest {
     schema::RuleCommand command;
     command.set_expected_changed_us(rule.changed_us());
     *command.mutable_put_rule() = rule;
-    TRY(deps_.store.propose(std::move(command), audit_));
+    TRY(deps_.store.propose(std::move(command), own_name(), audit_));
     const auto stored = deps_.node.router.rules();
     const auto found = stored->rules.find(name_);
     return rule_json(found == stored->rules.end() ? rule : *found->second, deps_.status(), SIZE_MAX,
@@ -259,7 +259,7 @@ class RuleRequest {
     schema::RuleCommand command;
     command.set_remove_rule(name_);
     command.set_expected_changed_us(rule->changed_us());
-    TRY(deps_.store.propose(std::move(command), audit_));
+    TRY(deps_.store.propose(std::move(command), own_name(), audit_));
     return "{}";
   }
 
@@ -347,13 +347,13 @@ class RuleRequest {
     schema::RuleCommand command;
     if (request_.action() == Action::REMOVE_RECEIVER) {
       command.set_remove_receiver(name_);
-      TRY(deps_.store.propose(std::move(command), audit_));
+      TRY(deps_.store.propose(std::move(command), own_name(), audit_));
       return "{}";
     }
     TRY_ASSIGN(receiver, parse_receiver(name_, request_.json()));
     *(request_.action() == Action::ADD_RECEIVER ? command.mutable_add_receiver()
                                                 : command.mutable_set_receiver()) = receiver;
-    TRY(deps_.store.propose(std::move(command), audit_));
+    TRY(deps_.store.propose(std::move(command), own_name(), audit_));
     // Not an error, because the setting or the host's address can still change.
     const Result<void> permitted = check_outbound_host(deps_.outbound, receiver.url());
     return permitted ? "{}" : warning_json(permitted.error().message());

@@ -901,9 +901,16 @@ void MetaGroup::change_moves(Payload command, MonotonicTime deadline, Reply<Done
       EntryUse::kFreesSpace);
 }
 
-void MetaGroup::change_rules(Payload command, MonotonicTime deadline, Reply<Done> reply) {
-  // Use the reserve, so that a rule can be muted while the disk is full.
-  execute(std::move(command), deadline, std::move(reply), EntryUse::kFreesSpace);
+void MetaGroup::change_rules(Payload command, const std::string& author, MonotonicTime deadline,
+                             Reply<Done> reply) {
+  // Administrators use the reserve, so that a rule can be muted while the disk is full. Any user
+  // can change rules, and could otherwise take the space that is needed to delete a stream.
+  const auto users = state_->users().table();
+  const auto user = users->find(author);
+  const bool is_admin =
+      author.empty() || (user != users->end() && user->second.may(Permission::kAdmin, {}));
+  execute(std::move(command), deadline, std::move(reply),
+          is_admin ? EntryUse::kFreesSpace : EntryUse::kTakesSpace);
 }
 
 void MetaGroup::change_audit(Payload command, MonotonicTime deadline, EntryUse use,

@@ -239,7 +239,9 @@ class MetaGroup final : public Group {
   void change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply);
   // Executes an encoded command that changes alert rules or receivers
   // (server/state/meta/rule_table.h). The errors are those of RuleTable::apply().
-  void change_rules(Payload command, MonotonicTime deadline, Reply<Done> reply);
+  // `author` is the user who requests it; empty for the token, or if there are no users.
+  void change_rules(Payload command, const std::string& author, MonotonicTime deadline,
+                    Reply<Done> reply);
   // The moves of shards between data groups.
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
   // Calls `change`. The first command that it proposes before it returns carries the event of

@@ -22,10 +22,13 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/group/host/group_files.h"
+#include "server/group/meta/meta_group.h"
+#include "server/state/meta/meta_state.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
@@ -357,6 +360,25 @@ TEST_F(FullDisk, OtherSettingsLeaveReserveForChangesOfRetention) {
     const auto answer = node->call(request);
     EXPECT_TRUE(answer && answer->response.has_change_stream()) << hours;
   }
+}
+
+TEST_F(FullDisk, OnlyAdministratorsUseReserveForAlertRules) {
+  fill(0);
+  schema::MetaCommand command;
+  command.mutable_rules()->set_remove_rule(std::string(200, 'x'));
+  const auto change_as = [&](const std::string& author) {
+    const auto code = std::make_shared<Errc>();
+    node->host().router().on_meta([&](MetaGroup& meta) {
+      meta.change_rules(payload_of(command), author, node->world.now.monotonic + kSecond,
+                        [code](const auto& outcome) {
+                          if (!outcome) *code = outcome.error().error.code();
+                        });
+    });
+    node->world.advance(kMillisecond);
+    return *code;
+  };
+  for (int i = 0; change_as("eve") != Errc::kNoSpace; ++i) ASSERT_LT(i, 20'000);
+  for (int i = 0; i < 5; ++i) EXPECT_NE(change_as(""), Errc::kNoSpace);
 }
 
 TEST_F(FullDisk, AcceptsDeletionAfterTrimsExhaustReserve) {
