@@ -200,14 +200,17 @@ SpaceStatus SpareSegments::space(std::size_t needed, const Demand& demand) {
   if (!spare_ && (soon || demand.available < needed)) prepare(needed, demand);
   if (buggify(Buggify::kStorageNotPrepared)) return SpaceStatus::kPreparing;
   if (demand.available >= needed) return SpaceStatus::kReady;
-  if (spare_ && spare_->bytes < bytes_for(needed)) {
-    release();
+  const auto spare_fits = [&] { return spare_ && spare_->bytes >= bytes_for(needed); };
+  if (spare_ && !spare_fits()) {
+    // A segment for trims stays until a larger one exists. The disk is probably still full, and
+    // producers that retry would otherwise discard each one before a trim could use it.
+    if (spare_->use != SpaceUse::kTrims) release();
     prepare(needed, demand);
   }
-  if (spare_) return SpaceStatus::kReady;
+  if (spare_fits()) return SpaceStatus::kReady;
   // Copy the pointer, because the preallocation may finish during the call.
   if (const auto preparation = preparing_) preparation->expedite();
-  if (spare_) return SpaceStatus::kReady;
+  if (spare_fits()) return SpaceStatus::kReady;
   if (!error_) return SpaceStatus::kPreparing;
   return error_->code() == Errc::kNoSpace ? SpaceStatus::kNoSpace : SpaceStatus::kFailed;
 }
@@ -238,7 +241,7 @@ std::uint64_t SpareSegments::steps() const {
 }
 
 void SpareSegments::retry(const Demand& demand) {
-  if (error_ && !spare_) prepare(wanted_bytes_, demand);
+  if (error_) prepare(wanted_bytes_, demand);
 }
 
 // The abandoned preallocator stays in preparing_, so that no other one starts.
@@ -284,10 +287,12 @@ void SpareSegments::prepared(const Result<void>& outcome) {
   if (outcome) {
     next_use_ = SpaceUse::kRecords;
     short_of_space_ = preparation->plan().bytes < planned_bytes_;
+    release();
     spare_ = Spare{.id = preparation->plan().id,
                    .bytes = preparation->plan().bytes,
                    .writer = preparation->take_writer(),
-                   .reader = preparation->take_reader()};
+                   .reader = preparation->take_reader(),
+                   .use = preparation->plan().use};
   } else {
     error_ = outcome.error();
   }

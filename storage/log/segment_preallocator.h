@@ -210,7 +210,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
 };
 
 // Manages the spare segment that the log rolls to next, and allocates segment ids. There is at most
-// one spare, either ready or being preallocated.
+// one spare that is ready, and at most one that is being preallocated, which then replaces it.
 //
 // Part of SegmentedLog; used only on its reactor thread. `files` must outlive it.
 class SpareSegments {
@@ -221,6 +221,7 @@ class SpareSegments {
     std::shared_ptr<File> writer;
     // If null, the file is opened for each read.
     std::unique_ptr<File> reader;
+    SpaceUse use = SpaceUse::kRecords;
   };
   // The state of the active segment and its flushes, which determines the size of the spare and how
   // it is preallocated.

@@ -299,6 +299,26 @@ TEST(SpaceLedgerTest, FollowerStoresWhatALeaderWouldRefuse) {
   EXPECT_EQ(log.world.log().space(4000), SpaceStatus::kReady);
 }
 
+TEST(SpaceLedgerTest, LargeAppendKeepsTheSegmentForTrimsUntilItHasItsOwn) {
+  const Sealed log;
+  SimDisk disk;
+  const auto directory = disk.root();
+  const LogFiles files{.directory = *directory,
+                       .options = log.world.options,
+                       .manifest = ManifestFile::create(*directory, {}).value()};
+  const std::size_t segment = files.options.segment_bytes_min;
+  disk.set_capacity(disk.used_bytes() + files.options.free_bytes_min + 2 * segment);
+  SpareSegments spares(files);
+  ASSERT_EQ(spares.space(100, {.use = SpaceUse::kTrims}), SpaceStatus::kReady);
+  EXPECT_EQ(spares.space(segment, {}), SpaceStatus::kNoSpace);
+  EXPECT_TRUE(spares.ready());
+
+  disk.set_capacity(disk.used_bytes() + files.options.free_bytes_min + 20 * segment);
+  spares.retry({});
+  EXPECT_GT(spares.ready_bytes(), segment);
+  EXPECT_EQ(files_ending(disk, ".seg").size(), 1U);
+}
+
 TEST(SegmentRemoverTest, MissingFileIsNoFailureEvenWithAReader) {
   SimDisk disk;
   const auto directory = disk.root();
