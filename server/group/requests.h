@@ -254,6 +254,8 @@ struct EraseRequest {
   MonotonicTime deadline{};
   // The sender's account. If it is a user's name, that user's share of the erased ranges applies.
   std::string account{};
+  // The request's memory reservation, which pays for each batch while it is checked. May be null.
+  std::shared_ptr<net::Grant> memory = {};
 };
 
 // The state of one shard. `last_append` is the append time of its last batch, and `chain` is its

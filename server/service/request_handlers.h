@@ -81,7 +81,7 @@ void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wa
                 std::string_view account, MonotonicTime deadline, Respond respond);
 // Replaces records by placeholders. Like serve_trim(), it uses this node's replica of `group`.
 void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& wanted,
-                 const std::string& account, MonotonicTime deadline, Respond respond);
+                 const ReadContext& context, MonotonicTime deadline, Respond respond);
 // Returns the offsets of the request. Fails with kInvalidArgument if they are malformed, or if they
 // are not 1 to kEraseRangesMax ranges.
 [[nodiscard]] Result<OffsetSet> offsets_to_erase(const wire::EraseRequest& wanted);

@@ -73,8 +73,7 @@ void serve_here(const Router& router, GroupId group, const wire::Request& reques
     return serve_trim(router, group, request.trim(), context.account, deadline, std::move(respond));
   }
   if (request.has_erase()) {
-    return serve_erase(router, group, request.erase(), context.account, deadline,
-                       std::move(respond));
+    return serve_erase(router, group, request.erase(), context, deadline, std::move(respond));
   }
   serve_offsets(router, group, request.offsets(), deadline, std::move(respond));
 }

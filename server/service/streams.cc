@@ -358,14 +358,15 @@ Result<OffsetSet> offsets_to_erase(const wire::EraseRequest& wanted) {
 }
 
 void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& wanted,
-                 const std::string& account, MonotonicTime deadline, Respond respond) {
+                 const ReadContext& context, MonotonicTime deadline, Respond respond) {
   const auto offsets = offsets_to_erase(wanted);
   if (!offsets) return respond(failure(offsets.error()));
   EraseRequest request{
       .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
       .offsets = *offsets,
       .deadline = deadline,
-      .account = account};
+      .account = context.account,
+      .memory = context.memory};
   if (wanted.has_last_append_us()) request.last_append = wall_time(wanted.last_append_us());
   // The readers of such a stream expect a key in every record, and a placeholder has none.
   const auto table = router.table();

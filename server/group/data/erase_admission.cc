@@ -118,30 +118,38 @@ void EraseAdmission::read_next(const std::shared_ptr<Trial>& trial) {
         fail(Errc::kTimeout, "timed out checking the batches; erase fewer records at a time"));
   }
   // The reader has replaced the records that are already erased, so the trial includes them.
-  reader_.read(
-      {.shard = request.shard, .from = from, .bytes_max = 1, .confirm_by = request.deadline},
-      [this, trial](std::expected<ReadOutcome, Refusal> read) {
-        if (read) {
-          trial->position = read->next;
-          return try_batches(trial, std::move(read->batches));
-        }
-        const Refusal& refusal = read.error();
-        if (refusal.error.code() != Errc::kTooLarge || !refusal.readable_from) {
-          return trial->decided(std::unexpected(refusal.error));
-        }
-        // An earlier erasure has made this batch unreadable, and erasing more of it is the remedy.
-        trial->position = *refusal.readable_from;
-        read_next(trial);
-      });
+  reader_.read({.shard = request.shard,
+                .from = from,
+                .bytes_max = 1,
+                .confirm_by = request.deadline,
+                .memory = request.memory},
+               [this, trial](std::expected<ReadOutcome, Refusal> read) {
+                 if (read) {
+                   trial->position = read->next;
+                   return try_batches(trial, std::move(read->batches));
+                 }
+                 const Refusal& refusal = read.error();
+                 if (refusal.error.code() != Errc::kTooLarge || !refusal.readable_from) {
+                   return trial->decided(std::unexpected(refusal.error));
+                 }
+                 // An earlier erasure has made this batch unreadable, and erasing more of it is the
+                 // remedy.
+                 trial->position = *refusal.readable_from;
+                 read_next(trial);
+               });
 }
 
 void EraseAdmission::try_batches(const std::shared_ptr<Trial>& trial, std::vector<Entry> batches) {
+  // The reader has charged these bytes to the request.
+  std::size_t charged = 0;
+  for (const Entry& batch : batches) charged += batch.payload.size();
   env_.run<Result<bool>>(
       Pool::kRead,
       [batches = std::move(batches), offsets = trial->request.offsets]() mutable {
         return erase_from_large_batches(std::move(batches), offsets);
       },
-      [this, alive = lifetime_.flag(), trial](Result<Result<bool>> large) {
+      [this, alive = lifetime_.flag(), trial, charged](Result<Result<bool>> large) {
+        if (trial->request.memory) trial->request.memory->shrink(charged);
         if (!*alive) return trial->decided(fail(Errc::kShuttingDown, "the node is shutting down"));
         if (!large) return trial->decided(std::unexpected(large.error()));
         if (!*large) return trial->decided(std::unexpected(large->error()));

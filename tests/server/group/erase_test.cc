@@ -19,14 +19,18 @@
 #include "net/client/proto_convert.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/group/data/data_group.h"
+#include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "storage/columns/search/filter_keys.h"
+#include "storage/format/offset_set.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/format/record_erasure.h"
@@ -251,6 +255,27 @@ TEST_F(EraseTest, RefusesAnErasureAfterWhichItsBatchWouldNotFit) {
   EXPECT_EQ(code_of(ask(erase_request(stream, 2, 1))), Errc::kTooLarge);
   erase(2, kDenseRecords);
   EXPECT_THAT(values(leader(), "", 3), IsEmpty());
+}
+
+TEST_F(EraseTest, RequestPaysForOneBatchAtATime) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  for (int i = 0; i < 2; ++i) append(1, std::string(10'000, 'x'));
+  for (const std::size_t bytes : {8'000U, 18'000U}) {
+    const net::Budget pool({.name = "memory", .units = bytes, .bytes = true, .setting = {}});
+    const EraseRequest request{
+        .shard = {.stream = StreamId(stream), .shard = ShardNumber(0)},
+        .offsets = OffsetSet::decode({0, 2}).value(),
+        .deadline = cluster.node(leader()).world.now.monotonic + kSecond,
+        .memory = std::make_shared<net::Grant>(pool.try_acquire({}, 0).value())};
+    std::optional<Errc> code;
+    ASSERT_TRUE(cluster.node(leader()).host().router().on_group(kGroup, [&](DataGroup& data) {
+      data.erase(request,
+                 [&](const auto& done) { code = done ? Errc{} : done.error().error.code(); });
+    }));
+    advance(2 * kSecond);
+    EXPECT_EQ(code, bytes < 10'000 ? Errc::kOverloaded : Errc{});
+    EXPECT_EQ(request.memory->units(), 0U);
+  }
 }
 
 class EraseShareTest : public EraseTest {
