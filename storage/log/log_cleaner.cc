@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <limits>
 #include <map>
 #include <memory>
@@ -46,6 +47,8 @@ struct SegmentCopy {
   std::map<ShardKey, OffsetSet> erased;
   // Null if the original has turned out to need no copy.
   std::unique_ptr<SegmentBuilder> builder{};
+  // False if a batch still has erased records. The copy is then due again, which reports the error.
+  bool fully_purged = true;
 };
 
 namespace {
@@ -83,8 +86,11 @@ std::vector<Location> erased_batches(const SegmentIndex& index, const ErasedOffs
 
 constexpr std::size_t kCleanerReadBytes = std::size_t{1} << 20;
 
-// True if an erased record of the segment is not a placeholder yet.
-Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& erased) {
+// True if a copy of the segment would remove an erased record. Fails with kTooLarge if the only
+// such records are in live batches that cannot be rewritten.
+Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& erased,
+                                  const std::map<ShardKey, Offset>& starts) {
+  Result<bool> outcome = false;
   TRY_ASSIGN(index, segment.load_index());
   const std::vector<Location> batches = erased_batches(*index, erased);
   for (std::span<const Location> rest = batches; !rest.empty();) {
@@ -92,12 +98,19 @@ Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& e
     for (Entry& entry : entries) {
       const auto offsets = erased.find(entry.header.shard);
       if (offsets == erased.end()) continue;
-      TRY_ASSIGN(changed, erase_records(entry, offsets->second));
+      Result<bool> tried = erase_records(entry, offsets->second);
+      if (!tried && tried.error().code() == Errc::kTooLarge) {
+        const auto start = starts.find(entry.header.shard);
+        if (start != starts.end() && offsets_of(entry.header).to <= start->second) return true;
+        outcome = std::move(tried);
+        continue;
+      }
+      TRY_ASSIGN(changed, std::move(tried));
       if (changed) return true;
     }
     rest = rest.subspan(entries.size());
   }
-  return false;
+  return outcome;
 }
 
 // Copies the live entries of one segment, with placeholders for erased records.
@@ -140,7 +153,7 @@ class RewriteJob final : public IdleJob {
                  open_segment(directory_, segment_file_name(source_.id), options_.column_cache));
       const Segment source(options_.owner(), source_, directory_, std::move(file));
       if (plan_.only_erasures) {
-        TRY_ASSIGN(needed, holds_erased_records(source, result_->erased));
+        TRY_ASSIGN(needed, holds_erased_records(source, result_->erased, plan_.starts));
         if (!needed) return {};
       }
       result_->builder = std::make_unique<SegmentBuilder>(directory_, options_, plan_.copy,
@@ -197,7 +210,13 @@ class RewriteJob final : public IdleJob {
 
   Result<void> erase(Entry& batch) const {
     const auto erased = result_->erased.find(batch.header.shard);
-    if (erased != result_->erased.end()) TRY(erase_records(batch, erased->second));
+    if (erased == result_->erased.end()) return {};
+    const Result<bool> changed = erase_records(batch, erased->second);
+    if (changed) return {};
+    if (changed.error().code() != Errc::kTooLarge) return std::unexpected(changed.error());
+    // A leader of version 1.0.0 accepts such an erasure. The batch is copied unchanged, or it would
+    // keep the erased and deleted records of all other streams in this segment on the disk.
+    result_->fully_purged = false;
     return {};
   }
 
@@ -496,6 +515,7 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
       contents_.segments.erase(at);
     } else {
       *at = clean.replacement;
+      if (!clean.copy->fully_purged) continue;
       checked_[clean.copy->id] = count_erased(*clean.replacement, clean.copy->erased);
     }
   }

@@ -257,6 +257,25 @@ TEST_F(EraseTest, RefusesAnErasureAfterWhichItsBatchWouldNotFit) {
   EXPECT_THAT(values(leader(), "", 3), IsEmpty());
 }
 
+TEST_F(EraseTest, BatchThatCannotBeRewrittenDoesNotBlockThePurgeOfItsSegment) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  ASSERT_EQ(code_of(clients->call(leader(), append_request(stream, 0), make_dense_batch())),
+            Errc{});
+  append(1, "secret");
+  // Each attempt to rewrite the batch is slow, so only one replica learns of its erased record. A
+  // leader of version 1.0.0 would have accepted that erasure.
+  erase(kDenseRecords);
+  const std::size_t node = leader();
+  ASSERT_TRUE(cluster.node(node).host().router().on_group(kGroup, [this](DataGroup& data) {
+    data.replica().log().set_erased({.stream = StreamId(stream), .shard = ShardNumber(0)},
+                                    OffsetSet::decode({0, 1, kDenseRecords - 1, 1}).value());
+  }));
+  advance(kPurge);
+  EXPECT_THAT(files_with(node, "secret"), IsEmpty());
+  EXPECT_EQ(cluster.status_of(node, kGroup).usage.unpurged_segments, 1U);
+  EXPECT_THAT(cluster.node(node).world.reports, Contains(HasSubstr("erase all of its records")));
+}
+
 TEST_F(EraseTest, RequestPaysForOneBatchAtATime) {
   ASSERT_NO_FATAL_FAILURE(serve());
   for (int i = 0; i < 2; ++i) append(1, std::string(10'000, 'x'));
