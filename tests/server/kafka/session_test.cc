@@ -235,6 +235,9 @@ TEST_F(KafkaSessions, RejoiningMembersCannotExceedMemoryLimit) {
 }
 
 TEST_F(KafkaSessions, OffsetsExpireAfterSevenIdleDays) {
+  const auto audited = std::make_shared<std::vector<std::string>>();
+  node->host().router().set_auditor(
+      [audited](const auto& deletion) { audited->push_back(deletion.action); });
   ASSERT_EQ(first_of(client->call(commit_of(4))).error, Code::kNone);
   pass_hours(3 * 24);
   ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
@@ -244,6 +247,7 @@ TEST_F(KafkaSessions, OffsetsExpireAfterSevenIdleDays) {
   EXPECT_EQ(committed(), -1);
   EXPECT_THAT(node->world.reports,
               ::testing::Contains(::testing::HasSubstr("expired: no member and no commit for 7d")));
+  EXPECT_THAT(*audited, ::testing::ElementsAre("expire consumer group"));
 }
 
 TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
