@@ -154,7 +154,7 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_CURRENT_SOURCE_DIR}/secrets_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(secrets_${test} PROPERTIES LABELS e2e TIMEOUT 300)
     endforeach()
-    foreach(test Events Protection Tampering Outages LeaderCrashes)
+    foreach(test Events Protection Floods Tampering Outages LeaderCrashes)
       add_test(NAME audit_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/audit_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(audit_${test} PROPERTIES LABELS e2e TIMEOUT 300)

@@ -309,6 +309,23 @@ class Protection(Case):
         self.assertIsNone(first_refusal(ben, 5))
         self.assertIsNone(first_refusal(ada, 250))
 
+    def test_reading_needs_the_exact_name(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        auditor = node.add_user("auditor", "--read", "__audit")
+        reader = node.add_user("reader", "--read", "*,__*")
+        self.assertNotEqual(node.run("users", "add", "eve", "--manage", "__audit").returncode, 0)
+        for words in (["audit"], ["audit", "verify"], ["audit", "-n", "1"], ["audit", "-r", "-S", "1h"],
+                      ["audit", "| stats count() by user"]):
+            done = self.run_as(node, auditor, *words)
+            self.assertTrue(done.returncode == 0 and done.stdout, done)
+            self.assertEqual(self.run_as(node, reader, *words).returncode, EXIT_PERMISSION)
+        path = "/v1/streams/__audit/records?since=1d&reverse=true&limit=100&query=kind%3Dchange"
+        self.assertIn(b'"msg":"add user ada"', node.get(path, auditor).read())
+        self.assertEqual(node.get(path, reader).status, 403)
+
+
+class Floods(Case):
     def test_single_sign_on_has_a_quota_for_each_person(self):
         node = self.start()
         node.add_user("ada", "--admin")
@@ -342,21 +359,6 @@ class Protection(Case):
         self.verified_head(node)
         self.assertLess(json.loads(node.logctl("stat", "-o", "json"))["disk_limit"]["used_bytes"], 16 << 20)
         self.assertEqual(int(node.logctl("count", "app")), 1250)
-
-    def test_reading_needs_the_exact_name(self):
-        node = self.start()
-        node.add_user("ada", "--admin")
-        auditor = node.add_user("auditor", "--read", "__audit")
-        reader = node.add_user("reader", "--read", "*,__*")
-        self.assertNotEqual(node.run("users", "add", "eve", "--manage", "__audit").returncode, 0)
-        for words in (["audit"], ["audit", "verify"], ["audit", "-n", "1"], ["audit", "-r", "-S", "1h"],
-                      ["audit", "| stats count() by user"]):
-            done = self.run_as(node, auditor, *words)
-            self.assertTrue(done.returncode == 0 and done.stdout, done)
-            self.assertEqual(self.run_as(node, reader, *words).returncode, EXIT_PERMISSION)
-        path = "/v1/streams/__audit/records?since=1d&reverse=true&limit=100&query=kind%3Dchange"
-        self.assertIn(b'"msg":"add user ada"', node.get(path, auditor).read())
-        self.assertEqual(node.get(path, reader).status, 403)
 
 
 class Tampering(Case):

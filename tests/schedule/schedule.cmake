@@ -23,7 +23,8 @@ set_tests_properties(
   Simulator.KafkaClientsAreDeterministicAndMakeProgress
   Simulator.PermanentLossOfHalfTheVotersLosesNoData
   Simulator.WipedNodeRejoinsAsNewMemberWithoutDataLoss SingleRun.ShrinksCrash
-  Verify.ReportsCorruptStateDatabase alerts_Permissions audit_Outages audit_coverage backup_s3
+  Verify.ReportsCorruptStateDatabase alerts_Permissions audit_Floods
+  audit_Outages audit_coverage backup_s3
   client_install compaction disk_limit_load elasticsearch.PythonClient elasticsearch.Rsyslog
   elasticsearch.SyslogNg follow_namespaces forwarding group_reader_KafkaClients
   group_reader_Resuming http_certificate_expiry http_console http_console_features http_counts
