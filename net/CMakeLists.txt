@@ -67,6 +67,7 @@ lignum_library(lignum_rpc
     rpc/connection.cc
     rpc/event_loop_pool.cc
     rpc/rpc_server.cc
+    rpc/stall_watch.cc
     rpc/fair_cpu_scheduler.cc
     tls/tls_server.cc
     rpc/listener.cc

@@ -346,7 +346,7 @@ lignum_library(lignum_alert_service FRONT_END
     alerts/notification_format.cc
     alerts/rule_json.cc
     alerts/rule_requests.cc
-  PUBLIC lignum_alerts lignum_outbound lignum_process lignum_service
+  PUBLIC lignum_alerts lignum_outbound lignum_process lignum_rpc lignum_service
   PRIVATE lignum_client lignum_text Boost::json fmt::fmt)
 
 # Scheduled backups, and restoring a backup into a new data directory.

@@ -11,10 +11,12 @@
 #include <chrono>
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "net/rpc/stall_watch.h"
 #include "raft/base/check.h"
 #include "raft/base/time.h"
 
@@ -28,17 +30,21 @@ struct EventLoopPool::Reactor {
   asio::executor_work_guard<asio::io_context::executor_type> work = asio::make_work_guard(io);
   std::thread thread;
 
-  void run(Duration spin) {
-    if (spin == Duration::zero()) {
-      io.run();
-      return;
-    }
+  // Runs one task at a time, because Asio has no hook between the tasks of io.run().
+  void run(const ReactorsOptions& options, const std::string& name) {
+    StallWatch::WatchedThread watched(options.stall_watch, name);
     while (!io.stopped()) {
-      auto dry_since = std::chrono::steady_clock::now();
-      while (std::chrono::steady_clock::now() - dry_since < spin && !io.stopped()) {
-        if (io.poll() > 0) dry_since = std::chrono::steady_clock::now();
-      }
+      if (options.spin > Duration::zero()) poll(options.spin, watched);
       io.run_one();
+      watched.end_turn();
+    }
+  }
+
+  void poll(Duration spin, StallWatch::WatchedThread& watched) {
+    auto dry_since = std::chrono::steady_clock::now();
+    while (std::chrono::steady_clock::now() - dry_since < spin && !io.stopped()) {
+      if (io.poll_one() > 0) dry_since = std::chrono::steady_clock::now();
+      watched.end_turn();
     }
   }
 };
@@ -48,9 +54,10 @@ EventLoopPool::EventLoopPool(const ReactorsOptions& options) {
   try {
     for (std::size_t i = 0; i < options.count; ++i) {
       Reactor& reactor = *reactors_.emplace_back(std::make_unique<Reactor>());
-      reactor.thread = std::thread([&reactor, spin = options.spin] { reactor.run(spin); });
+      const std::string name = fmt::format("reactor-{}", i);
+      reactor.thread = std::thread([&reactor, options, name] { reactor.run(options, name); });
       // Visible in `top -H` and `perf`. Failure is harmless.
-      pthread_setname_np(reactor.thread.native_handle(), fmt::format("reactor-{}", i).c_str());
+      pthread_setname_np(reactor.thread.native_handle(), name.c_str());
     }
   } catch (...) {
     // Destroying a running std::thread would end the process.

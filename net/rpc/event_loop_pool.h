@@ -23,12 +23,16 @@ class io_context;  // NOLINT(readability-identifier-naming): Asio's
 
 namespace lignum::net {
 
+class StallWatch;
+
 struct ReactorsOptions {
   // At least one. Usually the number of cores.
   std::size_t count = 1;
   // How long an idle reactor polls before it sleeps; zero: not at all. Waking up costs 40-80 us at
   // the next message, and polling uses that much CPU time after each burst.
   Duration spin{};
+  // Sees each task as one turn. May be null; otherwise it must outlive the threads.
+  StallWatch* stall_watch = nullptr;
 };
 
 class EventLoopPool {

@@ -19,6 +19,7 @@
 
 #include "net/client/call.h"
 #include "net/proto/alerts.pb.h"
+#include "net/rpc/stall_watch.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
@@ -131,7 +132,9 @@ Evaluator::Inputs AlertService::Impl::wait_for_inputs(std::optional<Duration> ti
 void AlertService::Impl::run_evaluator() {
   std::optional<Evaluator> evaluator;
   std::optional<Duration> timeout = Duration::zero();
+  net::StallWatch::WatchedThread watched(&deps_.stall_watch, "the alert evaluator");
   while (!stopping_) {
+    watched.end_turn();
     Evaluator::Inputs inputs = wait_for_inputs(timeout);
     if (!should_evaluate()) {
       evaluator.reset();

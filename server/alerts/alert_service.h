@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "net/rpc/stall_watch.h"
 #include "raft/base/time.h"
 #include "server/process/logging.h"
 #include "server/process/outbound_http.h"
@@ -27,6 +28,7 @@ class AlertService {
     const ServiceContext& node;
     InternalClients& clients;
     Logging& logging;
+    net::StallWatch& stall_watch;
     OutboundPolicy outbound;
     // The time limit of one scan, and of a back-test (the setting limits.query_timeout).
     Duration query_timeout{};

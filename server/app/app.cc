@@ -26,6 +26,7 @@
 #include "net/rpc/event_loop_pool.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
+#include "net/rpc/stall_watch.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
@@ -150,6 +151,7 @@ class App::Impl {
   const std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
   const WallTime start_time_ = read_clocks().wall;
   std::unique_ptr<Resources> resources_;
+  std::unique_ptr<net::StallWatch> stall_watch_;
   PortFile port_file_;
   Latencies latencies_;
   http::UnauthenticatedClients unauthenticated_;
@@ -295,6 +297,7 @@ void App::Impl::release_memory() {
 
 Result<void> App::Impl::start(const std::function<bool()>& stopping) {
   resources_ = std::make_unique<Resources>(settings_.options, logging_);
+  stall_watch_ = std::make_unique<net::StallWatch>(stall_watch_options(logging_));
   TRY(check_new_address(settings_.options));
   TRY_ASSIGN(opened,
              NodeStorage::open(settings_.options.data, settings_.options.max_feature_level));
@@ -377,7 +380,8 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
   // Leave one core for the flush threads and the kernel.
   reactors_ = std::make_unique<net::EventLoopPool>(
-      net::ReactorsOptions{.count = options.reactors ? *options.reactors : cores - 1});
+      net::ReactorsOptions{.count = options.reactors ? *options.reactors : cores - 1,
+                           .stall_watch = stall_watch_.get()});
   const Pools pools{.flush = flush_pool_.get(),
                     .read = read_pool_.get(),
                     .background = background_pool_.get(),
@@ -492,6 +496,7 @@ void App::Impl::create_alert_service() {
       alerts::AlertService::Deps{.node = *services_,
                                  .clients = front_ends_->clients(),
                                  .logging = logging_,
+                                 .stall_watch = *stall_watch_,
                                  .outbound = outbound_policy(options),
                                  .query_timeout = options.query_timeout,
                                  .public_url = options.http_public_url});
@@ -554,6 +559,7 @@ NodeInfo App::Impl::node_info() {
       .disk_use = [this] { return disk_use(settings_.options.data); },
       .resident_bytes = resident_bytes,
       .cpu_time = process_cpu_time,
+      .stalls = [this] { return stall_watch_->stalls(); },
       .connections =
           [this] {
             return static_cast<std::uint32_t>(server_->counters().connections_open.load());

@@ -24,6 +24,7 @@
 #include "net/proto/client.pb.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
+#include "net/rpc/stall_watch.h"
 #include "net/tls/cluster_keys.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
@@ -370,6 +371,17 @@ Result<void> check_new_address(const Options& options) {
   if (std::filesystem::exists(identity, ignored)) return {};
   TRY_ASSIGN(address, parse_host_port(options.listen));
   return net::Listener::try_address(address.host, address.port);
+}
+
+net::StallWatchOptions stall_watch_options(Logging& logging) {
+  net::StallWatchOptions options{
+      .warn = [&logging](const std::string& text) { logging.write(Severity::kWarn, text); }};
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): no thread changes the environment
+  if (const char* const limit = std::getenv("LIGNUM_STALL_ABORT_MS")) {
+    if (const auto parsed = parse_duration(std::string(limit) + "ms"))
+      options.abort_after = *parsed;
+  }
+  return options;
 }
 
 LoggingOptions logging_options(const Options& options) {

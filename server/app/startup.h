@@ -15,6 +15,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/rpc/rpc_server.h"
+#include "net/rpc/stall_watch.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -109,6 +110,10 @@ inline constexpr Duration kTick = 200 * kMillisecond;
 
 // Reads the environment, so it must be called before any thread starts.
 [[nodiscard]] LoggingOptions logging_options(const Options& options);
+
+// Stalls are logged to `logging`, which must outlive the watch. They abort the process only if a
+// test has set LIGNUM_STALL_ABORT_MS (docs/testing.md).
+[[nodiscard]] net::StallWatchOptions stall_watch_options(Logging& logging);
 [[nodiscard]] MetaDefaults stream_defaults(const Options& options);
 // Resolves limits.disk for a file system of `capacity` bytes. A percentage is lowered if it would
 // leave the node no room to work.

@@ -55,6 +55,8 @@ struct NodeInfo {
   };
   std::function<std::uint64_t()> resident_bytes;
   std::function<Duration()> cpu_time;
+  // The count of net::StallWatch.
+  std::function<std::uint64_t()> stalls = [] { return std::uint64_t{0}; };
   std::function<std::uint32_t()> connections;
   // The number of unauthenticated connections.
   std::function<std::uint32_t()> connections_without_login = [] { return 0U; };

@@ -416,6 +416,8 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_syslog(out, backend.syslog);
   add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
+  out.counter("stalls_total", "Tasks that have stalled a reactor or the alert evaluator",
+              static_cast<double>(backend.node.info.stalls()));
   add_disk_limit(out, stat);
   add_trims(out, backend.node.router.trimmed());
   add_compaction(out, stat);
