@@ -55,6 +55,16 @@ std::vector<std::uint64_t> index_prefixes(const User* user) {
   return prefixes;
 }
 
+// Every name that the rule covers begins with the result.
+std::string_view covered_prefix(const Rule* rule) {
+  if (rule->permission == Permission::kAdmin || rule->permission == Permission::kImpersonate) {
+    return {};
+  }
+  std::string_view names = rule->names;
+  if (names.ends_with('*')) names.remove_suffix(1);
+  return names;
+}
+
 std::unexpected<Error> nodes_only_error() {
   return fail(Errc::kPermissionDenied,
               "this operation requires the cluster token; pass it with --token-file");
@@ -165,8 +175,30 @@ bool Rule::allows(Permission wanted, std::string_view called) const {
   return called.starts_with(std::string_view(names).substr(0, names.size() - 1));
 }
 
+void AccessRuleIndex::build(const std::vector<Rule>& rules) {
+  sorted_.clear();
+  sorted_.reserve(rules.size());
+  for (const Rule& rule : rules) sorted_.push_back(&rule);
+  std::ranges::sort(sorted_, {}, covered_prefix);
+}
+
+bool AccessRuleIndex::allows(Permission wanted, std::string_view called) const {
+  std::string_view prefix = called;
+  auto end = sorted_.end();
+  while (true) {
+    end = std::ranges::upper_bound(sorted_.begin(), end, prefix, {}, covered_prefix);
+    if (end == sorted_.begin()) return false;
+    const Rule* const rule = *--end;
+    if (rule->allows(wanted, called)) return true;
+    // A prefix of the name that sorts before this rule is also a prefix of the rule. For example,
+    // if "app-web" finds the rule "app-db", the search continues with "app-".
+    prefix = {prefix.begin(), std::ranges::mismatch(prefix, covered_prefix(rule)).in1};
+  }
+}
+
 bool User::may(Permission permission, std::string_view called) const {
   if (permission == Permission::kNothing || permission == Permission::kLogin) return true;
+  if (!rule_index.empty()) return rule_index.allows(permission, called);
   return std::ranges::any_of(rules,
                              [&](const Rule& rule) { return rule.allows(permission, called); });
 }
@@ -241,7 +273,8 @@ std::vector<Claim> AccessTable::matched_claims(const ExternalIdentity& identity)
 
 void AccessTable::put(User user) {
   std::string name = user.name;
-  auto entry = std::make_shared<const Entry>(std::move(name), std::move(user));
+  auto entry = std::make_shared<Entry>(std::move(name), std::move(user));
+  entry->second.rule_index.build(entry->second.rules);
   const auto slot = entries_.begin() + static_cast<std::ptrdiff_t>(position_of(entry->first));
   const bool replaces = slot != entries_.end() && (*slot)->first == entry->first;
   reindex(replaces ? &(*slot)->second : nullptr, &entry->second);

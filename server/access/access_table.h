@@ -67,6 +67,35 @@ struct Rule {
   friend bool operator==(const Rule&, const Rule&) = default;
 };
 
+// Finds the rules that apply to a name by binary search. One request can name 50,000 streams, and
+// a user can have hundreds of rules from each of its roles, so a scan of the rules for each name
+// would stall the reactor.
+//
+// The index points into its user's rules, and is not part of the user's value. A copy is therefore
+// empty, so that the copy of a user can be changed freely.
+class AccessRuleIndex {
+ public:
+  AccessRuleIndex() = default;
+  ~AccessRuleIndex() = default;
+  AccessRuleIndex(const AccessRuleIndex& /*other*/) noexcept {}
+  AccessRuleIndex(AccessRuleIndex&&) noexcept = default;
+  AccessRuleIndex& operator=(const AccessRuleIndex& other) {
+    if (this != &other) sorted_.clear();
+    return *this;
+  }
+  AccessRuleIndex& operator=(AccessRuleIndex&&) noexcept = default;
+  bool operator==(const AccessRuleIndex& /*other*/) const { return true; }
+
+  // `rules` must not change afterwards.
+  void build(const std::vector<Rule>& rules);
+  [[nodiscard]] bool empty() const { return sorted_.empty(); }
+  // Returns true if Rule::allows() does for any of the rules.
+  [[nodiscard]] bool allows(Permission wanted, std::string_view called) const;
+
+ private:
+  std::vector<const Rule*> sorted_;
+};
+
 // One of a user's keys. `number` identifies it among the keys of that user.
 struct UserKey {
   std::uint32_t number = 0;
@@ -110,6 +139,8 @@ struct User {
   ExternalIdentity identity{};
   WallTime last_login{};
   std::vector<std::string> roles{};
+  // Built by AccessTable, whose users are immutable. Without it, may() scans the rules.
+  AccessRuleIndex rule_index{};
   // Returns the start of the command that grants this user a permission: "logctl users set ada".
   [[nodiscard]] std::string grant_command() const;
   // Returns true if the user has `permission` on the stream or consumer group named `called`.

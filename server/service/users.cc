@@ -11,6 +11,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <set>
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/client_credentials.h"
@@ -116,6 +117,7 @@ Result<User> decode_user(const wire::User& user, UserKind kind = UserKind::kLoca
     TRY_ASSIGN(match, RoleMatch::parse(text));
     out.matches.push_back(std::move(match));
   }
+  std::set<std::pair<Permission, std::string_view>> seen;
   for (const wire::Rule& encoded : user.rules()) {
     const auto permission = parse_permission(encoded.permission());
     if (!permission) {
@@ -124,7 +126,7 @@ Result<User> decode_user(const wire::User& user, UserKind kind = UserKind::kLoca
     }
     Rule rule{.permission = *permission, .names = encoded.names()};
     // A rule that is given twice counts once.
-    if (std::ranges::find(out.rules, rule) == out.rules.end()) out.rules.push_back(std::move(rule));
+    if (seen.emplace(*permission, encoded.names()).second) out.rules.push_back(std::move(rule));
   }
   TRY(check_user(out));
   return out;

@@ -243,6 +243,42 @@ TEST_F(UserTableTest, KeyIndexFollowsEveryChange) {
   EXPECT_EQ(before->find_by_key(net::hash_key("ben"))->name, "ben");
 }
 
+TEST(AccessRuleIndexTest, AgreesWithScanOfRules) {
+  const std::vector<Rule> rules = {
+      kAdministrator,
+      {.permission = Permission::kImpersonate, .names = ""},
+      {.permission = Permission::kWrite, .names = "*"},
+      {.permission = Permission::kRead, .names = "a*"},
+      {.permission = Permission::kRead, .names = "a"},
+      {.permission = Permission::kGroup, .names = "ab*"},
+      {.permission = Permission::kRead, .names = "ab"},
+      {.permission = Permission::kWrite, .names = "aba*"},
+      {.permission = Permission::kRead, .names = "b"},
+      {.permission = Permission::kRead, .names = "__audit"},
+  };
+  for (std::size_t subset = 0; subset < std::size_t{1} << rules.size(); ++subset) {
+    User scanned{.name = "ben"};
+    for (std::size_t i = 0; i < rules.size(); ++i) {
+      if (((subset >> i) & 1U) != 0) scanned.rules.push_back(rules[i]);
+    }
+    AccessTable table;
+    table.put(scanned);
+    const User& indexed = table.at("ben");
+    ASSERT_EQ(indexed.rule_index.empty(), subset == 0);
+    for (const Permission wanted :
+         {Permission::kAnyPermission, Permission::kRead, Permission::kWrite, Permission::kGroup,
+          Permission::kImpersonate}) {
+      for (const char* const name :
+           {"", "a", "aa", "ab", "abab", "abb", "ac", "b", "c", "__audit"}) {
+        ASSERT_EQ(indexed.may(wanted, name), scanned.may(wanted, name)) << subset << " " << name;
+      }
+    }
+    User copy = indexed;
+    copy.rules.clear();
+    ASSERT_FALSE(copy.may(Permission::kRead, "a"));
+  }
+}
+
 class ExternalUsers : public UserTableTest {
  protected:
   static constexpr const char* kIssuer = "https://id.example.com";
