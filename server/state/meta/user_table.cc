@@ -233,12 +233,13 @@ bool role_matches(const User& role, const ExternalIdentity& identity) {
 }
 
 // Gives an external user the rules of all its roles, and the most generous of their quotas.
-void derive_from_roles(const AccessTable& table, User& user) {
+// `candidates` is sorted by name, and includes every role that matches.
+void derive_from_roles(const std::vector<const User*>& candidates, User& user) {
   user.roles.clear();
   user.rules.clear();
   user.write_rate = user.read_rate = user.search_cpu = 0;
   user.max_shards.reset();
-  for (const User* const role : table.roles()) {
+  for (const User* const role : candidates) {
     if (!role_matches(*role, user.identity)) continue;
     const bool first = user.roles.empty();
     const auto widen = [first](auto& quota, auto other) {
@@ -257,6 +258,19 @@ void derive_from_roles(const AccessTable& table, User& user) {
   std::ranges::sort(user.rules, {},
                     [](const Rule& rule) { return std::tie(rule.permission, rule.names); });
   user.rules.erase(std::ranges::unique(user.rules).begin(), user.rules.end());
+}
+
+// Returns the roles that can match `user` after the role `changed` was added, set or removed.
+// Matching all 1,000 roles again for each of 9,000 users would stall the reactor of every node.
+std::vector<const User*> candidate_roles(const AccessTable& table, const User& user,
+                                         std::string_view changed) {
+  std::vector<const User*> roles;
+  for (const std::string& name : user.roles) {
+    if (name != changed) roles.push_back(&table.at(name));
+  }
+  if (table.contains(changed)) roles.push_back(&table.at(changed));
+  std::ranges::sort(roles, {}, &User::name);
+  return roles;
 }
 
 Result<void> require_local_user(const User& user) {
@@ -540,7 +554,7 @@ Result<void> UserTable::log_in(const schema::LogIn& command, WallTime now) {
                      : *known;
   user.identity = std::move(identity);
   user.last_login = now;
-  derive_from_roles(users_, user);
+  derive_from_roles(users_.roles(), user);
   if (user.roles.empty()) return std::unexpected(no_role_error(user.identity));
   TRY(check_user(user));
   if (!command.key_hash().empty()) {
@@ -583,7 +597,7 @@ void UserTable::update_members(const User& role) {
       continue;
     }
     User member = user;
-    derive_from_roles(users_, member);
+    derive_from_roles(candidate_roles(users_, user, role.name), member);
     // Its stored pair is unchanged.
     users_.put(std::move(member));
     table_ = nullptr;
@@ -752,7 +766,7 @@ Result<void> UserTable::restore(std::string_view key, std::string_view value) {
     user.identity = read_identity(record.identity());
     user.last_login = wall_time(record.last_login_us());
     // The keys of the roles sort first.
-    derive_from_roles(users_, user);
+    derive_from_roles(users_.roles(), user);
   }
   user.next_key = record.next_key();
   bool valid = key == user_pair_key(user) && check_user(user) && !users_.contains(user.name) &&
