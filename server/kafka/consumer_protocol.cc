@@ -354,7 +354,7 @@ void serve(Job<ConsumerGroupHeartbeat>& job) {
 void serve(Job<ConsumerGroupDescribe>& job) {
   drop_repeated(job.request.groups);
   job.response.groups.resize(job.request.groups.size());
-  for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
+  job.for_each_index(job.request.groups.size(), [&job](std::size_t i) {
     DescribedGroup& response = job.response.groups[i];
     response.name = job.request.groups[i];
     with_view(job, response.name,
@@ -370,7 +370,7 @@ void serve(Job<ConsumerGroupDescribe>& job) {
                 response.message = view ? "the consumer group uses the classic protocol"
                                         : "there is no such consumer group";
               });
-  }
+  });
 }
 
 }  // namespace lignum::server::kafka

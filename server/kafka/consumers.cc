@@ -137,21 +137,23 @@ void leave_from(Job<LeaveGroup>& job, std::size_t next) {
 }
 
 // Returns the shards in an assignment of the type "consumer", for `logctl consumers describe`.
-// Returns at most `remaining` of them, and none of a stream that is not `visible`, which would
-// reveal its existence.
+// Returns none of a stream that is not `visible`, which would reveal its existence. The limit for
+// the array elements of a request does not reach into its assignments, so these share `remaining`.
 std::vector<ShardKey> shards_in(const std::string& assignment, const net::RoutingTable& table,
                                 const StreamFilter& visible, std::size_t& remaining) {
+  if (remaining == 0) return {};
   ConsumerAssignment decoded;
   Reader reader(Payload::copy_of(std::as_bytes(std::span(assignment))), 0);
   reader(decoded);
+  const bool fits = reader.elements() <= remaining;
+  remaining -= std::min(remaining, reader.elements());
+  if (!fits || !reader.ok()) return {};
   std::vector<ShardKey> shards;
   for (const auto& topic : decoded.topics) {
-    const net::StreamRoute* const stream =
-        reader.ok() && visible(topic.name) ? table.find(topic.name) : nullptr;
+    const net::StreamRoute* const stream = visible(topic.name) ? table.find(topic.name) : nullptr;
+    if (stream == nullptr) continue;
     for (const std::int32_t partition : topic.partitions) {
-      if (stream == nullptr || remaining == 0) break;
       if (const auto shard = shard_of(stream, partition)) shards.push_back(*shard);
-      --remaining;
     }
   }
   return shards;
@@ -594,13 +596,13 @@ void serve(Job<OffsetFetch>& job) {
   std::set<std::string> seen;
   std::erase_if(groups, [&seen](const auto& group) { return !seen.insert(group.name).second; });
   const auto offsets = std::make_shared<std::vector<CodeResult<CommittedOffsets>>>(groups.size());
-  for (std::size_t i = 0; i < groups.size(); ++i) {
+  job.for_each_index(groups.size(), [&job, &groups, offsets](std::size_t i) {
     with_view(job, groups[i].name,
               [&found = (*offsets)[i]](CodeResult<std::optional<ConsumerGroupView>> outcome) {
                 if (!outcome) found = std::unexpected(outcome.error());
                 if (outcome && *outcome) found = std::move((*outcome)->offsets);
               });
-  }
+  });
   job.then([&job, &groups, offsets, batched] {
     const auto may_be_stale = [&job](const auto& group) {
       return needs_current_metadata(job, group);
@@ -667,7 +669,7 @@ void serve(Job<ListGroups>& job) {
 void serve(Job<DescribeGroups>& job) {
   drop_repeated(job.request.groups);
   job.response.groups.resize(job.request.groups.size());
-  for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
+  job.for_each_index(job.request.groups.size(), [&job](std::size_t i) {
     DescribeGroups::Response::Group& response = job.response.groups[i];
     response.name = job.request.groups[i];
     with_view(job, response.name,
@@ -676,13 +678,13 @@ void serve(Job<DescribeGroups>& job) {
                 if (outcome && *outcome) return describe_view(job, **outcome, response);
                 if (outcome) response.state = "Dead";
               });
-  }
+  });
 }
 
 void serve(Job<DeleteGroups>& job) {
   drop_repeated(job.request.groups);
   job.response.groups.resize(job.request.groups.size());
-  for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
+  job.for_each_index(job.request.groups.size(), [&job](std::size_t i) {
     DeleteGroups::Response::Group& response = job.response.groups[i];
     response.name = job.request.groups[i];
     change_consumer_group<void>(
@@ -696,7 +698,7 @@ void serve(Job<DeleteGroups>& job) {
             job.broker().note(job.link().caller,
                               {.action = "delete consumer group", .name = response.name});
         });
-  }
+  });
 }
 
 }  // namespace lignum::server::kafka

@@ -179,11 +179,14 @@ void serve(Job<ListOffsets>& job) {
         ++mentions[shard];
       });
   const auto search = std::make_shared<TimeSearch>(job);
-  for (const TimeSearch::Part& part : parts) {
+  const std::size_t count = parts.size();
+  job.for_each_index(count, [&job, search, parts = std::move(parts),
+                             mentions = std::move(mentions)](std::size_t i) {
+    const TimeSearch::Part& part = parts[i];
     // As in Kafka. It also limits the searches that one request can cause.
-    if (mentions[part.shard] > 1) part.response->error = Code::kInvalidRequest;
+    if (mentions.at(part.shard) > 1) part.response->error = Code::kInvalidRequest;
     if (part.time_ms < ListOffsets::kEarliest) part.response->error = Code::kUnsupportedVersion;
-    if (part.response->error != Code::kNone) continue;
+    if (part.response->error != Code::kNone) return;
     wire::Request request;
     wire::OffsetsRequest& offsets = *request.mutable_offsets();
     offsets.set_stream(part.shard.stream.value());
@@ -193,7 +196,7 @@ void serve(Job<ListOffsets>& job) {
     job.call_node(std::move(request), {}, [part, search](const wire::Response& reply) {
       note_bounds(part, reply, *search);
     });
-  }
+  });
   job.then([search] { search->run(); });
 }
 

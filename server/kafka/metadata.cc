@@ -10,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -124,19 +125,18 @@ class Description {
     std::optional<std::vector<Metadata::Topic>>& topics = job_.request.topics;
     const bool all = !topics || (topics->empty() && job_.header().version == 0);
     if (all) return list_all();
-    std::set<std::pair<std::string, Uuid>> seen;
-    std::erase_if(*topics, [&seen](const Metadata::Topic& topic) {
-      return !seen.emplace(topic.name, topic.name.empty() ? topic.id : Uuid()).second;
-    });
-    job_.response.topics.resize(topics->size());
-    for (std::size_t i = 0; i < topics->size(); ++i) {
-      const Metadata::Topic& topic = (*topics)[i];
+    // The creation of a topic keeps a reference to its part of the response.
+    job_.response.topics.reserve(topics->size());
+    job_.for_each_index(topics->size(), [this, &requested = *topics](std::size_t i) {
+      const Metadata::Topic& topic = requested[i];
+      if (!seen_.emplace(topic.name, topic.name.empty() ? topic.id : Uuid()).second) return;
+      TopicInfo& info = job_.response.topics.emplace_back();
       if (topic.name.empty() && topic.id != Uuid()) {
-        choose(topic.id, job_.response.topics[i]);
+        choose(topic.id, info);
       } else {
-        choose(topic.name, job_.response.topics[i]);
+        choose(topic.name, info);
       }
-    }
+    });
   }
 
   [[nodiscard]] bool creates() const { return created_ > 0; }
@@ -283,6 +283,8 @@ class Description {
 
   Job<Metadata>& job_;
   const Checked<void> logged_in_ = job_.check({.permission = Permission::kLogin});
+  // The names point into the request.
+  std::set<std::pair<std::string_view, Uuid>> seen_;
   std::size_t created_ = 0;
   std::map<GroupId, Metadata::Response::Partition> groups_;
   std::map<std::int32_t, BrokerInfo> brokers_;

@@ -192,7 +192,7 @@ void append(Job<Produce>& job, Batch batch) {
 void append_from(Job<Produce>& job, std::vector<Batch> batches, std::size_t first) {
   for (std::size_t next = first; next < batches.size(); ++next) {
     // A few kilobytes may decompress to megabytes, so yield after each compressed batch.
-    if (job.link().has_decompressed) {
+    if (job.link().has_decompressed || next == first + Exchange::kItemsPerTurn) {
       return job.yield([&job, rest = std::move(batches), next]() mutable {
         append_from(job, std::move(rest), next);
       });

@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
@@ -101,10 +102,17 @@ void Exchange::start() {
            !check_requirement(router(), broker().node.access, link_->caller, requirement);
   };
   ++open_;
-  if (permission_ != Permission::kNothing &&
-      (may_be_stale({.permission = Permission::kLogin}) ||
-       std::ranges::any_of(needs(permission_), may_be_stale))) {
-    confirm();
+  if (permission_ != Permission::kNothing) {
+    std::vector<Requirement> all = needs(permission_);
+    all.push_back({.permission = Permission::kLogin});
+    const std::size_t count = all.size();
+    auto check_one = [this, may_be_stale, all = std::move(all),
+                      confirming = false](std::size_t i) mutable {
+      if (confirming || !may_be_stale(all[i])) return;
+      confirming = true;
+      confirm();
+    };
+    for_each_index(count, std::move(check_one));
   }
   then([this] {
     started_ = true;
@@ -147,6 +155,16 @@ void Exchange::yield(Task rest) {
     yielded_ = false;
     rest();
   }));
+}
+
+void Exchange::for_each_index(std::size_t end, std::move_only_function<void(std::size_t)> visit,
+                              std::size_t first) {
+  const std::size_t next = std::min(end, first + kItemsPerTurn);
+  for (std::size_t i = first; i < next; ++i) visit(i);
+  if (next == end) return;
+  yield([this, end, visit = std::move(visit), next]() mutable {
+    for_each_index(end, std::move(visit), next);
+  });
 }
 
 void Exchange::stop_waiting_now() {

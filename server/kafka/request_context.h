@@ -128,6 +128,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
  public:
   // The time limit of a request to another node, and of confirm().
   static constexpr Duration kCallTimeout = 5 * kSecond;
+  // The number of partitions or consumer groups for which a handler starts work before it yields.
+  static constexpr std::size_t kItemsPerTurn = 256;
 
   // Delivers one result from any thread to the connection's reactor. If it is destroyed without
   // being called, it delivers nullopt. That happens if the Raft group that was to reply is not on
@@ -223,6 +225,10 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // Lets the reactor run other work, and then calls `rest`. Later requests of the connection do not
   // start before that call.
   void yield(Task rest);
+  // Calls `visit` with each index from `first` up to `end`, and yields after each kItemsPerTurn.
+  // For lists whose length the client chooses. The calls count as a pending operation.
+  void for_each_index(std::size_t end, std::move_only_function<void(std::size_t)> visit,
+                      std::size_t first = 0);
   // Sets the callback that stop_waiting_now() calls, at most once.
   void on_stop_waiting(Task end_wait) { end_wait_ = std::move(end_wait); }
   // Sends these encoded bytes as the reply, instead of encoding Job::response.

@@ -324,52 +324,62 @@ void serve(Job<ListPartitionReassignments>& job) {
 }
 
 void serve(Job<DeleteRecords>& job) {
+  struct Trim {
+    ShardKey shard;
+    std::int64_t offset = 0;
+    DeleteRecords::Response::Partition* response = nullptr;
+  };
+  std::vector<Trim> trims;
   each_partition(
       job, job.request.topics, job.response.topics,
-      [&job](const DeleteRecords::Partition& requested,
-             DeleteRecords::Response::Partition& response, ShardKey shard) {
-        if (requested.offset >= 0)
-          return trim_before(job, shard, static_cast<std::uint64_t>(requested.offset), response);
-        if (requested.offset != -1) {
-          response.error = Code::kOffsetOutOfRange;
-          return;
-        }
-        wire::Request request;
-        request.mutable_offsets()->set_stream(shard.stream.value());
-        request.mutable_offsets()->set_shard(shard.shard.value());
-        request.mutable_offsets()->set_linearizable(true);
-        job.call_node(std::move(request), {},
-                      [&job, shard, &response](const wire::Response& reply) {
-                        const auto error = net::failure_of(reply);
-                        if (!error)
-                          return trim_before(job, shard, reply.offsets().watermark(), response);
-                        response.error = code_of(error->code());
-                      });
+      [&trims](const DeleteRecords::Partition& requested,
+               DeleteRecords::Response::Partition& response, ShardKey shard) {
+        trims.push_back({.shard = shard, .offset = requested.offset, .response = &response});
       });
+  const std::size_t count = trims.size();
+  job.for_each_index(count, [&job, trims = std::move(trims)](std::size_t i) {
+    const Trim& trim = trims[i];
+    if (trim.offset >= 0)
+      return trim_before(job, trim.shard, static_cast<std::uint64_t>(trim.offset), *trim.response);
+    if (trim.offset != -1) {
+      trim.response->error = Code::kOffsetOutOfRange;
+      return;
+    }
+    wire::Request request;
+    request.mutable_offsets()->set_stream(trim.shard.stream.value());
+    request.mutable_offsets()->set_shard(trim.shard.shard.value());
+    request.mutable_offsets()->set_linearizable(true);
+    job.call_node(std::move(request), {}, [&job, trim](const wire::Response& reply) {
+      const auto error = net::failure_of(reply);
+      if (!error) return trim_before(job, trim.shard, reply.offsets().watermark(), *trim.response);
+      trim.response->error = code_of(error->code());
+    });
+  });
 }
 
 void serve(Job<DescribeConfigs>& job) {
-  std::size_t described = 0;
-  for (const DescribeConfigs::Resource& resource : job.request.resources) {
-    DescribeConfigs::Response::Resource response{.type = resource.type, .name = resource.name};
-    auto settings =
-        described < kDescribedSettingsMax
-            ? settings_of(job, resource)
-            : kafka_error(Code::kPolicyViolation,
-                          "too many settings in one request; describe fewer topics at once");
-    if (settings && described >= kPrepaidSettings) {
-      const std::size_t copies = job.request.wants_synonyms ? 2 : 1;
-      const auto grown = job.memory.grow(settings->size() * copies * kSettingBytes);
-      if (!grown) settings = kafka_error(Code::kPolicyViolation, grown.error().message());
-    }
-    if (settings) {
-      described += settings->size();
-      response.settings = *std::move(settings);
-    } else {
-      set_error(response, settings.error());
-    }
-    job.response.resources.push_back(std::move(response));
-  }
+  job.for_each_index(
+      job.request.resources.size(), [&job, described = std::size_t{0}](std::size_t i) mutable {
+        const DescribeConfigs::Resource& resource = job.request.resources[i];
+        DescribeConfigs::Response::Resource response{.type = resource.type, .name = resource.name};
+        auto settings =
+            described < kDescribedSettingsMax
+                ? settings_of(job, resource)
+                : kafka_error(Code::kPolicyViolation,
+                              "too many settings in one request; describe fewer topics at once");
+        if (settings && described >= kPrepaidSettings) {
+          const std::size_t copies = job.request.wants_synonyms ? 2 : 1;
+          const auto grown = job.memory.grow(settings->size() * copies * kSettingBytes);
+          if (!grown) settings = kafka_error(Code::kPolicyViolation, grown.error().message());
+        }
+        if (settings) {
+          described += settings->size();
+          response.settings = *std::move(settings);
+        } else {
+          set_error(response, settings.error());
+        }
+        job.response.resources.push_back(std::move(response));
+      });
 }
 
 void serve(Job<AlterConfigs>& job) { alter_all(job); }

@@ -30,6 +30,7 @@
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/request_context.h"
 #include "server/kafka/topic_pattern.h"
 #include "storage/format/record_batch.h"
 #include "tests/server/batches.h"
@@ -495,6 +496,29 @@ TEST_F(KafkaGroups, LeaveGroupRemovesOneMemberPerTurn) {
   EXPECT_EQ(left.at(1).error, Code::kUnknownMemberId);
   EXPECT_EQ(left.at(2).error, Code::kNone);
   EXPECT_EQ(state(), "Empty/consumer");
+}
+
+TEST_F(KafkaGroups, LongListOfGroupsTakesSeveralTurns) {
+  ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
+  DeleteGroups request;
+  for (std::size_t i = 0; i < Exchange::kItemsPerTurn; ++i)
+    request.groups.push_back(std::to_string(i));
+  request.groups.emplace_back(kGroup);
+  const auto admin = connect();
+  const std::string frame = admin->frame(request);
+  KafkaSession& session = admin->session();
+  const auto space = session.prepare();
+  ASSERT_GE(space.size(), frame.size());
+  session.commit(frame.copy(reinterpret_cast<char*>(space.data()), frame.size()));
+  // The first turn only checks permissions, and the second does not reach the last group.
+  for (int turn = 0; turn < 2; ++turn) {
+    EXPECT_FALSE(session.advance());
+    node->world.run();
+  }
+  EXPECT_EQ(state(), "Empty/");
+
+  EXPECT_EQ(admin->receive<DeleteGroups>().groups.back().error, Code::kNone);
+  EXPECT_EQ(state(), "Dead/");
 }
 
 TEST_F(KafkaGroups, InvalidHeartbeatsAreRejected) {
