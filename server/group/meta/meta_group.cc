@@ -604,15 +604,28 @@ void MetaGroup::delete_stream(const std::string& name, MonotonicTime deadline,
         if (!outcome) return reply(std::unexpected(outcome.error()));
         const MetaOutcome& became = state_->last_outcome();
         if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
-        const StreamId id = std::get<StreamDeleted>(became).id;
-        reconcile(deadline, [this, id, reply = std::move(reply)](
-                                const std::expected<Done, Refusal>& /*dropped*/) mutable {
-          // Shards whose opening was in flight are found by the next round.
-          reconcile_at(env_.now().monotonic + kReconcileInterval);
-          reply(id);
+        deletions_.push_back({.stream = std::get<StreamDeleted>(became).id,
+                              .deadline = deadline,
+                              .reply = std::move(reply)});
+        // A round visits every stream, and one Kafka request can delete a thousand. The deletions
+        // that are applied together therefore share a round.
+        if (deletions_.size() > 1) return;
+        env_.post([this, alive = lifetime_.flag()] {
+          if (*alive) finish_deletions();
         });
       },
       EntryUse::kFreesSpace);
+}
+
+void MetaGroup::finish_deletions() {
+  const MonotonicTime deadline =
+      std::ranges::min_element(deletions_, {}, &Deletion::deadline)->deadline;
+  reconcile(deadline, [this, deletions = std::exchange(deletions_, {})](
+                          const std::expected<Done, Refusal>& /*dropped*/) mutable {
+    // Shards whose opening was in flight are found by the next round.
+    reconcile_at(env_.now().monotonic + kReconcileInterval);
+    for (Deletion& each : deletions) each.reply(each.stream);
+  });
 }
 
 void MetaGroup::receive(net::PeerMessage message) {

@@ -313,6 +313,8 @@ class MetaGroup final : public Group {
   void reconcile(MonotonicTime deadline, Reply<Done> done);
   // Like reconcile(), once the local metadata is confirmed to be current.
   void reconcile_now(MonotonicTime deadline, Reply<Done> done);
+  // Drops the shards of `deletions_` in one round, and then replies.
+  void finish_deletions();
   // Schedules a round over all streams, or over those that have changed since the last round.
   void reconcile_at(MonotonicTime monotonic);
   void reconcile_changes_at(MonotonicTime monotonic);
@@ -360,6 +362,13 @@ class MetaGroup final : public Group {
   Router::TablePtr reconciled_;
   bool reconciling_ = false;
   MonotonicTime next_reconcile_;
+  struct Deletion {
+    StreamId stream;
+    MonotonicTime deadline;
+    Reply<StreamId> reply;
+  };
+  // Applied deletions. If there are any, a call of finish_deletions() has been posted.
+  std::vector<Deletion> deletions_;
   // Leader only: when begin() is retried.
   std::optional<MonotonicTime> begin_at_;
   bool begin_failed_ = false;
