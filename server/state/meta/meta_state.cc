@@ -339,7 +339,9 @@ Result<net::StreamRoute> MetaState::with_shards(net::StreamRoute stream,
   const auto added = static_cast<std::uint32_t>(shards - stream.target_shards());
   if (added == 0) return stream;
   TRY(check_shard_quota(stream.creator, added));
-  return plan_growth(std::move(stream), shards, data_groups_, streams_);
+  std::uint64_t total_shards = 0;
+  for (const auto& [creator, count] : shards_by_creator_) total_shards += count;
+  return plan_growth(std::move(stream), shards, data_groups_, streams_, total_shards);
 }
 
 Result<void> MetaState::note_growth(StreamId id, const AnnouncedShards& announced) {

@@ -50,11 +50,16 @@ Result<void> check_growth(const net::StreamRoute& stream, std::uint32_t shards) 
 
 Result<net::StreamRoute> plan_growth(net::StreamRoute stream, std::uint32_t shards,
                                      const std::vector<GroupId>& groups,
-                                     const std::map<StreamId, net::StreamRoute>& streams) {
+                                     const std::map<StreamId, net::StreamRoute>& streams,
+                                     std::uint64_t total_shards) {
   std::map<GroupId, std::size_t> held;
-  for (const auto& [id, each] : streams) {
-    for (const GroupId group : each.shards) ++held[group];
-    for (const GroupId group : each.planned_shards) ++held[group];
+  // Counting visits every stream, and one Kafka request can grow a thousand of them. It cannot
+  // change the outcome while a single group could hold all shards of the cluster.
+  if (total_shards + shards > ShardState::kShardsMax) {
+    for (const auto& [id, each] : streams) {
+      for (const GroupId group : each.shards) ++held[group];
+      for (const GroupId group : each.planned_shards) ++held[group];
+    }
   }
   const std::vector<GroupId> placed = place_stream(stream.id, shards, groups);
   while (stream.target_shards() < shards) {

@@ -30,10 +30,11 @@ namespace lignum::server {
 [[nodiscard]] Result<void> check_growth(const net::StreamRoute& stream, std::uint32_t shards);
 
 // Plans shards in `groups` until `stream` has `shards`, which check_growth() must have accepted.
-// Fails with kInvalidArgument if a group has no room next to the shards of `streams`.
+// Fails with kInvalidArgument if a group has no room next to the shards of `streams`, which
+// list and plan `total_shards` together.
 [[nodiscard]] Result<net::StreamRoute> plan_growth(
     net::StreamRoute stream, std::uint32_t shards, const std::vector<GroupId>& groups,
-    const std::map<StreamId, net::StreamRoute>& streams);
+    const std::map<StreamId, net::StreamRoute>& streams, std::uint64_t total_shards);
 
 // Lists the announced shards that `stream` lacks; there must be some. They need not be planned,
 // because a recovery from a lost quorum may have lost the plan. `groups` are the data groups, and
