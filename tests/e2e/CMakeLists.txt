@@ -101,6 +101,9 @@ if(TARGET logd AND TARGET logctl)
     add_test(NAME wide_read COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/wide_read_test.py
                                     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(wide_read PROPERTIES LABELS e2e TIMEOUT 180)
+    add_test(NAME scale COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/scale_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(scale PROPERTIES LABELS e2e TIMEOUT 1200)
     # Skipped without SeaweedFS; see the script for installation instructions.
     add_test(NAME backup_s3 COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/s3_test.py
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

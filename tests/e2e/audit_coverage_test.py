@@ -69,7 +69,7 @@ def native_requests():
 def http_routes():
     source = (ROOT / "server/http/routes.cc").read_text()
     routes = re.findall(r'route\(\s*"(\w+)",\s*"([^"]+)"', source)
-    return {f"{method} {path}" for method, path in routes if method != "GET"}
+    return {f"{method} {path}" for method, path in routes}
 
 
 def kafka_apis(connection):
@@ -288,6 +288,7 @@ class Coverage(audit_test.Case):
         self.verified_head(self.node)
 
         exempt = {request for requests in WITHOUT_CASE.values() for request in requests}
+        exempt |= {route for route in http_routes() if route.startswith("GET ")}
         self.assertEqual(native_requests() | http_routes() | kafka_apis(kafka), exempt | set(self.senders),
                          "each request needs a case in this test, or an entry in WITHOUT_CASE")
         # HTTP and Kafka do not accept the token. The requests below are each for one kind of caller.

@@ -29,8 +29,8 @@ from clients.raw import crc32c, one_partition, pack, text  # noqa: E402
 HELLO, RESOLVE, TRIM, LOG_LEVEL, JOIN, USERS, CONSUMERS = 10, 12, 20, 23, 26, 31, 33
 
 
-def wait_for(condition, describe=lambda: ""):
-    deadline = time.monotonic() + 60
+def wait_for(condition, describe=lambda: "", seconds=60):
+    deadline = time.monotonic() + seconds
     while not (result := condition()):
         assert time.monotonic() < deadline, f"timed out: {describe()}"
         time.sleep(0.1)
@@ -42,9 +42,12 @@ def varint(number):
 
 
 def encode(fields):
-    """Encodes {number: int, str, bytes or dict} as a protobuf message."""
+    """Encodes {number: int, str, bytes or dict} as a protobuf message. A list is a repeated field."""
     encoded = b""
     for number, value in fields.items():
+        if isinstance(value, list):
+            encoded += b"".join(encode({number: item}) for item in value)
+            continue
         if isinstance(value, int):
             encoded += varint(number << 3) + varint(value)
             continue
@@ -83,13 +86,19 @@ class Native:
             self.file = tls.makefile("rwb")
         self.ask({HELLO: {1: 1, 2: "test", **(hello or {})}})
 
-    def ask(self, request):
-        """Returns the response and its payload."""
+    def send(self, request, payload=b""):
         header = encode({1: 1, **request})
-        prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(header), 0)
-        self.file.write(prefix + struct.pack("<I", crc32c(prefix + header)) + header)
+        prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(header), len(payload))
+        self.file.write(prefix + struct.pack("<I", crc32c(prefix + header + payload)) + header + payload)
+
+    def receive(self):
+        """Returns the next response and its payload."""
         self.file.flush()
         return tuple(map(self.file.read, struct.unpack("<II", self.file.read(20)[8:16])))
+
+    def ask(self, request, payload=b""):
+        self.send(request, payload)
+        return self.receive()
 
     def stream(self, name):
         """Returns the id of a stream, and the group of its first shard."""
@@ -150,10 +159,10 @@ class Node:
         self.case.addCleanup(connection.file.close)
         return connection
 
-    def kafka(self, user):
+    def kafka(self, user, **options):
         authority = self.case.directory / "ca.pem"
         authority.write_text(self.logctl("cluster", "certificate"))
-        connection = Admin(self.endpoint, *user, authority)
+        connection = Admin(self.endpoint, *user, authority, **options)
         self.case.addCleanup(connection.file.close)
         return connection
 

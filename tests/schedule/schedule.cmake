@@ -32,7 +32,7 @@ set_tests_properties(
   http_native_port http_page http_proxy http_recipes http_reference http_search_limits http_security
   large_search operations_FollowAfterLoss operations_Membership peers pipelines search_progress
   sso_Expiry sso_People sso_Programs syslog.Outages syslog.Rsyslog syslog.SyslogNg units upgrade
-  wide_read
+  scale wide_read
   PROPERTIES LABELS slow)
 
 # Most tests with real processes wait for timeouts and elections, so ./dev gives ctest two slots for
@@ -42,7 +42,7 @@ set_tests_properties(
   Live.ClusterSurvivesEachKindOfFault Live.FeaturesWorkDuringFaults
   Memory.SurvivesOverloadInSmallContainer SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
   backup_s3 compaction demo disk_limit_load follow_namespaces http_console http_console_features
-  http_page http_reference http_search_limits peers search_progress upgrade
+  http_page http_reference http_search_limits peers scale search_progress upgrade
   PROPERTIES PROCESSORS 2)
 
 # ctest starts the longest tests first, but a new build directory has no timings yet.
@@ -53,5 +53,5 @@ set_tests_properties(
   Live.ClusterSurvivesEachKindOfFault Live.FeaturesWorkDuringFaults LogCheck.RunsInLinearTime
   SingleRun.ShrinksCrash backup_s3 compaction demo disk_limit_load http_console
   http_console_features http_page http_reference http_search_limits operations_Membership peers
-  sso_Programs units upgrade
+  scale sso_Programs units upgrade
   PROPERTIES COST 60)

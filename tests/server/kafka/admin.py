@@ -73,9 +73,9 @@ def take_sized(reply):
 
 
 class Admin(Connection):
-    def __init__(self, endpoint, user=None, key=None, authority=None):
+    def __init__(self, endpoint, user=None, key=None, authority=None, timeout=30):
         """With a user, logs in over TLS; `authority` is the path of the cluster's certificate."""
-        opened = socket.create_connection(("127.0.0.1", int(endpoint.rpartition(":")[2])), 30)
+        opened = socket.create_connection(("127.0.0.1", int(endpoint.rpartition(":")[2])), timeout)
         if user:
             opened = ssl.create_default_context(cafile=authority).wrap_socket(
                 opened, server_hostname="localhost")

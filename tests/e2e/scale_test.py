@@ -1,0 +1,353 @@
+"""No request stalls a reactor or the alert evaluator of a node that is filled to its limits.
+
+The test fills a node to the limits of docs/limits.md, and sends each request with its largest input.
+It measures nothing itself: the node aborts if one turn uses too much CPU time (net/rpc/stall_watch.h).
+Like audit_coverage_test.py, it fails until each request has a case, or a reason in WITHOUT_CASE.
+
+Usage: scale_test.py PROGRAMS
+
+LIGNUM_STALL_ABORT_MS replaces the limit for one turn.
+"""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import random
+import re
+import sys
+import time
+import unittest
+import urllib.parse
+
+import audit_test
+import secrets_test
+from audit_coverage_test import ISSUER, ROOT, http_routes, kafka_apis, native_requests
+from secrets_test import decode, varint, wait_for
+from admin import SET, array, batch_of, pairs
+from clients.raw import pack, text
+from http_case import loki_json, otlp_json
+
+# Far above the 100 ms at which a node warns, because the preset `dev` does not optimize the front ends,
+# and a slow machine must pass too. The test prints the node's warnings about shorter stalls.
+STALL_ABORT_MS = 5000
+
+STREAMS, SHARDS, USERS, ROLES, RULES, RECEIVERS = 50_000, 1024, 10_000, 1000, 1000, 100
+MEMBERS, OFFSETS, ERASED_RANGES = 1000, 12_000, 10_000
+# A Kafka request has up to 200,000 array elements, and changes up to 1,000 topics.
+ELEMENTS, CHANGES = 199_000, 1000
+# Kafka's error codes for success, and for a deadline inside the node, which a busy machine can miss.
+ACCEPTED_CODES = (0, 6, 7, 15, 16)
+
+# Native requests have the names of their fields, and Kafka's the numbers of their APIs.
+WITHOUT_CASE = {
+    "has a small input, and does not depend on what the node stores": [
+        "hello", "ping", "cancel", "set_log_level", "finalize", "audit", "section.offer_us", "users.log_out",
+        "alerts.TEST_RECEIVER", 17, 18, 36, "GET /", "GET /ui/*/*", "GET /livez", "GET /readyz", "GET /es/**",
+        "GET /v1/whoami", "POST /v1/logout", "GET /loki/api/v1/status/buildinfo", "GET /loki/api/v1/patterns",
+        "GET /v1/sso", *(f"POST /v1/sso/*/{step}" for step in ("start", "code", "device", "token"))],
+    "needs a second node": ["join", "remove_node", "drain_node", "PUT /v1/nodes/*/drain", "DELETE /v1/nodes/*/drain"],
+    "is sent by the node itself in the cases of 'shards'": ["section.load", "section.command"],
+    # HTTP handlers have their own threads, so only the requests that they send reach a reactor.
+    "sends the native request of the same purpose": [
+        *(f"{method} /v1/streams/*" for method in ("GET", "PUT", "PATCH", "DELETE")),
+        *(f"{method} /v1/{kind}" for kind in ("users", "roles", "alerts") for method in ("GET", "POST")),
+        *(f"{method} /v1/{kind}/*" for kind in ("users", "roles", "alerts") for method in ("PATCH", "DELETE")),
+        "POST /v1/users/*/keys", "DELETE /v1/users/*/keys/*", "GET /v1/alerts/*", "GET /v1/alerts/*/history",
+        "POST /v1/alerts/-/backtest", "GET /v1/receivers", "POST /v1/producers", "GET /v1/streams",
+        "GET /v1/consumers", "GET /v1/consumers/*", "DELETE /v1/consumers/*", "POST /v1/consumers/*/commit",
+        "POST /v1/consumers/*/seek"],
+    "appends like the routes that have a case": ["POST /otlp/v1/logs", "POST /api/prom/push", "PUT /es/**"],
+    "reads like the routes that have a case": [
+        "GET /v1/streams/*/hint", "GET /loki/api/v1/tail", "GET /loki/api/v1/label", "POST /loki/api/v1/query_range",
+        *(f"{method} /loki/api/v1/{path}" for method in ("GET", "POST") for path in (
+            "query", "labels", "label/*/values", "series", "index/stats", "index/volume", "index/volume_range",
+            "detected_labels", "detected_fields", "detected_field/*/values"))],
+}
+
+
+def numbers_in(file, block):
+    source = (ROOT / file).read_text().partition(block)[2].partition("}")[0]
+    return {name: int(number) for name, number in re.findall(r"(\w+) = (\d+)[;,]", source)}
+
+
+FIELDS = numbers_in("net/proto/client.proto", "oneof body")
+ACTIONS = numbers_in("net/proto/alerts.proto", "enum Action")
+VARIANTS = {"users": numbers_in("net/proto/access.proto", "oneof change"),
+            "shards": numbers_in("net/proto/moves.proto", "oneof what"),
+            "consumers": numbers_in("net/proto/consumers.proto", "oneof what")}
+RETRIABLE = [numbers_in("raft/base/error.h", "enum class Errc")[name]
+             for name in ("kOverloaded", "kUnavailable", "kUnknownOutcome")]
+
+# Patterns are slowest on long names. The cases need room for a few more streams.
+LONG_NAMES = (["s-" + "".join(random.Random(n).choices("ab", k=247)) for n in range(3000)]
+              + [f"s-{n:03}" + "a" * 244 for n in range(100)])
+NAMES = [f"s-{n:05}" for n in range(STREAMS - len(LONG_NAMES) - 10)]
+SLOW_REGEX = "|".join(f"s-{('.', '[ab]')[n % 2]}*{'ab'[n % 2]}[ab]{{{230 - n}}}x{n}" for n in range(8))
+SLOW_GLOBS = [f"*{'a' * 100}{n}" for n in range(35)]
+QUERY = " OR ".join(f"{'w' * 200}{n}" for n in range(64))
+# Almost 4 KiB, of which only the last rules match.
+PERMISSIONS = ([{1: "read", 2: f"n{n}*"} for n in range(300)]
+               + [{1: permission, 2: "s-*"} for permission in ("read", "write", "manage", "group")])
+
+
+def blob(data):
+    return pack("i", len(data)) + data
+
+
+def compact_text(value):
+    return b"\0" if value is None else varint(len(value) + 1) + value.encode()
+
+
+def compact_array(items):
+    items = list(items)
+    return varint(len(items) + 1) + b"".join(items)
+
+
+def first_partitions(names, rest=b""):
+    """Names partition 0 of each topic, followed by the other fields of a partition."""
+    return array(text(name) + pack("ii", 1, 0) + rest for name in names)
+
+
+class Scale(audit_test.Case):
+    def setUp(self):
+        super().setUp()
+        os.environ.setdefault("LIGNUM_STALL_ABORT_MS", str(STALL_ABORT_MS))
+        self.node = self.start("first", "--limits-memory", "2GiB", "--audit-mode", "off")
+        self.covered = set()
+        self.ada = self.node.add_user("ada", "--admin")
+        self.eve = self.node.add_user("eve", "--read", "s-*")
+        self.admin, self.user = self.node.native(self.ada), self.node.native(self.eve)
+        self.broker = self.node.kafka(self.eve, timeout=300)
+
+    @contextlib.contextmanager
+    def case(self, request):
+        self.covered.add(request)
+        try:
+            yield
+        except Exception as error:
+            error.add_note(f"in the case of request {request}. The node's log ends with:\n{self.node.log()[-2000:]}")
+            raise
+
+    def native(self, request, *bodies, via=None, common=None, payloads=None, envelope=None):
+        """Sends one request for each body, 200 at a time. All must succeed. Returns their replies."""
+        name, _, variant = request.partition(".")
+        if name in VARIANTS:
+            bodies = [{**(common or {}), VARIANTS[name][variant]: body} for body in bodies]
+        connection, replies = via or self.user, [None] * len(bodies)
+        window = 32 if name == "alerts" else 200
+        failures = []
+
+        def send_unanswered(indexes):
+            indexes = [n for n in indexes if replies[n] is None]
+            for n in indexes:
+                connection.send({1: n + 1, 2: 300_000, FIELDS[name]: bodies[n], **(envelope or {})},
+                                payloads[n] if payloads else b"")
+            failures.clear()
+            for response in [decode(connection.receive()[0]) for _ in indexes]:
+                if audit_test.FAILURE in response:
+                    failures.append(decode(response[audit_test.FAILURE]))
+                    self.assertIn(failures[-1][1], RETRIABLE, failures[-1])
+                else:
+                    replies[response[1] - 1] = decode(response[FIELDS[name]])
+            return not failures
+
+        with self.case(request):
+            for first in range(0, len(bodies), window):
+                wait_for(lambda: send_unanswered(range(len(bodies))[first:first + window]), lambda: failures[0])
+        return replies
+
+    def alerts(self, action, *documents):
+        """Each of `documents` is a pair: the name of a rule or receiver, and its JSON."""
+        self.native(f"alerts.{action}", *({1: ACTIONS[action], 3: name, 4: json.dumps(document)}
+                                          for name, document in documents), via=self.admin)
+
+    def kafka(self, api, version, body, error_at=None):
+        """The node closes the connection if `body` is malformed. `error_at` locates an error code in the reply."""
+        with self.case(api):
+            reply = self.broker.ask(api, version, body)
+            if error_at is not None:
+                self.assertIn(int.from_bytes(reply.getvalue()[error_at:][:2]), ACCEPTED_CODES, reply.getvalue()[:200])
+            return reply
+
+    def route(self, route, name="", body=None, user=None, **query):
+        method, path = re.sub(r"\*+", name, route).split()
+        login = base64.b64encode(":".join(user or self.eve).encode()).decode()
+        connection = http.client.HTTPConnection("127.0.0.1", self.node.http_port, timeout=300)
+        with self.case(route), contextlib.closing(connection):
+            connection.request(method, f"{path}?{urllib.parse.urlencode(query)}", body,
+                               {"Authorization": f"Basic {login}", "Content-Type": "application/json"})
+            response = connection.getresponse()
+            self.assertIn(response.status, (200, 204), response.read()[:500])
+
+    def fill_streams(self):
+        self.native("users.set", {1: "eve", 2: PERMISSIONS, 7: 100_000}, via=self.admin)
+        self.native("consumers.find", {1: 1})
+        created = self.native("create_stream", {1: "s-wide", 2: SHARDS}, *({1: name, 2: 1} for name in NAMES + LONG_NAMES))
+        self.wide, *self.ids = (decode(reply[1])[1] for reply in created)
+
+    def fill_users(self):
+        self.native("users.add_provider", *({1: f"p{n}", 2: f"{ISSUER}/{n}", 3: "logs"} for n in range(16)), via=self.admin)
+        self.native("users.add_role", {1: "all", 2: PERMISSIONS[-4:], 75: "p0:sub=*"}, via=self.admin)
+        self.native("users.log_in", *({1: "p0", 2: f"{ISSUER}/0", 3: f"u{n}", 4: f"u{n}", 5: {1: "sub", 2: f"u{n}"}, 6: 1}
+                                      for n in range(USERS - ROLES - 3)),
+                    via=self.as_node(self.node), envelope={audit_test.ACTS_FOR: "__node"})
+        self.native("users.add_role", *({1: f"r{n}", 2: PERMISSIONS[-4:], 75: f"p0:team={n}"}
+                                        for n in range(ROLES - 1)), via=self.admin)
+        self.native("users.add", {1: "last", 2: PERMISSIONS}, via=self.admin)
+
+    def use_records(self):
+        self.native("init_producer", {})
+        self.native("append", {1: self.wide}, payloads=[batch_of(b"v" * 1_040_000, [None] * 8)])
+        # The limit of a group is 25 requests with the largest number of ranges.
+        self.native("append", *[{1: self.ids[0]}] * 25, payloads=[batch_of(b"", [None] * 2 * ERASED_RANGES)] * 25)
+        self.native("erase", *({1: self.ids[0], 3: varint(2 * ERASED_RANGES * n) + b"\1" * (2 * ERASED_RANGES - 1)}
+                               for n in range(25)), via=self.admin)
+        self.native("read", {1: self.ids[0], 4: 4 << 20}, {1: self.wide, 4: 4 << 20, 10: QUERY})
+        self.native("offsets", {1: self.ids[0], 3: 1, 6: 1, 7: 1})
+        shards = [{1: stream} for stream in self.ids[:SHARDS]]
+        self.native("bulk", {1: 1, 2: shards, 3: {3: 1, 6: 1}}, {1: 1, 2: shards, 4: {4: 4 << 20, 10: QUERY}, 5: 8 << 20})
+        self.native("watch", {1: 1, 2: 1, 3: [bound for n in range(256) for bound in (200 * n + 1, 200 * n + 200)]})
+        self.native("read_group", {1: 0, 2: {}}, {1: 1, 2: {}}, {1: 1, 3: {2: int(time.time() * 1e6)}}, via=self.admin)
+        self.native("trim", {1: self.ids[0], 3: 50 * ERASED_RANGES})
+
+    def use_kafka_records(self):
+        self.kafka(22, 0, pack("hi", -1, 60_000), error_at=4)
+        self.kafka(0, 3, pack("hhi", -1, -1, 300_000) + first_partitions(NAMES, blob(batch_of())), error_at=21)
+        # The response is small, because reading every partition would keep the read pool busy for 35 s.
+        self.kafka(1, 4, pack("iiiib", -1, 0, 0, 16 << 10, 0) + first_partitions(NAMES[1:], pack("qi", 0, 1 << 20)), error_at=25)
+        self.kafka(2, 1, pack("i", -1) + first_partitions(NAMES, pack("q", -1)), error_at=21)
+        self.kafka(21, 0, first_partitions(NAMES[-CHANGES:], pack("q", 1)) + pack("i", 300_000), error_at=-2)
+
+    def use_kafka_topics(self):
+        self.kafka(3, 1, pack("i", -1))
+        self.kafka(3, 4, array(map(text, NAMES + [f"denied-{n}" for n in range(ELEMENTS - STREAMS)])) + b"\0")
+        self.kafka(32, 1, array(b"\2" + text(name) + pack("i", -1) for name in NAMES) + b"\1", error_at=8)
+        self.kafka(32, 1, array([b"\2" + text("s-wide") + array([text("retention.ms")] * ELEMENTS)]) + b"\1", error_at=8)
+        self.kafka(35, 1, pack("i", -1), error_at=8)
+        self.kafka(45, 0, b"\0" + pack("i", 1000) + compact_array(
+            compact_text(name) + compact_array([pack("i", 0) + b"\0\0"]) + b"\0" for name in NAMES) + b"\0")
+        self.kafka(46, 0, b"\0" + pack("i", 1000) + b"\0\0", error_at=5)
+        names, timeout = NAMES[-CHANGES:], pack("i", 300_000)
+        self.kafka(33, 0, array(b"\2" + text(name) + pairs({"retention.ms": "86400000"}) for name in names) + b"\0", error_at=8)
+        self.kafka(44, 0, array(b"\2" + text(name) + array([text("retention.bytes") + pack("b", SET) + text("1000000000")])
+                                for name in names) + b"\0", error_at=8)
+        self.kafka(37, 0, array(text(name) + pack("ii", 2, -1) for name in names) + timeout + b"\0", error_at=17)
+        self.kafka(20, 0, array(map(text, names)) + timeout, error_at=13)
+        self.kafka(19, 0, array(text(name) + pack("ihii", 1, 1, 0, 0) for name in names) + timeout, error_at=13)
+
+    def use_classic_groups(self):
+        group = text("s-classic")
+        self.kafka(10, 0, group, error_at=0)
+        subscription = pack("h", 0) + array(map(text, NAMES)) + pack("i", -1)
+        joined = self.kafka(11, 0, group + pack("i", 600_000) + text("") + text("consumer")
+                            + array([text("range") + blob(subscription)]), error_at=0)
+        (_, generation), _, member = joined.take("hi"), joined.text(), text(joined.text())
+        identity = group + pack("i", generation) + member
+        assignment = pack("h", 0) + first_partitions(NAMES) + pack("i", -1)
+        self.kafka(14, 0, identity + array([member + blob(assignment)] * 10), error_at=0)
+        self.kafka(12, 0, identity, error_at=0)
+        self.kafka(8, 2, identity + pack("q", -1) + first_partitions(NAMES[:OFFSETS], pack("q", 0) + text("")), error_at=-2)
+        self.kafka(9, 2, group + first_partitions(NAMES), error_at=-2)
+        self.native("consumers.list", {}, common={1: "s-classic"})
+        self.kafka(47, 0, group + first_partitions(NAMES), error_at=0)
+        groups = array([group] + [text(f"s-{n}") for n in range(ELEMENTS)])
+        self.kafka(15, 0, groups, error_at=4)
+        self.kafka(16, 4, b"\0" + compact_array([compact_text("Stable")] * ELEMENTS) + b"\0", error_at=5)
+        self.kafka(13, 3, group + array([member + pack("h", -1)] * MEMBERS), error_at=4)
+        self.kafka(42, 0, groups)
+
+    def use_incremental_groups(self):
+        def join(group, member, names=(), pattern=None, error_at=5):
+            self.kafka(68, 1, b"\0" + compact_text(group) + compact_text(member) + pack("ihi", 0, 0, 300_000)
+                       + compact_array(map(compact_text, names)) + compact_text(pattern) + b"\0\1\0", error_at)
+
+        # Whether this pattern is refused as too slow depends on the machine.
+        join("s-pattern", "m", pattern=SLOW_REGEX, error_at=None)
+        for n in range(2):
+            join("s-topics", f"m{n}", NAMES[5000 * n:][:10_000])
+        # Each join assigns all shards again, so the full number of members would take a minute.
+        for n in range(MEMBERS // 10):
+            join("s-members", f"m{n}", ["s-wide", NAMES[n]])
+        groups = ["s-topics", "s-members", *(f"s-{n}" for n in range(ELEMENTS))]
+        self.kafka(69, 0, b"\0" + compact_array(map(compact_text, groups)) + b"\0\0")
+
+    def use_offsets(self):
+        offsets = {1: [{1: stream, 3: 1} for stream in self.ids[1:OFFSETS]]}
+        self.native("consumers.set_offsets", offsets, common={1: "s-reader"})
+        self.native("consumers.commit", offsets, common={1: "s-reader"})
+        self.native("consumers.list", *({1: shard} for shard in range(16)))
+        self.native("consumers.forget", {}, common={1: "s-reader"})
+
+    def use_http(self):
+        lines = [(name, time.time_ns(), "line") for name in NAMES[:CHANGES]]
+        self.route("POST /v1/streams/*/records", "s-wide", '{"msg":"line"}\n' * 10_000)
+        self.route("POST /loki/api/v1/push", body=loki_json(lines))
+        self.route("POST /v1/logs", body=otlp_json(lines))
+        self.route("POST /es/**", "_bulk", "".join(f'{{"index":{{"_index":"{name}"}}}}\n{{}}\n' for name, _, _ in lines))
+        self.route("GET /v1/streams/*/records", "s-wide", query=QUERY)
+        self.route("GET /v1/streams/*/counts", "s-*")
+        self.route("GET /loki/api/v1/query_range", query='{stream="s-wide"} |= "line"')
+        for route in "GET /v1/cluster", "GET /metrics", "GET /metrics/logs":
+            self.route(route, user=self.ada)
+
+    def use_metadata(self):
+        for request in "routing", "cluster", "stat", "list_streams":
+            self.native(request, {})
+        self.native("resolve", {}, {1: ["s-wide"] * 256})
+        self.native("describe_stream", {1: "s-wide"})
+        self.native("change_stream", {1: NAMES[1], 110: SHARDS})
+        self.native("add_groups", {1: 8}, via=self.admin)
+        self.native("shards.load", {}, {1: "s-wide"}, via=self.admin)
+        self.native("shards.balance", {}, via=self.admin)
+        self.native("delete_stream", {1: NAMES[1]})
+        with self.case("shards.move"):
+            self.node.logctl("shards", "move", "s-wide/0", "--to", "2")
+
+    def use_alerts(self):
+        hook = {"kind": "webhook", "url": ISSUER}
+        self.alerts("ADD_RECEIVER", *((f"h{n}", hook) for n in range(RECEIVERS)))
+        rule = {"streams": [NAMES[2]], "every": "1h", "window": "1h", "notify": [f"h{n}" for n in range(8)], "above": 100}
+        self.alerts("CREATE", ("slow", {"name": "slow", "streams": SLOW_GLOBS + [NAMES[2]], "every": "1s", "window": "1s"}))
+        with self.case("alerts.GET"):
+            wait_for(lambda: json.load(self.node.get("/v1/alerts/slow", self.ada))["status"]["last_evaluation"],
+                     seconds=600)
+        self.alerts("REMOVE", ("slow", {}))
+        self.alerts("CREATE", *((f"a{n}", {"name": f"a{n}", **rule}) for n in range(RULES)))
+        self.alerts("CHANGE", ("a0", {"above": 0}))
+        for action in "CHECK_ONLY", "REPLACE", "BACKTEST", "HISTORY", "LIST", "LIST_RECEIVERS":
+            self.alerts(action, ("a1", {"name": "a1", **rule}))
+        for action in "SET_RECEIVER", "REMOVE_RECEIVER":
+            self.alerts(action, ("h99", hook))
+
+    def use_users(self):
+        for variant, body in [("add_key", "last"), ("remove_key", {1: "last", 2: 1}), ("remove", "last"),
+                              ("set_role", {1: "all", 2: PERMISSIONS[-10:], 75: "p0:sub=*"}),
+                              ("set_provider", {1: "p0", 8: "label"}), ("remove_role", "all"), ("remove_provider", "p0")]:
+            self.native(f"users.{variant}", body, via=self.admin)
+
+    def test_no_request_stalls_a_full_node(self):
+        self.fill_streams()
+        self.fill_users()
+        self.use_records()
+        self.use_kafka_records()
+        self.use_classic_groups()
+        self.use_incremental_groups()
+        self.use_offsets()
+        self.use_http()
+        self.use_kafka_topics()
+        self.use_metadata()
+        self.use_alerts()
+        self.use_users()
+
+        exempt = {request for requests in WITHOUT_CASE.values() for request in requests}
+        self.assertEqual(native_requests() | http_routes() | kafka_apis(self.broker), exempt | self.covered,
+                         "each request needs a case in this test, or an entry in WITHOUT_CASE")
+        print(*re.findall(r".* stalled: .*", self.node.log()), sep="\n")
+
+
+if __name__ == "__main__":
+    secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
+    unittest.main()
