@@ -551,6 +551,8 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
           replica_.log().append_time_at(request.shard, Offset(first.value() - 1), footers);
       if (!before || *before >= *request.at) first = stored_from;
     }
+    // The log lacks a record that the state lists (Replica::may_lack_trimmed_records()).
+    if (!found && shard.last_append >= *request.at) first = stored_from;
     if (first < shard.next) outcome.offset = first;
   } else if (request.from && std::max(*request.from, shard.start) < shard.next) {
     outcome.offset = std::max(*request.from, shard.start);
