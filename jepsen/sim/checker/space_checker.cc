@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -25,8 +26,8 @@ namespace lignum::jepsen {
 namespace {
 
 constexpr Duration kSpaceSampleInterval = 200 * kMillisecond;
-// The groups of a node report their sizes one after the other, so its view may be this old.
-constexpr Duration kCauseLifetime = kSecond;
+// The groups of a node report their sizes one after the other, so its view may be a second old.
+constexpr std::size_t kExcessSamples = kSecond / kSpaceSampleInterval;
 // The metadata of a column file, and the dead records that are too few to cause a rewrite.
 constexpr std::uint64_t kBytesPerFile = std::uint64_t{10} << 10;
 
@@ -68,7 +69,8 @@ void SpaceChecker::observe(SimNode& node) {
   if (node.state() != SimNode::State::kServing) return;
   if (Node& seen = nodes_[node.number()]; world_.now() >= seen.next_sample) {
     seen.next_sample = world_.now() + kSpaceSampleInterval;
-    if (has_cause(node)) seen.cause_at = world_.now();
+    seen.excesses.push_back(excess_bytes(node));
+    if (seen.excesses.size() > kExcessSamples) seen.excesses.pop_front();
     count_job_pairs(node);
   }
   const auto groups = node.host()->router().hosted_groups();
@@ -82,26 +84,32 @@ void SpaceChecker::observe(SimNode& node) {
   }
 }
 
-std::uint64_t SpaceChecker::live_bytes_max(SimNode& node) const {
+std::uint64_t SpaceChecker::live_bytes_max(SimNode& node) {
+  auto& record_bytes = nodes_[node.number()].record_bytes;
   std::uint64_t bytes = measure_logs(node.disk()).count * kBytesPerFile;
   const auto groups = node.host()->router().hosted_groups();
   for (const auto& [group, hosted] : *groups) {
     // The active segment and the spare.
     bytes += 2 * node.plan().segments.segment_bytes_max;
     if (hosted->data() == nullptr) continue;
+    record_bytes[group] = 0;
     for (const auto& [key, shard] : hosted->data()->state().shards()) {
       const auto stream = streams_.find(key.stream);
       if (stream == streams_.end() || net::is_compacted_log(key)) continue;
       const std::uint64_t compacted = shard.compaction ? shard.compaction->current.records : 0;
-      bytes += (shard.next - shard.stored_from() + compacted) * stream->second.record_bytes;
+      record_bytes[group] +=
+          (shard.next - shard.stored_from() + compacted) * stream->second.record_bytes;
     }
   }
+  for (const auto& [group, hosted] : *groups) bytes += record_bytes[group];
   return bytes;
 }
 
-bool SpaceChecker::has_cause(SimNode& node) const {
+std::uint64_t SpaceChecker::excess_bytes(SimNode& node) {
   const NodePlan& plan = node.plan();
-  if (live_bytes_max(node) > plan.disk_limit) return true;
+  const auto above = [](std::uint64_t bytes, std::uint64_t room) {
+    return bytes - std::min(bytes, room);
+  };
   // If the file system itself is nearly full, a compaction or the cleaner may need the room. Plain
   // segments and staged files are never a cause.
   std::uint64_t excluded = node.host()->disk_limit().ledger()->reserved_bytes();
@@ -111,19 +119,50 @@ bool SpaceChecker::has_cause(SimNode& node) const {
       SimNode::kReserveBytes + plan.segments.free_bytes_min + 2 * plan.segments.segment_bytes_max;
   const bool full = node.disk().free_bytes() < kept_free;
   const std::uint64_t usable = full ? 0 : (plan.disk.capacity_bytes - kept_free) / 8 * 7;
-  return measure_logs(node.disk()).bytes > excluded + std::max(plan.disk_limit, usable);
+  return above(live_bytes_max(node), plan.disk_limit) +
+         above(measure_logs(node.disk()).bytes, excluded + std::max(plan.disk_limit, usable));
 }
 
+std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
+  std::uint64_t bytes = 0;
+  const auto groups = node.host()->router().hosted_groups();
+  const auto table = node.host()->router().table();
+  for (const auto& [group, hosted] : *groups) {
+    const auto horizon = node.host()->disk_limit().horizon(group);
+    if (!horizon || hosted->data() == nullptr) continue;
+    for (const auto& [key, shard] : hosted->data()->state().shards()) {
+      const auto* const route = table->find(key.stream);
+      if (route == nullptr || route->evict_after_ms < 0) continue;
+      for (const auto& [offset, record] : appended_[net::shard_of(key)]) {
+        if (offset >= shard.start && offset < shard.next && record.append_time <= *horizon)
+          bytes += streams_[key.stream].record_bytes;
+      }
+    }
+  }
+  return bytes;
+}
+
+// The request is checked instead of the trims, because only the requesting node need be above its
+// limit. check_start() holds the trims to the request.
 void SpaceChecker::check_horizon(SimNode& node, GroupId group) {
   const auto horizon = node.host()->disk_limit().horizon(group);
-  if (!horizon || horizon <= horizon_) return;
-  horizon_ = horizon;
-  if (nodes_[node.number()].cause_at >= world_.now() - kCauseLifetime || has_cause(node)) return;
+  Node& seen = nodes_[node.number()];
+  if (!horizon || *horizon <= seen.horizons[group]) return;
+  seen.horizons[group] = *horizon;
+  const bool is_latest = horizon > horizon_;
+  if (is_latest) horizon_ = horizon;
+  const NodePlan& plan = node.plan();
+  const std::uint64_t excess = std::max(excess_bytes(node), std::ranges::max(seen.excesses));
+  // Eviction aims at 2% below the limit, and proceeds in whole segments.
+  const std::uint64_t slack =
+      plan.disk_limit / 50 + plan.data_groups * plan.segments.segment_bytes_max;
+  const std::uint64_t requested = requested_bytes(node);
+  if ((excess > 0 || !is_latest) && requested <= excess + slack) return;
   world_.violate(
       Verdict::kSafety,
-      fmt::format(
-          "cause: node {} evicts records that fit: they need at most {} bytes, and its limit is {}",
-          node.number(), live_bytes_max(node), node.plan().disk_limit));
+      fmt::format("cause: node {} evicts records that fit: it requests {} bytes for an excess of "
+                  "{} and a slack of {}. Its records need at most {} bytes; {}",
+                  node.number(), requested, excess, slack, live_bytes_max(node), describe(node)));
 }
 
 void SpaceChecker::check_start(ShardKey shard, Offset start) {
@@ -166,6 +205,26 @@ void SpaceChecker::count_job_pairs(SimNode& node) {
       world_.faults[*names.insert(fmt::format("{} meets {}", first, second)).first] = 1;
     }
   }
+}
+
+std::string SpaceChecker::describe(SimNode& node) {
+  std::string text = fmt::format("node {} has {} bytes of logs, a limit of {} and {} free",
+                                 node.number(), measure_logs(node.disk()).bytes,
+                                 node.plan().disk_limit, node.disk().free_bytes());
+  if (node.state() != SimNode::State::kServing) return text + ", and does not serve";
+  text += fmt::format(", with {} reserved", node.host()->disk_limit().ledger()->reserved_bytes());
+  for (const server::Replica* replica : node.host()->replicas()) {
+    if (replica->group() == kMetaGroup) continue;
+    const server::ReplicaStatus status = replica->status();
+    const storage::SpaceAccounts& accounts = status.usage.accounts;
+    text += fmt::format(
+        " [group {}: applied {} of {}, snapshot {}; {} live, {} backlog, {} reclaimable, {} "
+        "temporary]",
+        replica->group().value(), replica->applied().index.value(),
+        replica->core().last().index.value(), status.received.value(), accounts.live,
+        accounts.backlog, accounts.reclaimable, accounts.temporary);
+  }
+  return text;
 }
 
 std::string SpaceChecker::audit(SimNode& node) {

@@ -3,6 +3,7 @@
 // Checks how the nodes of a LifecycleScenario use their disks (invariant E5).
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
 #include <string>
@@ -15,7 +16,8 @@
 
 namespace lignum::jepsen {
 
-// Checks that every deletion has a cause, and that a node's accounts match its files.
+// Checks that every deletion has a cause, that an eviction deletes no more than necessary, and that
+// a node's accounts match its files.
 //
 // It does not trust the node's accounts to justify an eviction. The records of a stream all have
 // the same number of random bytes, so their count bounds the space that they need once compressed.
@@ -42,6 +44,8 @@ class SpaceChecker {
   [[nodiscard]] Offset start_of(ShardKey shard) const;
   // Returns what is wrong with the accounts of a node on which no job runs, or an empty text.
   [[nodiscard]] static std::string audit(SimNode& node);
+  // Describes the disk and the replicas of a node, as evidence for a violation.
+  [[nodiscard]] static std::string describe(SimNode& node);
 
  private:
   struct Appended {
@@ -50,14 +54,22 @@ class SpaceChecker {
   };
   struct Node {
     MonotonicTime next_sample{};
-    // When the node last had a cause to evict.
-    std::optional<MonotonicTime> cause_at{};
+    // The recent results of excess_bytes(), oldest first.
+    std::deque<std::uint64_t> excesses{};
+    // The horizons that were checked last.
+    std::map<GroupId, WallTime> horizons{};
+    // An upper bound for each group's records. A group under repair has no state, but keeps its
+    // files, so its last value stays.
+    std::map<GroupId, std::uint64_t> record_bytes{};
     // When each kind of job was last seen at work.
     std::map<std::string, MonotonicTime> jobs{};
   };
 
-  [[nodiscard]] std::uint64_t live_bytes_max(SimNode& node) const;
-  [[nodiscard]] bool has_cause(SimNode& node) const;
+  [[nodiscard]] std::uint64_t live_bytes_max(SimNode& node);
+  // Returns an upper bound for the bytes that the node has no room for. With 0, it must not evict.
+  [[nodiscard]] std::uint64_t excess_bytes(SimNode& node);
+  // Returns the part of live_bytes_max() that the node's horizons would delete.
+  [[nodiscard]] std::uint64_t requested_bytes(SimNode& node);
   void check_horizon(SimNode& node, GroupId group);
   void check_start(ShardKey shard, Offset start);
   void count_job_pairs(SimNode& node);

@@ -159,9 +159,12 @@ void LifecycleScenario::run_for(Duration span) {
 bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
   const MonotonicTime until = world_.now() + 3 * kMinute;
   while (!world_.violation()) {
-    const std::string what = missing();
+    std::string what = missing();
     if (what.empty()) break;
-    if (world_.now() >= until) world_.violate(Verdict::kLiveness, what);
+    if (world_.now() >= until) {
+      for (SimNode* node : nodes_) what += "; " + SpaceChecker::describe(*node);
+      world_.violate(Verdict::kLiveness, what);
+    }
     wipe_stuck_node();
     run_for(200 * kMillisecond);
   }
