@@ -5,8 +5,11 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
+#include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
@@ -30,6 +33,10 @@ constexpr Duration kSpaceSampleInterval = 200 * kMillisecond;
 constexpr std::size_t kExcessSamples = kSecond / kSpaceSampleInterval;
 // The metadata of a column file, and the dead records that are too few to cause a rewrite.
 constexpr std::uint64_t kBytesPerFile = std::uint64_t{10} << 10;
+// The time from the decision for a trim to its proposal. Retention only confirms its metadata in
+// between, whereas an eviction may send a request to the group of an older section.
+constexpr Duration kRetentionDelayMax = 500 * kMillisecond;
+constexpr Duration kEvictionDelayMax = 2 * kSecond;
 
 struct LogFileSizes {
   std::uint64_t bytes = 0;
@@ -50,6 +57,16 @@ LogFileSizes measure_logs(const SimDisk& disk) {
 }
 
 }  // namespace
+
+void SpaceChecker::on_policy_requested(StreamId id, const Policy& policy) {
+  policies_[id].push_back({.policy = policy});
+}
+
+void SpaceChecker::on_policy_acknowledged(StreamId id) {
+  std::vector<PolicyPeriod>& periods = policies_[id];
+  for (std::size_t i = 0; i + 1 < periods.size(); ++i)
+    periods[i].until = std::min(periods[i].until, world_.now());
+}
 
 void SpaceChecker::on_trim_requested(ShardKey shard, Offset before) {
   requested_[shard] = std::max(requested_[shard], before);
@@ -73,15 +90,33 @@ void SpaceChecker::observe(SimNode& node) {
     if (seen.excesses.size() > kExcessSamples) seen.excesses.pop_front();
     count_job_pairs(node);
   }
+  std::map<GroupId, MonotonicTime> proposed;
+  for (const server::Replica* replica : node.host()->replicas())
+    proposed[replica->group()] = note_progress(*replica);
   const auto groups = node.host()->router().hosted_groups();
   for (const auto& [group, hosted] : *groups) {
     check_horizon(node, group);
     if (hosted->data() == nullptr) continue;
     for (const auto& [key, shard] : hosted->data()->state().shards()) {
-      if (shard.start > shard.first && !net::is_compacted_log(key))
-        check_start(net::shard_of(key), shard.start);
+      if (net::is_compacted_log(key)) continue;
+      Offset& end = sized_[net::shard_of(key)].to;
+      end = std::max(end, shard.next);
+      if (shard.start > shard.first) check_start(net::shard_of(key), shard.start, proposed[group]);
     }
   }
+}
+
+// A trim can wait for a majority for any length of time, so the policy at the time when it is
+// applied says nothing about it.
+MonotonicTime SpaceChecker::note_progress(const server::Replica& replica) {
+  Group& group = groups_[replica.group()];
+  const Index last = replica.core().last().index;
+  if (last > (group.reached.empty() ? group.applied : group.reached.rbegin()->first))
+    group.reached[last] = world_.now();
+  const MonotonicTime oldest = group.reached.empty() ? world_.now() : group.reached.begin()->second;
+  group.applied = std::max(group.applied, replica.applied().index);
+  group.reached.erase(group.reached.begin(), group.reached.upper_bound(group.applied));
+  return oldest;
 }
 
 std::uint64_t SpaceChecker::live_bytes_max(SimNode& node) {
@@ -165,21 +200,56 @@ void SpaceChecker::check_horizon(SimNode& node, GroupId group) {
                   node.number(), requested, excess, slack, live_bytes_max(node), describe(node)));
 }
 
-void SpaceChecker::check_start(ShardKey shard, Offset start) {
+// Trims by size are decided from reports, which may predate what other causes have deleted from the
+// other shards. Those records therefore still count.
+std::uint64_t SpaceChecker::size_after_trim(ShardKey shard, Offset start) const {
+  const Stream& stream = streams_.at(shard.stream);
+  std::uint64_t records = 0;
+  for (const auto& [key, sized] : sized_) {
+    if (key.stream == shard.stream)
+      records += sized.to - (key == shard ? start : sized.from) + stream.batch_records_max;
+  }
+  return records * stream.plain_record_bytes;
+}
+
+void SpaceChecker::check_start(ShardKey shard, Offset start, MonotonicTime proposed) {
   Offset& known = starts_[shard];
   if (start <= known) return;
   known = start;
   if (start <= requested_[shard]) return;
-  const auto& age = streams_[shard.stream].evict_after;
-  const auto last = appended_[shard].find(Offset(start.value() - 1));
-  if (age && horizon_) {
-    // The client may not have received the acknowledgement.
-    if (last == appended_[shard].end()) return;
-    if (last->second.append_time <= *horizon_ && last->second.sent + *age <= world_.now()) return;
+  // If the last deleted record was not acknowledged, an older one stands in for it.
+  const auto kept = appended_[shard].lower_bound(start);
+  const Appended last = kept == appended_[shard].begin() ? Appended() : std::prev(kept)->second;
+  const std::int64_t age_ms = to_millis(world_.now() - last.sent);
+  const auto size = static_cast<std::int64_t>(size_after_trim(shard, start));
+  const bool below_horizon = last.append_time <= horizon_;
+  const auto reaches = [](std::int64_t value, std::int64_t limit) {
+    return limit >= 0 && value >= limit;
+  };
+  bool for_size = false;
+  std::string settings;
+  for (const auto& [policy, until] : policies_[shard.stream]) {
+    if (until < proposed - kEvictionDelayMax) continue;
+    if (below_horizon && reaches(age_ms, policy.evict_after_ms)) return;
+    settings += fmt::format(" [minimum age {} ms]", policy.evict_after_ms);
+    if (until < proposed - kRetentionDelayMax) continue;
+    if (reaches(age_ms, policy.retention_ms)) return;
+    for_size = for_size || reaches(size, policy.retention_bytes);
+    settings +=
+        fmt::format(" [retention {} ms, {} bytes]", policy.retention_ms, policy.retention_bytes);
   }
-  world_.violate(Verdict::kSafety,
-                 fmt::format("cause: nothing permits the deletion of shard {}/{} below offset {}",
-                             shard.stream.value(), shard.shard.value(), start.value()));
+  if (for_size) {
+    sized_[shard].from = start;
+    return;
+  }
+  world_.violate(
+      Verdict::kSafety,
+      fmt::format("cause: nothing permits the deletion of shard {}/{} below offset {}, proposed {} "
+                  "ms ago: the last record is {} ms old, {} node has requested its eviction, the "
+                  "stream keeps at most {} bytes, and its settings were{}",
+                  shard.stream.value(), shard.shard.value(), start.value(),
+                  to_millis(world_.now() - proposed), age_ms, below_horizon ? "a" : "no", size,
+                  settings));
 }
 
 // The summary of a run shows these counts, and so whether the features have really met.

@@ -1,18 +1,20 @@
 #pragma once
 
-// Checks how the nodes of a LifecycleScenario use their disks (invariant E5).
+// Checks how the nodes of a LifecycleScenario use their disks (invariants E4, E5, E8 and E9).
 
 #include <cstdint>
 #include <deque>
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/replica/replica.h"
 
 namespace lignum::jepsen {
 
@@ -23,16 +25,26 @@ namespace lignum::jepsen {
 // the same number of random bytes, so their count bounds the space that they need once compressed.
 class SpaceChecker {
  public:
+  // The settings that let a stream delete records. As in the protocol, -1 turns one off.
+  struct Policy {
+    std::int64_t retention_ms = -1;
+    std::int64_t retention_bytes = -1;
+    std::int64_t evict_after_ms = -1;
+  };
   struct Stream {
-    // An upper bound for the compressed size of one record.
+    // Upper bounds for the size of one record in the log, after and before compression.
     std::uint64_t record_bytes = 0;
-    // Nullopt if the stream is never evicted.
-    std::optional<Duration> evict_after{};
+    std::uint64_t plain_record_bytes = 0;
+    std::uint64_t batch_records_max = 0;
   };
 
   explicit SpaceChecker(World& world) : world_(world) {}
 
   void add_stream(StreamId id, const Stream& stream) { streams_[id] = stream; }
+  // A policy may be in force from its request until a later one is acknowledged. A stream must have
+  // at most one such request in flight.
+  void on_policy_requested(StreamId id, const Policy& policy);
+  void on_policy_acknowledged(StreamId id);
   // Call before the request is sent.
   void on_trim_requested(ShardKey shard, Offset before);
   // `sent` is the true time at which the client began the append.
@@ -51,6 +63,21 @@ class SpaceChecker {
   struct Appended {
     WallTime append_time{};
     MonotonicTime sent{};
+  };
+  struct PolicyPeriod {
+    Policy policy{};
+    MonotonicTime until = MonotonicTime::max();
+  };
+  struct Group {
+    // The highest index that any replica has applied.
+    Index applied{};
+    // When a log first ended at each of the later indexes.
+    std::map<Index, MonotonicTime> reached{};
+  };
+  // The offsets of a shard that may count toward its stream's size limit.
+  struct Sized {
+    Offset from{};
+    Offset to{};
   };
   struct Node {
     MonotonicTime next_sample{};
@@ -71,11 +98,19 @@ class SpaceChecker {
   // Returns the part of live_bytes_max() that the node's horizons would delete.
   [[nodiscard]] std::uint64_t requested_bytes(SimNode& node);
   void check_horizon(SimNode& node, GroupId group);
-  void check_start(ShardKey shard, Offset start);
+  // Returns a time before which none of the entries that the replica is the first to apply was
+  // proposed.
+  [[nodiscard]] MonotonicTime note_progress(const server::Replica& replica);
+  // Returns an upper bound for the stream's size after the trim, plus one batch per shard.
+  [[nodiscard]] std::uint64_t size_after_trim(ShardKey shard, Offset start) const;
+  void check_start(ShardKey shard, Offset start, MonotonicTime proposed);
   void count_job_pairs(SimNode& node);
 
   World& world_;
   std::map<StreamId, Stream> streams_;
+  std::map<StreamId, std::vector<PolicyPeriod>> policies_;
+  std::map<GroupId, Group> groups_;
+  std::map<ShardKey, Sized> sized_;
   std::map<ShardKey, std::map<Offset, Appended>> appended_;
   std::map<ShardKey, Offset> requested_;
   std::map<ShardKey, Offset> starts_;

@@ -41,11 +41,10 @@ namespace {
 
 constexpr HostNumber kLifecycleNodes = 3;
 constexpr std::size_t kLifecycleRecordBytes = 4000;
+constexpr std::size_t kLifecycleBatchRecords = 3;
 // Each record begins with a marker such as "<<00000042>>".
 constexpr std::size_t kMarkerBytes = 12;
 constexpr std::size_t kOpenAppendsMax = 32;
-
-enum class Change : std::uint8_t { kErase, kTrim, kMove, kGrow, kPowerCut, kCount };
 
 // The sizes are those of production, divided by about 500.
 NodePlan draw_small_node(Random& random) {
@@ -112,7 +111,7 @@ std::unique_ptr<SimClient> LifecycleScenario::make_client(HostNumber host,
                        .endpoints = std::move(endpoints),
                        .name = "lifecycle",
                        .seed = random_.next(),
-                       .producer = {.batch_bytes = 3 * kLifecycleRecordBytes},
+                       .producer = {.batch_bytes = kLifecycleBatchRecords * kLifecycleRecordBytes},
                        .on_acknowledged = [] {}});
 }
 
@@ -133,7 +132,7 @@ void LifecycleScenario::draw_streams() {
   streams_ = {
       {.name = "logs",
        .random_bytes = random_bytes,
-       .evict_after = random_.chance(1, 2) ? Duration() : 15 * kSecond,
+       .policy = {.evict_after_ms = random_.chance(1, 2) ? 0 : 15'000},
        .planned = records_in(logs_percent)},
       {.name = "orders", .random_bytes = random_bytes, .planned = records_in(5)},
       {.name = "table", .random_bytes = kTableRandomBytes, .keys = keys, .planned = keys + 20}};
@@ -188,7 +187,7 @@ bool LifecycleScenario::create(Stream& stream) {
   wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
   request.set_name(stream.name);
   request.set_shards(stream.keys > 0 ? 1 : 2);
-  if (stream.evict_after) request.set_evict_after_ms(to_millis(*stream.evict_after));
+  request.set_evict_after_ms(stream.policy.evict_after_ms);
   const auto set = [&request](const char* name, const char* value) {
     wire::ConfigEntry& entry = *request.add_config();
     entry.set_name(name);
@@ -207,7 +206,9 @@ bool LifecycleScenario::create(Stream& stream) {
     checker_.add_stream(stream.id,
                         {.record_bytes = may_stay_plain ? kLifecycleRecordBytes + kFrameBytes
                                                         : stream.random_bytes + kFrameBytes / 2,
-                         .evict_after = stream.evict_after});
+                         .plain_record_bytes = kLifecycleRecordBytes + kFrameBytes,
+                         .batch_records_max = kLifecycleBatchRecords});
+    checker_.on_policy_requested(stream.id, stream.policy);
   });
   return wait_for(
       [&stream] { return stream.id == StreamId() ? "recovers: a stream cannot be created" : ""; });
@@ -244,15 +245,21 @@ void LifecycleScenario::load(Duration duration, std::uint64_t until_percent) {
            count > 0 && open_appends_ < kOpenAppendsMax; --count)
         append(stream);
     }
-    if (random_.chance(1, 8)) change_stream();
+    // Each kind of change happens about every two seconds.
+    if (random_.chance(std::to_underlying(Change::kCount), 40)) change_stream();
     run_for(kStep);
   }
 }
 
 void LifecycleScenario::change_stream() {
-  const std::uint64_t bit = random_.below(std::to_underlying(Change::kCount));
-  if ((features_ >> bit & 1U) == 0 || acked_.empty()) return;
-  const auto change = static_cast<Change>(bit);
+  const auto change = static_cast<Change>(random_.below(std::to_underlying(Change::kCount)));
+  if (!uses(change) || acked_.empty()) return;
+  if (change == Change::kPolicy) {
+    // The last stream is compacted, and so has no retention.
+    Stream& stream = streams_[random_.below(streams_.size() - 1)];
+    if (random_.chance(1, 3)) delay_metadata();
+    return set_policy(stream, draw_policy(stream), /*is_original=*/false);
+  }
   const auto& [position, marker] =
       *std::next(acked_.begin(), static_cast<std::ptrdiff_t>(random_.below(acked_.size())));
   const auto& [shard, offset] = position;
@@ -292,6 +299,71 @@ void LifecycleScenario::change_stream() {
     return cut_power();
   }
   send(std::move(call));
+}
+
+SpaceChecker::Policy LifecycleScenario::draw_policy(const Stream& stream) {
+  SpaceChecker::Policy policy = stream.policy;
+  const bool evictable = policy.evict_after_ms >= 0;
+  // With frequent retention, the evictable stream would rarely reach the disk limit.
+  const std::uint64_t one_in = evictable ? 8 : 2;
+  if (random_.chance(1, one_in)) policy.retention_ms = draw_between(random_, 500, 5000);
+  if (random_.chance(1, one_in))
+    policy.retention_bytes =
+        static_cast<std::int64_t>(1 + random_.below((stream.sent + 1) * kLifecycleRecordBytes));
+  return policy;
+}
+
+void LifecycleScenario::set_policy(Stream& stream, const SpaceChecker::Policy& policy,
+                                   bool is_original) {
+  if (std::exchange(stream.reconfiguring, true)) return;
+  stream.reconfigured = true;
+  net::Call call;
+  wire::ChangeStreamRequest& request = *call.request.mutable_change_stream();
+  request.set_name(stream.name);
+  request.set_retention_ms(policy.retention_ms);
+  request.set_retention_bytes(policy.retention_bytes);
+  request.set_evict_after_ms(policy.evict_after_ms);
+  call.deadline = world_.now() + 10 * kSecond;
+  call.retry = net::Retry::kIdempotent;
+  call.done = [this, &stream, is_original](const net::CallResult& result) {
+    stream.reconfiguring = false;
+    if (result.error) return;
+    stream.reconfigured = !is_original;
+    checker_.on_policy_acknowledged(stream.id);
+    ++world_.faults["stream reconfigured"];
+  };
+  checker_.on_policy_requested(stream.id, policy);
+  client_->call(std::move(call));
+}
+
+// Retention would otherwise empty the streams while the scenario waits, and leave nothing to copy
+// or to verify.
+bool LifecycleScenario::restore_policies() {
+  if (uses(Change::kPolicy) && random_.chance(1, 2)) delay_metadata();
+  return wait_for([this] {
+    std::string what;
+    for (Stream& stream : streams_) {
+      if (!stream.reconfigured) continue;
+      set_policy(stream, stream.policy, /*is_original=*/true);
+      what = fmt::format("recovers: the settings of {} cannot be changed", stream.name);
+    }
+    return what;
+  });
+}
+
+// One node stops hearing from the metadata leader. It can still lead a data group with the third
+// node, but must not trim by the settings that it knows (invariant E9).
+void LifecycleScenario::delay_metadata() {
+  for (SimNode* node : nodes_) {
+    if (!is_responsive(*node)) continue;
+    for (const server::Replica* replica : node->host()->replicas()) {
+      if (replica->group() != kMetaGroup || !replica->admitting()) continue;
+      const auto other = static_cast<HostNumber>(
+          (node->number() + 1 + random_.below(kLifecycleNodes - 1)) % kLifecycleNodes);
+      network_.link(node->number(), other).clogged_until = world_.now() + 2 * kSecond;
+      ++world_.faults["metadata delayed"];
+    }
+  }
 }
 
 void LifecycleScenario::cut_power() {
@@ -432,9 +504,10 @@ void LifecycleScenario::play() {
     if (!create(stream)) return;
   }
   load(draw_between(random_, 3, 12) * kSecond, 80);
-  if (!replace_node()) return;
+  if (!restore_policies() || !replace_node()) return;
   load(draw_between(random_, 3, 8) * kSecond, 100);
   for (SimNode* node : nodes_) node->disk().crash_at(UINT64_MAX);
+  if (!restore_policies()) return;
   if (!wait_for([this] {
         return open_appends_ > 0 ? "recovers: an append has no outcome" : unreplicated();
       }))

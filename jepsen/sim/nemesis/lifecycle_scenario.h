@@ -8,7 +8,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <set>
 #include <string>
 #include <tuple>
@@ -33,10 +32,11 @@ namespace lignum::jepsen {
 
 // Three nodes with small disks and a disk limit store an evictable stream, a protected one and a
 // compacted one. Their records compress 1 to 20 times, sometimes more slowly than they arrive. A
-// client erases, trims, moves and grows the streams, nodes lose power in the middle of writes, and
-// one node is replaced by an empty one of the same size. Each violation names its check:
+// client erases, trims, moves, grows and reconfigures the streams, nodes lose power in the middle
+// of writes, and one node is replaced by an empty one of the same size. Each violation names its
+// check:
 //
-//   cause     every deletion was requested, or is an eviction of records that did not fit
+//   cause     every deletion was requested, is due to retention, or evicts what did not fit
 //   recovers  afterwards all replicas are complete, appends succeed, and erased bytes are gone
 //   rests     without appends, the nodes stop writing
 //   ledger    the accounts then match the files, and a node above its limit warns
@@ -65,14 +65,22 @@ class LifecycleScenario final : public NodeObserver {
     std::size_t random_bytes = 0;
     // The number of distinct keys if the stream is compacted, and otherwise 0.
     std::uint64_t keys = 0;
-    std::optional<Duration> evict_after{};
+    // The policy with which the stream is created.
+    SpaceChecker::Policy policy{};
+    // Whether a change of the policy is in flight, and whether another policy may be in force.
+    bool reconfiguring = false;
+    bool reconfigured = false;
     // The number of records to append during the faults, and how many were appended.
     std::uint64_t planned = 0;
     std::uint64_t sent = 0;
     StreamId id{};
   };
   using Position = std::pair<ShardKey, Offset>;
+  enum class Change : std::uint8_t { kErase, kTrim, kMove, kGrow, kPowerCut, kPolicy, kCount };
 
+  [[nodiscard]] bool uses(Change change) const {
+    return (features_ >> std::to_underlying(change) & 1U) != 0;
+  }
   [[nodiscard]] std::vector<SimNode*> make_nodes();
   [[nodiscard]] std::unique_ptr<SimClient> make_client(HostNumber host,
                                                        std::vector<std::string> endpoints);
@@ -85,6 +93,10 @@ class LifecycleScenario final : public NodeObserver {
   void append(Stream& stream);
   void load(Duration duration, std::uint64_t until_percent);
   void change_stream();
+  [[nodiscard]] SpaceChecker::Policy draw_policy(const Stream& stream);
+  void set_policy(Stream& stream, const SpaceChecker::Policy& policy, bool is_original);
+  bool restore_policies();
+  void delay_metadata();
   void cut_power();
   bool replace_node();
   void wipe_stuck_node();
