@@ -310,6 +310,9 @@ SpaceChecker::Policy LifecycleScenario::draw_policy(const Stream& stream) {
   if (random_.chance(1, one_in))
     policy.retention_bytes =
         static_cast<std::int64_t>(1 + random_.below((stream.sent + 1) * kLifecycleRecordBytes));
+  constexpr std::array<std::int64_t, 4> kMinimumAgesMs = {-1, 0, 4000, 15'000};
+  if (evictable && random_.chance(1, 2))
+    policy.evict_after_ms = kMinimumAgesMs.at(random_.below(kMinimumAgesMs.size()));
   return policy;
 }
 
@@ -338,6 +341,7 @@ void LifecycleScenario::set_policy(Stream& stream, const SpaceChecker::Policy& p
 
 // Retention would otherwise empty the streams while the scenario waits, and leave nothing to copy
 // or to verify.
+// A stream that is no longer evictable could rightly keep the disks full.
 bool LifecycleScenario::restore_policies() {
   if (uses(Change::kPolicy) && random_.chance(1, 2)) delay_metadata();
   return wait_for([this] {
