@@ -19,6 +19,7 @@
 #include "jepsen/sim/checker/replica_log.h"
 #include "jepsen/sim/checker/space_checker.h"
 #include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
@@ -26,14 +27,18 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/group/data/compactor.h"
 #include "server/replica/replica.h"
 #include "storage/columns/column_cache.h"
 #include "storage/format/feature_level.h"
+#include "storage/format/record_batch_reader.h"
 
 namespace lignum::jepsen {
 
@@ -156,7 +161,9 @@ void LifecycleScenario::run_for(Duration span) {
 }
 
 bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
-  const MonotonicTime until = world_.now() + 3 * kMinute;
+  // After a leader change, a backup may fail to end its pause of compactions.
+  const Duration pause = uses(Change::kBackup) ? server::Compactor::kPauseMax : Duration();
+  const MonotonicTime until = world_.now() + 3 * kMinute + pause;
   while (!world_.violation()) {
     std::string what = missing();
     if (what.empty()) break;
@@ -238,22 +245,36 @@ void LifecycleScenario::append(Stream& stream) {
 
 void LifecycleScenario::load(Duration duration, std::uint64_t until_percent) {
   constexpr Duration kStep = 50 * kMillisecond;
-  for (auto steps = static_cast<std::uint64_t>(duration / kStep); steps > 0; --steps) {
-    for (Stream& stream : streams_) {
-      const std::uint64_t left = stream.planned * until_percent / 100 - stream.sent;
-      for (std::uint64_t count = (left + random_.below(steps)) / steps;
-           count > 0 && open_appends_ < kOpenAppendsMax; --count)
-        append(stream);
-    }
-    // Each kind of change happens about every two seconds.
-    if (random_.chance(std::to_underlying(Change::kCount), 40)) change_stream();
-    run_for(kStep);
+  const MonotonicTime end = world_.now() + duration;
+  // The steps are events, so that they continue while a backup runs the simulation.
+  for (std::int64_t left = duration / kStep; left > 0; --left) {
+    world_.queue.at(end - left * kStep, [this, left, until_percent] {
+      load_step(static_cast<std::uint64_t>(left), until_percent);
+    });
   }
+  if (uses(Change::kBackup)) {
+    run_for(draw_between(random_, duration / 4, duration));
+    acked_before_backup_ = acked_;
+    erased_before_backup_ = erased_;
+    backups_.make_one();
+  }
+  if (world_.now() < end) run_for(end - world_.now());
+}
+
+void LifecycleScenario::load_step(std::uint64_t steps_left, std::uint64_t until_percent) {
+  for (Stream& stream : streams_) {
+    const std::uint64_t left = stream.planned * until_percent / 100 - stream.sent;
+    for (std::uint64_t count = (left + random_.below(steps_left)) / steps_left;
+         count > 0 && open_appends_ < kOpenAppendsMax; --count)
+      append(stream);
+  }
+  // Each kind of change happens about every two seconds.
+  if (random_.chance(std::to_underlying(Change::kCount), 40)) change_stream();
 }
 
 void LifecycleScenario::change_stream() {
   const auto change = static_cast<Change>(random_.below(std::to_underlying(Change::kCount)));
-  if (!uses(change) || acked_.empty()) return;
+  if (!uses(change) || change == Change::kBackup || acked_.empty()) return;
   if (change == Change::kPolicy) {
     // The last stream is compacted, and so has no retention.
     Stream& stream = streams_[random_.below(streams_.size() - 1)];
@@ -459,7 +480,7 @@ std::string LifecycleScenario::unsettled() {
 }
 
 bool LifecycleScenario::verify_records(const SimNode& node) {
-  std::map<Position, std::string> found;
+  Markers found;
   std::string missing = "recovers: the streams are not read to their end";
   const auto reader = make_client(kLifecycleNodes + node.number(), {node_address(node.number())});
   const auto on_update = [&](SimTail& tail) {
@@ -485,15 +506,48 @@ bool LifecycleScenario::verify_records(const SimNode& node) {
       {.streams = {"logs", "orders", "table"}, .start = {.kind = TailStart::Kind::kEarliest}},
       on_update, TailRoute::kAnyNode);
   if (!wait_for([&missing] { return missing; })) return false;
-  for (const auto& [position, marker] : acked_) {
-    const bool deleted =
-        position.second < checker_.start_of(position.first) || erasing_.contains(position);
-    if (deleted || found[position] == marker) continue;
+  const std::string lost = first_missing(acked_, found);
+  if (!lost.empty())
     world_.violate(Verdict::kSafety,
-                   fmt::format("recovers: node {} lacks the record {}", node.number(), marker));
-    return false;
+                   fmt::format("recovers: node {} lacks {}", node.number(), lost));
+  return lost.empty();
+}
+
+std::string LifecycleScenario::first_missing(const Markers& expected, const Markers& found) const {
+  for (const auto& [position, marker] : expected) {
+    const auto& [shard, offset] = position;
+    const Offset start = checker_.start_of(shard);
+    if (offset < start || erasing_.contains(position)) continue;
+    if (found.contains(position) && found.at(position) == marker) continue;
+    return fmt::format("the record {} at offset {} of shard {}/{}, which starts at {}", marker,
+                       offset.value(), shard.stream.value(), shard.shard.value(), start.value());
   }
-  return true;
+  return {};
+}
+
+Result<void> LifecycleScenario::verify_restored(SimDisk& disk,
+                                                const std::vector<ShardExtent>& sections) const {
+  Markers found;
+  for (const ShardExtent& section : sections) {
+    TRY_ASSIGN(restored, read_restored_shard(disk, plan_.segments, section.group, section.shard));
+    if (!restored) continue;
+    for (const Entry& batch : restored->batches) {
+      TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
+      while (true) {
+        TRY_ASSIGN(record, reader.next());
+        if (record == nullptr) break;
+        const std::string marker(
+            characters_of(record->value.value_or(Bytes())).substr(0, kMarkerBytes));
+        // A batch can begin below the start of its shard.
+        if (record->offset >= section.start && erased_before_backup_.contains(marker))
+          return fail(Errc::kCorrupt, "it has the erased record " + marker);
+        found[{net::shard_of(section.shard), record->offset}] = marker;
+      }
+    }
+  }
+  const std::string lost = first_missing(acked_before_backup_, found);
+  if (!lost.empty()) return fail(Errc::kCorrupt, "it lacks " + lost);
+  return {};
 }
 
 void LifecycleScenario::play() {

@@ -14,16 +14,20 @@
 #include <utility>
 #include <vector>
 
+#include "jepsen/sim/checker/replica_log.h"
 #include "jepsen/sim/checker/space_checker.h"
 #include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
+#include "jepsen/sim/workload/backup_workload.h"
 #include "jepsen/sim/workload/placement_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "net/client/call.h"
 #include "net/peer/peer_message.h"
+#include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -40,6 +44,8 @@ namespace lignum::jepsen {
 //   recovers  afterwards all replicas are complete, appends succeed, and erased bytes are gone
 //   rests     without appends, the nodes stop writing
 //   ledger    the accounts then match the files, and a node above its limit warns
+//
+// Backups run during the load, and each is restored and compared with the acknowledged records.
 class LifecycleScenario final : public NodeObserver {
  public:
   // The world must outlive this object, and must run no events after play(). The scenario draws its
@@ -76,7 +82,17 @@ class LifecycleScenario final : public NodeObserver {
     StreamId id{};
   };
   using Position = std::pair<ShardKey, Offset>;
-  enum class Change : std::uint8_t { kErase, kTrim, kMove, kGrow, kPowerCut, kPolicy, kCount };
+  using Markers = std::map<Position, std::string>;
+  enum class Change : std::uint8_t {
+    kErase,
+    kTrim,
+    kMove,
+    kGrow,
+    kPowerCut,
+    kPolicy,
+    kBackup,
+    kCount
+  };
 
   [[nodiscard]] bool uses(Change change) const {
     return (features_ >> std::to_underlying(change) & 1U) != 0;
@@ -92,6 +108,7 @@ class LifecycleScenario final : public NodeObserver {
   bool create(Stream& stream);
   void append(Stream& stream);
   void load(Duration duration, std::uint64_t until_percent);
+  void load_step(std::uint64_t steps_left, std::uint64_t until_percent);
   void change_stream();
   [[nodiscard]] SpaceChecker::Policy draw_policy(const Stream& stream);
   void set_policy(Stream& stream, const SpaceChecker::Policy& policy, bool is_original);
@@ -106,6 +123,10 @@ class LifecycleScenario final : public NodeObserver {
   [[nodiscard]] std::string unpurged(const SimNode& node) const;
   [[nodiscard]] std::string unsettled();
   bool verify_records(const SimNode& node);
+  [[nodiscard]] Result<void> verify_restored(SimDisk& disk,
+                                             const std::vector<ShardExtent>& sections) const;
+  // Describes the first of the `expected` records that is neither found nor deleted, if any.
+  [[nodiscard]] std::string first_missing(const Markers& expected, const Markers& found) const;
 
   World& world_;
   Random random_;
@@ -117,6 +138,8 @@ class LifecycleScenario final : public NodeObserver {
   SimInternalClient internal_client_{world_, network_, nodes_};
   DiskLosses losses_{world_, nodes_};
   PlacementWorkload placement_{world_, network_, nodes_, losses_};
+  BackupWorkload backups_{world_, nodes_,
+                          std::bind_front(&LifecycleScenario::verify_restored, this)};
   std::unique_ptr<SimClient> client_;
   std::vector<Stream> streams_;
   // Which of the changes and faults this run uses, one bit each.
@@ -124,10 +147,13 @@ class LifecycleScenario final : public NodeObserver {
   std::uint64_t next_record_ = 0;
   std::size_t open_appends_ = 0;
   // The marker of each acknowledged record that compaction must not remove.
-  std::map<Position, std::string> acked_;
+  Markers acked_;
   // The records whose erasure was requested, and the markers of those where it was acknowledged.
   std::set<Position> erasing_;
   std::set<std::string> erased_;
+  // The values of acked_ and erased_ when the latest backup began.
+  Markers acked_before_backup_;
+  std::set<std::string> erased_before_backup_;
   // When a replica was first seen to receive a snapshot, by its applied index.
   std::map<std::tuple<ReplicaId, GroupId, Index>, MonotonicTime> receiving_;
 };

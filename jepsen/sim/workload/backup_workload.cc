@@ -64,9 +64,15 @@ BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, Worklo
                                bool moves, CompactionWorkload* compaction)
     : world_(world),
       nodes_(std::move(nodes)),
-      workload_(workload),
+      workload_(&workload),
       moves_(moves),
       compaction_(compaction),
+      random_(world.stream("backups")) {}
+
+BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, RestoreCheck check)
+    : world_(world),
+      nodes_(std::move(nodes)),
+      check_(std::move(check)),
       random_(world.stream("backups")) {}
 
 bool BackupWorkload::wait_until(MonotonicTime at) {
@@ -108,7 +114,6 @@ net::CallResult BackupWorkload::send_request(const wire::Request& request) {
 
 void BackupWorkload::make_until(MonotonicTime end) {
   while (world_.now() < end && !world_.violation()) {
-    store_.clock += draw_between(random_, kDay / 2, 4 * kDay);
     make_one();
     if (random_.chance(1, 6)) lose_object();
     if (!wait_until(world_.now() + draw_between(random_, kPause, 3 * kSecond))) return;
@@ -151,6 +156,7 @@ MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std:
 }
 
 void BackupWorkload::make_one() {
+  store_.clock += draw_between(random_, kDay / 2, 4 * kDay);
   fault_rate_ = random_.chance(1, 3) ? 30'000 : 0;
   store_.fault = [this](MemoryStore::Call call, const std::string& name) {
     return draw_fault(call, name);
@@ -165,7 +171,8 @@ void BackupWorkload::make_one() {
       result.response.mutable_read_group();
       return result;
     }
-    if (compaction_ != nullptr && request.read_group().has_batches() && random_.chance(1, 8)) {
+    if ((compaction_ != nullptr || check_) && request.read_group().has_batches() &&
+        random_.chance(1, 8)) {
       wait_until(world_.now() + draw_between(random_, kPause, kSecond));
     }
     if (request.read_group().has_sign()) {
@@ -222,6 +229,14 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
   }
   // The group that is missing may have the end of any shard.
   if (moves_ && !outcome.complete()) return;
+  if (check_) {
+    std::vector<ShardExtent> all;
+    for (const auto& [shard, sections] : extents) {
+      for (const auto& [number, extent] : sections) all.push_back(extent);
+    }
+    if (const auto checked = check_(**disk, all); !checked) violation(checked.error().message());
+    return;
+  }
   for (const auto& [shard, sections] : extents) {
     const auto read = read_shard(shard, sections, **disk, invoked);
     if (!read) return violation(read.error().message());
@@ -287,9 +302,10 @@ Result<void> BackupWorkload::add_extents(net::BackupRepository& repository,
   TRY_ASSIGN(state, repository.state(group));
   for (const schema::ShardEnd& shard : state.shards()) {
     const ShardKey key = net::key_of(shard);
-    const bool is_watched = std::ranges::find(workload_.streams(), key.stream,
-                                              &WorkloadStream::id) != workload_.streams().end();
-    if (!is_watched) continue;
+    const bool is_watched =
+        check_ || std::ranges::find(workload_->streams(), key.stream, &WorkloadStream::id) !=
+                      workload_->streams().end();
+    if (!is_watched || net::is_compacted_log(key)) continue;
     extents[net::shard_of(key)][net::section_of(key)] = {.group = GroupId(group.group()),
                                                          .shard = key,
                                                          .start = Offset(shard.start()),
@@ -310,12 +326,12 @@ Result<void> BackupWorkload::read_shard(ShardKey shard,
     values.insert(values.begin(), own.begin(), own.end());
     from = at->second.start;
   }
-  workload_.history().shard(shard).add(Read{.client = workload_.new_client(),
-                                            .from = from,
-                                            .end = end,
-                                            .invoked = to_micros(invoked),
-                                            .returned = to_micros(world_.now())},
-                                       values);
+  workload_->history().shard(shard).add(Read{.client = workload_->new_client(),
+                                             .from = from,
+                                             .end = end,
+                                             .invoked = to_micros(invoked),
+                                             .returned = to_micros(world_.now())},
+                                        values);
   return {};
 }
 

@@ -127,6 +127,14 @@ class BackupWorkload {
   BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves,
                  CompactionWorkload* compaction);
 
+  // Checks the disk to which a complete backup was restored, given the sections that it holds.
+  using RestoreCheck = std::function<Result<void>(SimDisk&, const std::vector<ShardExtent>&)>;
+  // For a scenario without a history, which checks the restored records itself.
+  BackupWorkload(World& world, std::vector<SimNode*> nodes, RestoreCheck check);
+
+  // Takes and verifies one backup. The call itself runs the simulation's events meanwhile.
+  void make_one();
+
   // Takes backups back to back until the simulated time `end`, or until an invariant is violated.
   // The call itself runs the simulation's events meanwhile.
   void make_until(MonotonicTime end);
@@ -137,7 +145,6 @@ class BackupWorkload {
   // Sends a request as a client would, retrying on other nodes.
   [[nodiscard]] net::CallResult send_request(const wire::Request& request);
   [[nodiscard]] net::CallResult ask_node(SimNode& node, const wire::Request& request);
-  void make_one();
   [[nodiscard]] MemoryStore::Fault draw_fault(MemoryStore::Call call, const std::string& name);
   void lose_object();
   void verify(const net::BackupResult& outcome, MonotonicTime invoked);
@@ -161,9 +168,11 @@ class BackupWorkload {
 
   World& world_;
   const std::vector<SimNode*> nodes_;
-  Workload& workload_;
-  const bool moves_;
-  CompactionWorkload* const compaction_;
+  // Exactly one of these two is set.
+  Workload* const workload_ = nullptr;
+  const RestoreCheck check_;
+  const bool moves_ = true;
+  CompactionWorkload* const compaction_ = nullptr;
   // What the current backup must have of the compacted stream.
   std::vector<Offset> compacted_ends_;
   Random random_;
