@@ -24,6 +24,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/upgrade_workload.h"
+#include "jepsen/sim/nemesis/log_corruption.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -71,6 +72,7 @@ NodePlan draw_small_node(Random& random) {
   plan.pace.most = draw_between(random, 1, 20) * kMillisecond;
   plan.snapshot_chunk_bytes = kSegmentBytes / 8;
   plan.raft.append_bytes_max = kSegmentBytes / 8;
+  plan.scrub = {.chunk_interval = 50 * kMillisecond, .pass_interval = 10 * kSecond};
   plan.replace_after = 3 * kSecond;
   if (random.chance(1, 2)) plan.purge_interval = draw_between(random, 3, 10) * kSecond;
   return plan;
@@ -275,6 +277,7 @@ void LifecycleScenario::load_step(std::uint64_t steps_left, std::uint64_t until_
 void LifecycleScenario::change_stream() {
   const auto change = static_cast<Change>(random_.below(std::to_underlying(Change::kCount)));
   if (!uses(change) || change == Change::kBackup || acked_.empty()) return;
+  if (change == Change::kCorrupt) return corrupt_log();
   if (change == Change::kPolicy) {
     // The last stream is compacted, and so has no retention.
     Stream& stream = streams_[random_.below(streams_.size() - 1)];
@@ -399,8 +402,19 @@ void LifecycleScenario::cut_power() {
   node.disk().crash_at(node.disk().operations() + 1 + random_.below(40));
 }
 
+void LifecycleScenario::corrupt_log() {
+  // The injector counts the copies on all disks, so it requires every node to be a voter.
+  if (!random_.chance(1, 3) || !placement_.unfinished().empty()) return;
+  SimNode& node = *nodes_[random_.below(nodes_.size())];
+  const std::string_view kind = corruption_.inject(node, random_);
+  if (kind.empty()) return;
+  ++world_.faults[kind];
+  ++world_.faults[kCorruptionAtRest];
+  corrupted_.insert(node.number());
+}
+
 bool LifecycleScenario::replace_node() {
-  if (!wait_for([this] { return unreplicated(); })) return false;
+  if (!wait_for([this] { return unrepaired(); })) return false;
   SimNode& node = *nodes_[random_.below(nodes_.size())];
   node.wipe(SimNode::RejoinMode::kAnotherNode);
   node.start();
@@ -440,6 +454,14 @@ std::string LifecycleScenario::unreplicated() const {
     }
   }
   return {};
+}
+
+std::string LifecycleScenario::unrepaired() {
+  std::string what = unreplicated();
+  if (!what.empty() || corrupted_.empty() || corruption_.healed(what)) return what;
+  // The check reads every log, which is too slow to repeat at each poll.
+  run_for(plan_.scrub.pass_interval / 2);
+  return "recovers: " + what;
 }
 
 std::string LifecycleScenario::still_writing() {
@@ -567,7 +589,7 @@ void LifecycleScenario::play() {
   for (SimNode* node : nodes_) node->disk().crash_at(UINT64_MAX);
   if (!restore_policies()) return;
   if (!wait_for([this] {
-        return open_appends_ > 0 ? "recovers: an append has no outcome" : unreplicated();
+        return open_appends_ > 0 ? "recovers: an append has no outcome" : unrepaired();
       }))
     return;
   const bool appends = wait_for([this, wanted = acked_.size() + 8] {

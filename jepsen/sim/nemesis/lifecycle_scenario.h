@@ -21,6 +21,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/log_corruption.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
 #include "jepsen/sim/workload/backup_workload.h"
 #include "jepsen/sim/workload/placement_workload.h"
@@ -46,6 +47,7 @@ namespace lignum::jepsen {
 //   ledger    the accounts then match the files, and a node above its limit warns
 //
 // Backups run during the load, and each is restored and compared with the acknowledged records.
+// Logs are corrupted, and must be repaired in the space that is left.
 class LifecycleScenario final : public NodeObserver {
  public:
   // The world must outlive this object, and must run no events after play(). The scenario draws its
@@ -60,7 +62,7 @@ class LifecycleScenario final : public NodeObserver {
   void on_down(SimNode& node) override;
   void on_refused(SimNode& node, const std::string& why) override;
   void on_repairing(SimNode& node, std::size_t /*groups*/) override {
-    on_refused(node, "a log is corrupt");
+    if (!corrupted_.contains(node.number())) on_refused(node, "a log is corrupt");
   }
   void on_joining(SimNode& node) override { placement_.join(node); }
 
@@ -91,6 +93,7 @@ class LifecycleScenario final : public NodeObserver {
     kPowerCut,
     kPolicy,
     kBackup,
+    kCorrupt,
     kCount
   };
 
@@ -115,10 +118,12 @@ class LifecycleScenario final : public NodeObserver {
   bool restore_policies();
   void delay_metadata();
   void cut_power();
+  void corrupt_log();
   bool replace_node();
   void wipe_stuck_node();
   // Each of these describes what has yet to happen, or returns an empty text.
   [[nodiscard]] std::string unreplicated() const;
+  [[nodiscard]] std::string unrepaired();
   [[nodiscard]] std::string still_writing();
   [[nodiscard]] std::string unpurged(const SimNode& node) const;
   [[nodiscard]] std::string unsettled();
@@ -140,6 +145,9 @@ class LifecycleScenario final : public NodeObserver {
   PlacementWorkload placement_{world_, network_, nodes_, losses_};
   BackupWorkload backups_{world_, nodes_,
                           std::bind_front(&LifecycleScenario::verify_restored, this)};
+  CorruptionInjector corruption_{nodes_, {}};
+  // The nodes whose logs were ever corrupted.
+  std::set<HostNumber> corrupted_;
   std::unique_ptr<SimClient> client_;
   std::vector<Stream> streams_;
   // Which of the changes and faults this run uses, one bit each.
