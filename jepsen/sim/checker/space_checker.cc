@@ -90,6 +90,7 @@ void SpaceChecker::observe(SimNode& node) {
     if (seen.excesses.size() > kExcessSamples) seen.excesses.pop_front();
     count_job_pairs(node);
   }
+  check_pacing(node);
   std::map<GroupId, MonotonicTime> proposed;
   for (const server::Replica* replica : node.host()->replicas())
     proposed[replica->group()] = note_progress(*replica);
@@ -100,7 +101,11 @@ void SpaceChecker::observe(SimNode& node) {
     for (const auto& [key, shard] : hosted->data()->state().shards()) {
       if (net::is_compacted_log(key)) continue;
       Offset& end = sized_[net::shard_of(key)].to;
-      end = std::max(end, shard.next);
+      if (shard.next > end) {
+        nodes_[node.number()].committed_bytes +=
+            (shard.next - end) * streams_[key.stream].plain_record_bytes;
+        end = shard.next;
+      }
       if (shard.start > shard.first) check_start(net::shard_of(key), shard.start, proposed[group]);
     }
   }
@@ -250,6 +255,37 @@ void SpaceChecker::check_start(ShardKey shard, Offset start, MonotonicTime propo
                   shard.stream.value(), shard.shard.value(), start.value(),
                   to_millis(world_.now() - proposed), age_ms, below_horizon ? "a" : "no", size,
                   settings));
+}
+
+// The usage itself has no fixed bound, because protected records, snapshots and segments that an
+// erasure seals early all add to it. What pacing bounds is the rate of appends.
+void SpaceChecker::check_pacing(SimNode& node) {
+  const NodePlan& plan = node.plan();
+  std::uint64_t used = 0;
+  std::uint64_t backlog = 0;
+  for (const server::Replica* replica : node.host()->replicas()) {
+    if (replica->group() == kMetaGroup || replica->halted()) continue;
+    used += replica->log().disk_bytes();
+    backlog += replica->log().compressible_bytes(replica->applied().index);
+  }
+  Node& seen = nodes_[node.number()];
+  const std::uint64_t allowance = plan.disk_limit / 8;
+  if (used <= plan.disk_limit || backlog <= allowance) return seen.behind_since.reset();
+  if (!seen.behind_since) {
+    seen.behind_since = world_.now();
+    seen.committed_bytes = 0;
+  }
+  const Duration behind = world_.now() - *seen.behind_since;
+  const auto jobs_max = static_cast<std::uint64_t>(behind / plan.pace.idle_job) + 1;
+  const std::uint64_t segment = plan.segments.segment_bytes_max;
+  // Each compression admits half a segment. At first, the node may also have credit for the
+  // allowance and one segment, and another segment may be in flight.
+  const std::uint64_t allowed = jobs_max * segment / 2 + allowance + 2 * segment;
+  if (seen.committed_bytes <= allowed) return;
+  world_.violate(Verdict::kSafety,
+                 fmt::format("ledger: appends are not paced: {} bytes were committed in {} ms, but "
+                             "compression admits at most {}; {}",
+                             seen.committed_bytes, to_millis(behind), allowed, describe(node)));
 }
 
 // The summary of a run shows these counts, and so whether the features have really met.

@@ -88,6 +88,10 @@ class SpaceChecker {
     // An upper bound for each group's records. A group under repair has no state, but keeps its
     // files, so its last value stays.
     std::map<GroupId, std::uint64_t> record_bytes{};
+    // Since when the node has had to pace appends, and the bytes that it has committed as a leader
+    // since then.
+    std::optional<MonotonicTime> behind_since{};
+    std::uint64_t committed_bytes = 0;
     // When each kind of job was last seen at work.
     std::map<std::string, MonotonicTime> jobs{};
   };
@@ -104,6 +108,7 @@ class SpaceChecker {
   // Returns an upper bound for the stream's size after the trim, plus one batch per shard.
   [[nodiscard]] std::uint64_t size_after_trim(ShardKey shard, Offset start) const;
   void check_start(ShardKey shard, Offset start, MonotonicTime proposed);
+  void check_pacing(SimNode& node);
   void count_job_pairs(SimNode& node);
 
   World& world_;

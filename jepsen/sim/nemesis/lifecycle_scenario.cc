@@ -67,7 +67,9 @@ NodePlan draw_small_node(Random& random) {
                    .free_bytes_min = 2 * kSegmentBytes};
   plan.disk_limit = (std::uint64_t{2} * plan.data_groups + 8 + random.below(6)) * kSegmentBytes;
   plan.disk.capacity_bytes = kFixedBytes + plan.disk_limit * (12 + random.below(19)) / 10;
-  plan.pace.idle_job = draw_between(random, 1, random.chance(1, 2) ? 30 : 300) * kMillisecond;
+  constexpr std::array<int, 5> kJobMillisMax = {30, 30, 300, 300, 1500};
+  const int job_millis_max = kJobMillisMax.at(random.below(kJobMillisMax.size()));
+  plan.pace.idle_job = draw_between(random, 1, job_millis_max) * kMillisecond;
   // With slow flushes, a compaction lasts long enough to meet the other jobs.
   plan.pace.most = draw_between(random, 1, 20) * kMillisecond;
   plan.snapshot_chunk_bytes = kSegmentBytes / 8;

@@ -44,7 +44,7 @@ namespace lignum::jepsen {
 //   cause     every deletion was requested, is due to retention, or evicts what did not fit
 //   recovers  afterwards all replicas are complete, appends succeed, and erased bytes are gone
 //   rests     without appends, the nodes stop writing
-//   ledger    the accounts then match the files, and a node above its limit warns
+//   ledger    the accounts then match the files, and a node above its limit paces appends and warns
 //
 // Backups run during the load, and each is restored and compared with the acknowledged records.
 // Logs are corrupted, and must be repaired in the space that is left.
