@@ -125,7 +125,7 @@ std::unique_ptr<SimClient> LifecycleScenario::make_client(HostNumber host,
 }
 
 void LifecycleScenario::draw_streams() {
-  constexpr std::array<std::size_t, 4> kRatios = {1, 2, 10, 20};
+  constexpr std::array<std::size_t, 5> kRatios = {1, 2, 3, 10, 20};
   constexpr std::size_t kTableRandomBytes = kLifecycleRecordBytes * 6 / 10;
   constexpr std::uint64_t kRecordsMax = 1000;
   const std::uint64_t room =
@@ -136,7 +136,7 @@ void LifecycleScenario::draw_streams() {
     return std::min(room * percent / 100 / (random_bytes + 300), kRecordsMax);
   };
   // Half of the runs write too little to reach the limit, so that any eviction is a violation.
-  const std::uint64_t logs_percent = random_.chance(1, 2) ? 25 : 150;
+  const std::uint64_t logs_percent = random_.chance(1, 2) ? 25 : 250;
   const std::uint64_t keys = 1 + room * (random_.chance(1, 2) ? 45 : 3) / 100 / kTableRandomBytes;
   streams_ = {
       {.name = "logs",
