@@ -166,6 +166,13 @@ enum class Mutant : std::uint8_t {
   kEvictionIgnoresAge,
   kReservationLeaks,
   kPurgeForgetsProgress,
+  kStagedBytesCountAsLive,
+  kRetentionUsesStaleMetadata,
+  kAppendsAreNotPaced,
+  kAppendsTakeWorkSpace,
+  kFailingSegmentIsPicked,
+  kCompactionIsAlwaysOverdue,
+  kEvictionDoesNotStop,
 };
 
 #ifdef LIGNUM_MUTANTS
