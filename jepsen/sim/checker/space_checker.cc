@@ -38,6 +38,11 @@ constexpr std::uint64_t kBytesPerFile = std::uint64_t{10} << 10;
 constexpr Duration kRetentionDelayMax = 500 * kMillisecond;
 constexpr Duration kEvictionDelayMax = 2 * kSecond;
 
+// The active and the spare segment of each group may be stored above the limit.
+std::uint64_t file_bytes_max(const NodePlan& plan) {
+  return plan.disk_limit + 2 * plan.segments.segment_bytes_max * plan.data_groups;
+}
+
 struct LogFileSizes {
   std::uint64_t bytes = 0;
   std::uint64_t count = 0;
@@ -270,7 +275,7 @@ void SpaceChecker::check_pacing(SimNode& node) {
   }
   Node& seen = nodes_[node.number()];
   const std::uint64_t allowance = plan.disk_limit / 8;
-  if (used <= plan.disk_limit || backlog <= allowance) return seen.behind_since.reset();
+  if (used <= file_bytes_max(plan) || backlog <= allowance) return seen.behind_since.reset();
   if (!seen.behind_since) {
     seen.behind_since = world_.now();
     seen.committed_bytes = 0;
@@ -351,7 +356,7 @@ std::string SpaceChecker::audit(SimNode& node) {
         node.number(), files, accounts.live, accounts.backlog, accounts.reclaimable,
         accounts.temporary);
   }
-  if (files > node.plan().disk_limit && limit.status().warning.empty()) {
+  if (files > file_bytes_max(node.plan()) && limit.status().warning.empty()) {
     return fmt::format(
         "ledger: node {} stays at {} bytes, above its limit of {}, without a warning",
         node.number(), files, node.plan().disk_limit);

@@ -23,8 +23,8 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
-#include "jepsen/sim/workload/upgrade_workload.h"
 #include "jepsen/sim/nemesis/log_corruption.h"
+#include "jepsen/sim/workload/upgrade_workload.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -423,12 +423,14 @@ bool LifecycleScenario::replace_node() {
   return true;
 }
 
-// A known limit (docs/operating/disk-limit.md, "Replacing a node"): a replica keeps its old records
-// until a snapshot is installed, and may lack room for both. An empty replica has no such excuse.
+// A known limit of feature level 1 (docs/operating/disk-limit.md, "Replacing a node"): a replica
+// keeps its old records until a snapshot is installed, and may lack room for both. An empty replica
+// has no such excuse.
 void LifecycleScenario::wipe_stuck_node() {
   for (SimNode* node : nodes_) {
     if (!is_responsive(*node) || node->disk().free_bytes() > 4 * plan_.segments.free_bytes_min)
       continue;
+    if (node->host()->router().feature_level() > kFirstFeatureLevel) continue;
     for (const server::Replica* replica : node->host()->replicas()) {
       const Index applied = replica->applied().index;
       if (applied == Index() || replica->status().received == Index()) continue;
