@@ -112,7 +112,7 @@ def main(arguments, stack):
     cluster.logctl("cluster", "finalize", "--yes")
     print(f"level 2 takes {rebuild(cluster, 2) / old:.3f} of the CPU time of level 1", flush=True)
     stop(cluster, VICTIM)
-    subprocess.run([cluster.server[0], "verify", "--data", cluster.disks[VICTIM] / "data"], check=True)
+    subprocess.run([cluster.client[0], "verify", cluster.disks[VICTIM] / "data"], check=True)
 
 
 if __name__ == "__main__":
