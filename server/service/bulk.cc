@@ -154,6 +154,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     }
     const OffsetsOutcome outcome = group.offsets_now(*section->state, request, footers);
     if (footers.incomplete()) return;
+    // As in add_next_time().
+    footers = {};
     encode_offsets(outcome, context_.router.now().wall, *result.mutable_offsets());
   }
 
@@ -303,11 +305,13 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     wire::BulkResult& result = *reply_.mutable_results(unread.index);
     const bool wanted = result.has_read() ? result.read().next_offset() < result.read().watermark()
                                           : result.postponed() && !shard.knows_next_time();
-    if (!wanted) return;
+    if (!wanted || (call_.closed && *call_.closed)) return;
     const Offset next(result.has_read() ? result.read().next_offset() : shard.from_offset());
     const Shard* const state = group.state().find(unread.stored);
     if (state == nullptr || next >= state->next) return;
     const auto time = group.replica().log().append_time_at(unread.stored, next, footers);
+    // Footers are charged to no account, so the request must not hold one while it awaits the next.
+    if (!footers.incomplete()) footers = {};
     if (time) result.set_next_time_us(to_micros(*time));
     // That batch may be newer than the request, and follow an announcement of more shards.
     result.set_stream_shards(static_cast<std::uint32_t>(state->announced.groups.size()));

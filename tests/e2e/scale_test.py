@@ -12,6 +12,7 @@ LIGNUM_STALL_ABORT_MS replaces the limit for one turn.
 import base64
 import contextlib
 import http.client
+import io
 import json
 import os
 import pathlib
@@ -21,6 +22,7 @@ import sys
 import time
 import unittest
 import urllib.parse
+from unittest import mock
 
 import audit_test
 import secrets_test
@@ -346,6 +348,41 @@ class Scale(audit_test.Case):
         self.assertEqual(native_requests() | http_routes() | kafka_apis(self.broker), exempt | self.covered,
                          "each request needs a case in this test, or an entry in WITHOUT_CASE")
         print(*re.findall(r".* stalled: .*", self.node.log()), sep="\n")
+
+
+class Footers(audit_test.Case):
+    def test_waiting_bulk_reads_hold_no_footers(self):
+        if re.search(rb"__[at]san_init", (secrets_test.PROGRAMS / "logd").read_bytes()):
+            self.skipTest("a sanitizer distorts the memory usage")
+        # The disk limit keeps the segments small, so that there are more footers than the cache holds.
+        node = self.start("first", "--limits-disk", "128MiB", "--compress-segments=false", "--search-index=false")
+        connection = node.native(node.add_user("ada", "--admin"))
+        node.logctl("streams", "create", "app")
+        stream, group = connection.stream("app")
+
+        def ask_all(name, bodies, payload=b"", rounds=1):
+            """Returns the number of requests that succeeded."""
+            # One write, so that the requests run at the same time.
+            with mock.patch.object(connection, "file", io.BytesIO()) as frames:
+                for n, body in enumerate(bodies):
+                    connection.send({1: n + 1, 2: 60_000, FIELDS[name]: body}, payload)
+            succeeded = 0
+            for _ in range(rounds):
+                connection.file.write(frames.getvalue())
+                succeeded += sum(FIELDS[name] in decode(connection.receive()[0]) for _ in bodies)
+            return succeeded
+
+        def peak_mib():
+            status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
+            return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) >> 10
+
+        batches = ask_all("append", [{1: stream}] * 250, batch_of(b"v" * 900), rounds=240)
+        self.assertGreater(batches, 50_000)
+        before, offsets = peak_mib(), random.Random(0)
+        reads = [{1: group, 2: [{1: stream, 3: offsets.randrange(batches)} for _ in range(30)], 4: {4: 1}, 5: 1}
+                 for _ in range(200)]
+        self.assertEqual(ask_all("bulk", reads), len(reads))
+        self.assertLess(peak_mib() - before, 100)
 
 
 if __name__ == "__main__":

@@ -402,6 +402,8 @@ void ShardReader::search(std::vector<PendingRead> reads) {
         const auto bounds = bounds_of_(request.shard);
         request.after_matches =
             bounds && continues(request, *bounds, footers) && !footers.incomplete();
+        // Footers are charged to no account, so a search must not collect those of all its shards.
+        if (!footers.incomplete()) footers = {};
       },
       [this, pending](const Result<void>& compared) {
         if (compared) return admit_search(std::move(*pending));
