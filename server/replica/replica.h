@@ -324,6 +324,10 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] std::uint64_t snapshots_sent() const { return sender_.sent(); }
   // Number of snapshots that this replica has installed since it started.
   [[nodiscard]] std::uint64_t snapshots_installed() const { return receiver_.installed(); }
+  // True while a snapshot is being received or installed.
+  [[nodiscard]] bool awaits_snapshot() const {
+    return receiver_.receiving() || receiver_.installing();
+  }
 
   // A checkpoint starts after this much log was applied since the last one. The guaranteed bound on
   // the log without a checkpoint is twice that (invariant D1), which leaves headroom for entries

@@ -844,7 +844,9 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
   maintenance_.on_tick(now);
   load_.on_tick(now.monotonic);
   mover_.on_tick(now);
-  if (const auto evictor_wake_at = evictor_.on_timer(now, !starts_pending_))
+  // The snapshot may show that any of the records in this log were deleted long ago.
+  const bool starts_known = !starts_pending_ && !replica_.awaits_snapshot();
+  if (const auto evictor_wake_at = evictor_.on_timer(now, starts_known))
     next = std::min(next, *evictor_wake_at);
   if (const auto compactor_wake_at = compactor_.on_timer(now))
     next = std::min(next, *compactor_wake_at);

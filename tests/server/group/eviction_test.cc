@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
@@ -505,6 +506,38 @@ TEST_F(EvictionTest, SnapshotNeedsOnlyTheCompressedSizeAndEvictsNothing) {
   ASSERT_EQ(logged("is installed", away), 1);
   EXPECT_LT(used(away), kLimit);
   EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, LogThatAwaitsASnapshotEvictsNothingFromOtherGroups) {
+  serve(3, 2);
+  create("orders", kNever);
+  create("app", 0, 2);
+  const GroupId behind = route("orders").shards.at(0);
+  const std::uint32_t shard = route("app").shards.at(0) == behind ? 1 : 0;
+  ASSERT_NE(route("app").shards.at(shard), behind);
+  append("orders", 250);
+  advance(kSecond);
+  const std::size_t away = (leader(behind) + 1) % 3;
+  cluster->kill(away);
+  advance(kRound);
+  trim("orders", 250);
+  append("app", 200, shard);
+  // The leader cannot replicate a rewritten entry, so it has to send a snapshot.
+  append("orders", 2);
+  erase("orders", 250);
+  advance(3 * kRound);
+  cluster->on_deliver([behind](const net::PeerMessage& message) {
+    return message.group != behind || !std::holds_alternative<net::SnapshotLogChunk>(message.body);
+  });
+  restart(away);
+  advance(4 * kSecond);
+  set_limit(kLimit, away);
+  advance(3 * kSecond);
+  ASSERT_GT(used(away), kLimit);
+  cluster->on_deliver(nullptr);
+  advance(kRound);
+  EXPECT_GT(logged("is installed", away), 0);
+  EXPECT_EQ(start("app", shard), 0U);
 }
 
 TEST_F(EvictionTest, CopyOfACompactionEvictsNothing) {
