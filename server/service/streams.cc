@@ -9,7 +9,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -417,11 +416,6 @@ void propose_stream_change(const Router& router, const Call& call, Respond respo
   });
 }
 
-// Half of the time remains for the reply, so that the client learns that nothing has changed.
-Duration seal_check_limit(const Router& router, const Call& call) {
-  return std::max(Duration(1), (call.deadline - router.now().monotonic) / 2);
-}
-
 // Makes `stream` compacted, unless one of its shards from `shard` on is sealed. A move that is
 // withdrawn after the seal still completes, but until then the cluster metadata shows no trace of
 // it, so only the shard's group can tell. A shard that has moved is never compacted.
@@ -452,28 +446,9 @@ void compact_unless_sealed(const Router& router,
     }
     compact_unless_sealed(router, stream, shard + 1, call, back);
   };
-  router.send_request(std::move(query), seal_check_limit(router, call));
-}
-
-// A linearizable read does not see a seal that is proposed but not yet committed. So each of
-// `groups` first commits an empty entry, which is all that the offer of a shard does.
-void compact_after_pending_seals(const Router& router,
-                                 const std::shared_ptr<const net::StreamRoute>& stream,
-                                 std::set<GroupId> groups, const Call& call,
-                                 const std::shared_ptr<Respond>& back) {
-  if (groups.empty()) return compact_unless_sealed(router, stream, 0, call, back);
-  net::Call barrier;
-  barrier.request.set_group(groups.begin()->value());
-  barrier.request.set_account(call.account.name);
-  barrier.request.mutable_section()->set_offer_us(0);
-  groups.erase(groups.begin());
-  barrier.done = [&router, stream, groups, call, back](const net::CallResult& result) {
-    if (!result.error) return compact_after_pending_seals(router, stream, groups, call, back);
-    (*back)(failure(
-        Error(Errc::kUnavailable, fmt::format("cannot check whether a shard of '{}' is moving: {}",
-                                              stream->name, result.error->message()))));
-  };
-  router.send_request(std::move(barrier), seal_check_limit(router, call));
+  // Half of the time remains for the reply, so that the client learns that nothing has changed.
+  router.send_request(std::move(query),
+                      std::max(Duration(1), (call.deadline - router.now().monotonic) / 2));
 }
 
 }  // namespace
@@ -485,9 +460,8 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
       stream != nullptr && !is_compacted(*stream)) {
     const auto updated = update_stream(*stream, {.config = decode_config(wanted.config())});
     if (updated && is_compacted(*updated)) {
-      return compact_after_pending_seals(router, std::make_shared<const net::StreamRoute>(*stream),
-                                         {stream->shards.begin(), stream->shards.end()}, call,
-                                         std::make_shared<Respond>(std::move(respond)));
+      return compact_unless_sealed(router, std::make_shared<const net::StreamRoute>(*stream), 0,
+                                   call, std::make_shared<Respond>(std::move(respond)));
     }
   }
   propose_stream_change(router, call, std::move(respond));
