@@ -79,8 +79,10 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
       .job_error = std::string(deps_.maintenance.last_error(now.monotonic))};
   if (!report_usage(usage, now.monotonic)) {
     next_forecast_ = MonotonicTime();
-  } else if (!starts_known) {
-    // Until the log knows of past trims, it would count deleted records as live.
+  } else if (!starts_known || (!usage.disk_full && may_lag(now.monotonic))) {
+    // Until the log knows of past trims, it would count deleted records as live. A follower with a
+    // full disk counts anyway, because it may be unable to catch up without an eviction.
+    next_forecast_ = MonotonicTime();
     deps_.limit.report_forecast(replica.group(), {}, now.monotonic);
   } else {
     if (now.monotonic >= next_forecast_) update_forecast(now);
@@ -89,6 +91,20 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
     deps_.maintenance.hurry(snapshot_file_needed_, now.monotonic);
   }
   deps_.limit.log_changes(deps_.env);
+}
+
+// A leader tells a follower of no commit beyond the follower's own log, so this takes a ReadIndex.
+bool Evictor::may_lag(MonotonicTime now) {
+  constexpr Duration kLagMax = 2 * kSecond;
+  if (!deps_.replica.other_leader()) return false;
+  if (now >= current_until_ - kLagMax * 3 / 4 && !std::exchange(confirming_, true)) {
+    deps_.replica.confirm_read(
+        now + kLagMax, lifetime_.guard([this, until = now + kLagMax](const Result<void>& current) {
+          confirming_ = false;
+          if (current) current_until_ = until;
+        }));
+  }
+  return now >= current_until_;
 }
 
 void Evictor::update_forecast(const Now& now) {

@@ -99,6 +99,8 @@ class Evictor {
   [[nodiscard]] std::optional<WallTime> evictable_until(const net::RoutingTable& table,
                                                         StreamId stream, const Now& now) const;
   void continue_pass(MonotonicTime now);
+  // True for a follower that has not recently been found to have applied all that is committed.
+  [[nodiscard]] bool may_lag(MonotonicTime now);
   // Trims the next shards of the pass. The routing table must be current.
   void trim_shards();
   void load_footer(storage::FooterSet footers);
@@ -118,6 +120,9 @@ class Evictor {
   MonotonicTime requested_at_;
   std::optional<Pass> pass_;
   bool loading_footer_ = false;
+  // The state of may_lag().
+  MonotonicTime current_until_;
+  bool confirming_ = false;
   // The last trim that this replica has proposed.
   LogId last_trim_;
   FooterLoader footer_loader_{deps_.replica, deps_.env};

@@ -22,6 +22,7 @@
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/messages.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/group/data/trimmer.h"
@@ -537,6 +538,28 @@ TEST_F(EvictionTest, LogThatAwaitsASnapshotEvictsNothingFromOtherGroups) {
   cluster->on_deliver(nullptr);
   advance(kRound);
   EXPECT_GT(logged("is installed", away), 0);
+  EXPECT_EQ(start("app", shard), 0U);
+}
+
+TEST_F(EvictionTest, LogThatAwaitsEntriesEvictsNothingFromOtherGroups) {
+  serve(3, 2);
+  create("orders", kNever);
+  create("app", 0, 2);
+  const GroupId behind = route("orders").shards.at(0);
+  const std::uint32_t shard = route("app").shards.at(0) == behind ? 1 : 0;
+  append("orders", 250);
+  advance(kRound);
+  const std::size_t slow = (leader(behind) + 1) % 3;
+  cluster->on_deliver([behind, slow](const net::PeerMessage& message) {
+    const auto* const sent = std::get_if<raft::Message>(&message.body);
+    return message.group != behind || message.to().node.value() != slow + 1 ||
+           (sent != nullptr && !std::holds_alternative<raft::AppendEntries>(sent->body));
+  });
+  trim("orders", 250);
+  append("app", 200, shard);
+  set_limit(kLimit, slow);
+  advance(kRound);
+  ASSERT_GT(used(slow), kLimit);
   EXPECT_EQ(start("app", shard), 0U);
 }
 
