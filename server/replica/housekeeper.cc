@@ -12,6 +12,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -23,7 +24,8 @@ Housekeeper::Housekeeper(Deps deps)
       applied_(deps.applied),
       checkpoints_(std::move(deps.checkpoints)),
       pinned_(std::move(deps.pinned)),
-      ended_(std::move(deps.ended)) {}
+      ended_(std::move(deps.ended)),
+      feature_level_(std::move(deps.feature_level)) {}
 
 void Housekeeper::applied(std::size_t bytes) {
   bytes_since_checkpoint_ += bytes;
@@ -124,7 +126,13 @@ void Housekeeper::clean() {
   const Index snapshot_file = applied_.id.index < awaited_snapshot_
                                   ? checkpoints_->newest_snapshot_file()
                                   : checkpoints_->durable_snapshot_file();
-  clean_job_ = log_.take_clean(std::min(snapshot_file, pinned_().value_or(snapshot_file)));
+  // If evictions freed nothing during a long transfer, the leader's disk would fill. But
+  // version 1.0 takes it for corruption if a snapshot lacks records that were trimmed only after
+  // it.
+  const std::optional<Index> pinned = pinned_();
+  const bool pins_trims = pinned && feature_level_() < kColumnSnapshotsLevel;
+  log_.pin_above(pinned);
+  clean_job_ = log_.take_clean(pins_trims ? std::min(snapshot_file, *pinned) : snapshot_file);
   if (clean_job_ == nullptr) return;
   env_.run(
       Pool::kBackground, [job = clean_job_.get()] { return job->run(); },

@@ -21,6 +21,7 @@
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "storage/format/feature_level.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -69,6 +70,8 @@ class Housekeeper {
     std::function<std::optional<Index>()> pinned;
     // Called on the reactor after each checkpoint or cleaning.
     std::function<void()> ended;
+    // Returns the feature level that this node may write.
+    std::function<FeatureLevel()> feature_level;
   };
   explicit Housekeeper(Deps deps);
 
@@ -132,6 +135,7 @@ class Housekeeper {
   std::unique_ptr<Checkpoints> checkpoints_;
   std::function<std::optional<Index>()> pinned_;
   std::function<void()> ended_;
+  std::function<FeatureLevel()> feature_level_;
   // Bytes of log applied since the start of the last checkpoint; since the last durable checkpoint;
   // and the part of the latter that the running checkpoint contains.
   std::size_t bytes_since_checkpoint_ = 0;

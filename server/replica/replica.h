@@ -268,8 +268,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void halt_unreadable(const Error& error);
   // The replica has halted because its log could not be read.
   [[nodiscard]] bool log_corrupt() const { return log_corrupt_; }
-  // True if the log may lack records whose trim this replica has not applied yet. A repair can
-  // cause that, and so can a follower's make_room(), of which nothing is known after a restart.
+  // True if the log may lack records whose trim this replica has not applied yet. A repair, a
+  // snapshot and make_room() can cause that, and nothing is known of them after a restart.
   [[nodiscard]] bool may_lack_trimmed_records() const {
     return repaired_ || (!alone() && !admitting_);
   }

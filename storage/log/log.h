@@ -357,6 +357,9 @@ class Log {
   // `start` is retained in full.) `at` is the index of the entry that made this change, and must
   // never decrease. For a dropped shard, `start` is the highest offset.
   virtual void set_shard_start(ShardKey shard, Offset start, Index at) = 0;
+  // Keeps take_clean() away from the segments with entries above `index`, which a follower needs
+  // after its snapshot. Trims above it still free older segments. With nullopt, there is no limit.
+  virtual void pin_above(std::optional<Index> /*index*/) {}
   // Lets the cleaner use the start offsets of the committed state at index `at`, which this replica
   // has not reached yet. They hold until its own snapshot files reach `at`, or until
   // take_restore(). The log then lacks records that the replica's state still lists.

@@ -453,7 +453,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   if (auto copy = std::exchange(copy_, nullptr)) {
     // Since the rewrite began, a snapshot may have replaced the segment or the snapshot files.
     SegmentPtr original = find(copy->original);
-    if (original != nullptr && is_cleanable(*original, durable_snapshot_file)) {
+    if (original != nullptr && is_cleanable(*original, std::min(durable_snapshot_file, pinned_))) {
       job->targets.push_back(std::move(original));
       job->copy = std::move(copy);
       // If the installation fails, another copy would be wasted, too.
@@ -477,7 +477,7 @@ std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_fil
   std::vector<SegmentPtr> dead;
   due_.clear();
   for (const SegmentPtr& segment : contents_.segments) {
-    if (!is_cleanable(*segment, durable_snapshot_file)) break;
+    if (!is_cleanable(*segment, std::min(durable_snapshot_file, pinned_))) break;
     const std::uint64_t live = live_bytes(*segment, cleanable_starts());
     if (live == 0) {
       dead.push_back(segment);

@@ -67,6 +67,7 @@ class LogCleaner {
     due_.clear();
     future_starts_.reset();
   }
+  void pin_above(std::optional<Index> index) { pinned_ = index.value_or(Index(UINT64_MAX)); }
   void set_future_starts(const std::map<ShardKey, Offset>& starts, Index at) {
     future_starts_ = starts;
     future_starts_at_ = at;
@@ -156,6 +157,7 @@ class LogCleaner {
   // absent at that index may be created after it.
   std::optional<Starts> future_starts_;
   Index future_starts_at_;
+  Index pinned_{UINT64_MAX};
   // The erased offsets of each shard that has some.
   std::map<ShardKey, OffsetSet> erased_;
   // For each shard of a sealed segment: how many of its offsets were erased when they were last

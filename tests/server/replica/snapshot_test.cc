@@ -399,6 +399,32 @@ TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
+TEST(SnapshotTest, LeaderFreesTrimmedRecordsDuringATransfer) {
+  SnapshotScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.prepare());
+  ASSERT_NO_FATAL_FAILURE(trial.fill(100));
+  // This trim frees nothing, but causes a new snapshot file.
+  ASSERT_NO_FATAL_FAILURE(trial.trim(1, 1));
+  trial.cluster.advance(5 * kSecond);
+  bool began = false;
+  trial.cluster.on_deliver([&began](const net::PeerMessage& message) {
+    const bool chunk = std::holds_alternative<net::SnapshotLogChunk>(message.body);
+    began = began || chunk;
+    return !chunk;
+  });
+  ASSERT_TRUE(trial.cluster.start(trial.away));
+  ASSERT_TRUE(trial.cluster.wait([&] { return began; }));
+  const auto used = [&] {
+    return trial.cluster.status_of(*trial.cluster.leader(kData), kData).usage.disk_bytes;
+  };
+  const std::uint64_t before = used();
+  ASSERT_NO_FATAL_FAILURE(trial.trim(0, 175));
+  trial.cluster.advance(6 * kSecond);
+  EXPECT_LT(used(), before / 2);
+  trial.cluster.on_deliver(nullptr);
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
 // A follower has missed many segments, which the others have compressed but not cleaned.
 struct ColumnScenario : SnapshotScenario {
   explicit ColumnScenario(FeatureLevel level = kColumnSnapshotsLevel) : SnapshotScenario(0, true) {
