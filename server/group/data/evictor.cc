@@ -95,14 +95,21 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
 
 // A leader tells a follower of no commit beyond the follower's own log, so this takes a ReadIndex.
 bool Evictor::may_lag(MonotonicTime now) {
-  constexpr Duration kLagMax = 2 * kSecond;
-  if (!deps_.replica.other_leader()) return false;
-  if (now >= current_until_ - kLagMax * 3 / 4 && !std::exchange(confirming_, true)) {
-    deps_.replica.confirm_read(
-        now + kLagMax, lifetime_.guard([this, until = now + kLagMax](const Result<void>& current) {
-          confirming_ = false;
-          if (current) current_until_ = until;
-        }));
+  constexpr Duration kLagMax = 10 * kSecond;
+  constexpr Duration kValidity = 2 * kSecond;
+  if (deps_.replica.admitting()) return false;
+  const bool has_leader = deps_.replica.other_leader().has_value();
+  if (has_leader || current_until_ == MonotonicTime())
+    current_until_ = std::max(current_until_, now);
+  // An election proves nothing, but a group that stays without a leader still takes its space.
+  if (!has_leader) return now >= current_until_ && now < current_until_ + kLagMax;
+  if (now >= current_until_ - kValidity / 2 && !std::exchange(confirming_, true)) {
+    deps_.replica.confirm_read(now + kLagMax,
+                               lifetime_.guard([this, kValidity](const Result<void>& current) {
+                                 confirming_ = false;
+                                 if (current)
+                                   current_until_ = deps_.env.now().monotonic + kValidity;
+                               }));
   }
   return now >= current_until_;
 }
