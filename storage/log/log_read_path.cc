@@ -502,15 +502,13 @@ LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t b
            record.frames_end * 9 / 5 <= request.work_space && *stored_bytes <= request.work_space;
   });
   SegmentPtr file;
-  std::optional<LogPosition> stop;
   if (next != segments.end() && (*next)->record().before.id.index == after) {
     file = *next;
     to = file->record().after.id.index;
   } else if (next != segments.end()) {
-    stop = (*next)->record().before;
-    to = stop->id.index;
+    to = (*next)->record().before.id.index;
   }
-  return [file, stop, request, bytes_max,
+  return [file, request, bytes_max,
           read = read_retained(after, to, bytes_max)] mutable -> Result<LogChunk> {
     // If the file cannot be read, its entries either can, or show where the log is corrupt.
     if (file != nullptr) {
@@ -518,8 +516,6 @@ LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t b
       if (part) return LogChunk{.file = std::move(*part)};
     }
     TRY_ASSIGN(items, read());
-    // Only deleted segments lie before the next file.
-    if (items.empty() && stop) items.push_back({.skip_to = stop, .entry = {}});
     return LogChunk{.items = std::move(items)};
   };
 }

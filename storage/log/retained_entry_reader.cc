@@ -156,8 +156,9 @@ Result<std::vector<RetainedItem>> read_retained_items(const RetainedSource& sour
   for (const SegmentPtr& segment : source.sealed) {
     const SegmentRecord& record = segment->record();
     if (record.after.id.index <= items.at()) continue;
-    if (items.full() || record.before.id.index >= to) return items.take();
+    if (items.full() || record.before.id.index > to) return items.take();
     items.skip_to(record.before);
+    if (items.at() >= to) return items.take();
     TRY_ASSIGN(index, source.footers->get(*segment));
     TRY_ASSIGN(all, gather_sealed(*segment, *index, to, items));
     if (!all) return items.take();
