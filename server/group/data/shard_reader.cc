@@ -576,7 +576,13 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
 
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
-  if (fetched.error && fetched.error->missing && replica_.may_lack_trimmed_records()) {
+  // The replica may have applied the trim and become the leader since the read was planned.
+  const auto was_trimmed = [&] {
+    const auto now = replica_.halted() ? planned : bounds_of_(request.shard);
+    return !now || now->start != planned.start || now->dirty_from() != planned.dirty_from();
+  };
+  if (fetched.error && fetched.error->missing &&
+      (replica_.may_lack_trimmed_records() || was_trimmed())) {
     // The records were trimmed on other replicas, and this one has not applied the trim yet.
     return reply(
         refuse(Errc::kUnavailable, "the records are temporarily unavailable on this node; retry"));
