@@ -405,21 +405,21 @@ TEST(SnapshotTest, LeaderFreesTrimmedRecordsDuringATransfer) {
   ASSERT_NO_FATAL_FAILURE(trial.fill(100));
   // This trim frees nothing, but causes a new snapshot file.
   ASSERT_NO_FATAL_FAILURE(trial.trim(1, 1));
-  trial.cluster.advance(5 * kSecond);
-  bool began = false;
-  trial.cluster.on_deliver([&began](const net::PeerMessage& message) {
-    const bool chunk = std::holds_alternative<net::SnapshotLogChunk>(message.body);
-    began = began || chunk;
-    return !chunk;
+  trial.cluster.advance(30 * kSecond);
+  // One chunk in five seconds keeps the transfer alive.
+  int chunks = 0;
+  trial.cluster.on_deliver([&chunks](const net::PeerMessage& message) {
+    return !std::holds_alternative<net::SnapshotLogChunk>(message.body) || ++chunks % 10 == 0;
   });
   ASSERT_TRUE(trial.cluster.start(trial.away));
-  ASSERT_TRUE(trial.cluster.wait([&] { return began; }));
+  ASSERT_TRUE(trial.cluster.wait([&] { return chunks > 0; }));
   const auto used = [&] {
     return trial.cluster.status_of(*trial.cluster.leader(kData), kData).usage.disk_bytes;
   };
   const std::uint64_t before = used();
   ASSERT_NO_FATAL_FAILURE(trial.trim(0, 175));
-  trial.cluster.advance(6 * kSecond);
+  trial.cluster.advance(25 * kSecond);
+  EXPECT_EQ(trial.sent(), 0U);
   EXPECT_LT(used(), before / 2);
   trial.cluster.on_deliver(nullptr);
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
@@ -429,7 +429,7 @@ TEST(SnapshotTest, LeaderFreesTrimmedRecordsDuringATransfer) {
 struct ColumnScenario : SnapshotScenario {
   explicit ColumnScenario(FeatureLevel level = kColumnSnapshotsLevel) : SnapshotScenario(0, true) {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
-      cluster.cell(i).max_feature_level = level;
+      cluster.cell(i).feature_level = level;
       cluster.cell(i).snapshot_chunk_bytes = 4096;
     }
     serve();
