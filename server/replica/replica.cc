@@ -42,6 +42,7 @@
 #include "server/replica/leadership_transfer.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/snapshot/checkpoints.h"
+#include "server/replica/snapshot/snapshot_receiver.h"
 #include "storage/format/checksums.h"
 #include "storage/io/file.h"
 #include "storage/io/reactor_reads.h"

@@ -44,6 +44,19 @@ Index end_of(const storage::RetainedItem& item) {
   return item.skip_to ? item.skip_to->id.index : item.entry.header.index;
 }
 
+// Returns the positions after which a snapshot up to `last` could continue, the best first. `stage`
+// may be null.
+std::vector<storage::LogPosition> known_positions(const storage::Log& log,
+                                                  const storage::StagedLog* stage, Index last) {
+  std::vector<storage::LogPosition> known;
+  if (stage != nullptr) known.push_back(stage->position());
+  for (const storage::LogPosition& position :
+       log.boundaries(net::kSnapshotKnownMax - known.size())) {
+    if (position.id.index <= last) known.push_back(position);
+  }
+  return known;
+}
+
 std::unexpected<Error> snapshot_mismatch() {
   return fail(Errc::kCorrupt,
               "the received snapshot file does not match the log that came with it");
@@ -122,11 +135,7 @@ void SnapshotReceiver::pull() {
   net::SnapshotPull pull;
   if (!positioned_) {
     pull.want = net::SnapshotPull::Want::kPosition;
-    if (staged_->log) pull.known.push_back(staged_->log->position());
-    for (const storage::LogPosition& position :
-         deps_.log.boundaries(net::kSnapshotKnownMax - pull.known.size())) {
-      if (position.id.index <= last) pull.known.push_back(position);
-    }
+    pull.known = known_positions(deps_.log, staged_->log.get(), last);
   } else if (received_ = staged_->log->position().id.index; !wants_snapshot_file()) {
     pull.want = net::SnapshotPull::Want::kLog;
     pull.known = {staged_->log->position()};

@@ -15,7 +15,6 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/log/corruption_map.h"
 #include "storage/log/log.h"
 #include "storage/log/log_position.h"
 #include "storage/log/log_repair.h"
