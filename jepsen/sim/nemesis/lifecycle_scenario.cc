@@ -584,9 +584,7 @@ void LifecycleScenario::play() {
     // This period includes the replacement of a node, so the level can rise during a snapshot.
     finalize_later(world_, nodes_, draw_between(random, 2 * kSecond, 20 * kSecond));
   }
-  for (Stream& stream : streams_) {
-    if (!create(stream)) return;
-  }
+  if (!std::ranges::all_of(streams_, [this](Stream& stream) { return create(stream); })) return;
   load(draw_between(random_, 3, 12) * kSecond, 80);
   if (!restore_policies() || !replace_node()) return;
   load(draw_between(random_, 3, 8) * kSecond, 100);

@@ -229,18 +229,21 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
   }
   // The group that is missing may have the end of any shard.
   if (moves_ && !outcome.complete()) return;
-  if (check_) {
-    std::vector<ShardExtent> all;
-    for (const auto& [shard, sections] : extents) {
-      for (const auto& [number, extent] : sections) all.push_back(extent);
-    }
-    if (const auto checked = check_(**disk, all); !checked) violation(checked.error().message());
-    return;
+  const auto checked = check_records(extents, **disk, invoked);
+  if (!checked) violation(checked.error().message());
+}
+
+Result<void> BackupWorkload::check_records(const Extents& extents, SimDisk& disk,
+                                           MonotonicTime invoked) {
+  if (!check_) {
+    for (const auto& [shard, sections] : extents) TRY(read_shard(shard, sections, disk, invoked));
+    return {};
   }
+  std::vector<ShardExtent> all;
   for (const auto& [shard, sections] : extents) {
-    const auto read = read_shard(shard, sections, **disk, invoked);
-    if (!read) return violation(read.error().message());
+    for (const auto& [number, extent] : sections) all.push_back(extent);
   }
+  return check_(disk, all);
 }
 
 std::optional<std::string> BackupWorkload::find_corruption() {

@@ -161,6 +161,8 @@ class BackupWorkload {
   using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
   [[nodiscard]] Result<void> add_extents(net::BackupRepository& repository,
                                          const schema::GroupBackup& group, Extents& extents) const;
+  [[nodiscard]] Result<void> check_records(const Extents& extents, SimDisk& disk,
+                                           MonotonicTime invoked);
   // Adds what the restored disk has of the shard to the history, as a read.
   [[nodiscard]] Result<void> read_shard(ShardKey shard,
                                         const std::map<std::uint32_t, ShardExtent>& sections,
