@@ -360,6 +360,9 @@ class Log {
   // Keeps take_clean() away from the segments with entries above `index`, which a follower needs
   // after its snapshot. Trims above it still free older segments. With nullopt, there is no limit.
   virtual void pin_above(std::optional<Index> /*index*/) {}
+  // Declares that the start offset of `shard` rises because a compaction has copied its records.
+  // Such a rise above the index of pin_above() frees nothing, since the snapshot lacks the copy.
+  virtual void set_compacted(ShardKey /*shard*/) {}
   // Lets the cleaner use the start offsets of the committed state at index `at`, which this replica
   // has not reached yet. They hold until its own snapshot files reach `at`, or until
   // take_restore(). The log then lacks records that the replica's state still lists.

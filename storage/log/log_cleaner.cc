@@ -53,6 +53,8 @@ struct SegmentCopy {
 
 namespace {
 
+constexpr Offset kDroppedShardStart{std::numeric_limits<std::uint64_t>::max()};
+
 using ErasedOffsets = std::map<ShardKey, OffsetSet>;
 using ErasedCounts = std::map<ShardKey, std::uint64_t>;
 
@@ -349,7 +351,7 @@ bool LogCleaner::has_dead_to_purge(const Segment& segment) const {
 
 bool LogCleaner::needs_copy(const Segment& segment, Index durable_snapshot_file) const {
   return truncated_.contains(segment.id()) ||
-         (purge_starts_at_ <= durable_snapshot_file && has_dead_to_purge(segment));
+         (purge_starts_at_ <= std::min(durable_snapshot_file, pinned_) && has_dead_to_purge(segment));
 }
 
 bool LogCleaner::active_needs_purge() const {
@@ -440,14 +442,22 @@ std::uint64_t LogCleaner::sparse_percent() const {
   return short_of_space ? kSparsePercentAboveLimit : kSparsePercent;
 }
 
-std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
-  if (clean_in_flight_ || buggify(Buggify::kStorageNothingToClean)) return nullptr;
-  for (; !start_updates_.empty() && start_updates_.front().at <= durable_snapshot_file;
-       start_updates_.pop_front()) {
-    const StartUpdate& update = start_updates_.front();
+void LogCleaner::apply_start_updates(Index durable_snapshot_file) {
+  const auto applies = [&](const StartUpdate& update) {
+    const bool copied = compacted_.contains(update.shard) && update.start != kDroppedShardStart;
+    return update.at <= (copied ? std::min(durable_snapshot_file, pinned_) : durable_snapshot_file);
+  };
+  for (const StartUpdate& update : start_updates_) {
+    if (!applies(update)) continue;
     Offset& known = snapshot_starts_[update.shard];
     known = std::max(known, update.start);
   }
+  std::erase_if(start_updates_, applies);
+}
+
+std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
+  if (clean_in_flight_ || buggify(Buggify::kStorageNothingToClean)) return nullptr;
+  apply_start_updates(durable_snapshot_file);
   if (durable_snapshot_file >= future_starts_at_) future_starts_.reset();
   auto job = std::make_unique<CleanJob>(files_);
   if (auto copy = std::exchange(copy_, nullptr)) {
@@ -593,13 +603,14 @@ void LogCleaner::forget_dropped_shards() {
   std::set<ShardKey> needed(held.begin(), held.end());
   for (const StartUpdate& update : start_updates_) needed.insert(update.shard);
   const auto gone = [&needed](const Starts::value_type& known) {
-    return known.second == Offset(std::numeric_limits<std::uint64_t>::max()) &&
+    return known.second == kDroppedShardStart &&
            !needed.contains(known.first);
   };
   for (const Starts::value_type& known : starts_) {
     if (!gone(known)) continue;
     erased_.erase(known.first);
     temporary_.erase(known.first);
+    compacted_.erase(known.first);
     purge_starts_.erase(known.first);
   }
   std::erase_if(starts_, gone);

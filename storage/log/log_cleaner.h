@@ -68,6 +68,7 @@ class LogCleaner {
     future_starts_.reset();
   }
   void pin_above(std::optional<Index> index) { pinned_ = index.value_or(Index(UINT64_MAX)); }
+  void set_compacted(ShardKey shard) { compacted_.insert(shard); }
   void set_future_starts(const std::map<ShardKey, Offset>& starts, Index at) {
     future_starts_ = starts;
     future_starts_at_ = at;
@@ -110,6 +111,8 @@ class LogCleaner {
     std::uint64_t live_percent = 0;
   };
 
+  // Moves the updates that the cleaner may now act on into snapshot_starts_.
+  void apply_start_updates(Index durable_snapshot_file);
   // Fills due_, and returns the segments that have no live entries.
   [[nodiscard]] std::vector<SegmentPtr> find_due_segments(Index durable_snapshot_file);
   // Returns null if the log has no such segment.
@@ -158,6 +161,7 @@ class LogCleaner {
   std::optional<Starts> future_starts_;
   Index future_starts_at_;
   Index pinned_{UINT64_MAX};
+  std::set<ShardKey> compacted_;
   // The erased offsets of each shard that has some.
   std::map<ShardKey, OffsetSet> erased_;
   // For each shard of a sealed segment: how many of its offsets were erased when they were last

@@ -226,6 +226,7 @@ class SegmentedLog final : public Log {
     cleaner_.set_shard_start(shard, start, at);
   }
   void pin_above(std::optional<Index> index) override { cleaner_.pin_above(index); }
+  void set_compacted(ShardKey shard) override { cleaner_.set_compacted(shard); }
   void set_future_starts(const std::map<ShardKey, Offset>& starts, Index at) override {
     cleaner_.set_future_starts(starts, at);
   }

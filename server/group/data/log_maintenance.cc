@@ -31,6 +31,8 @@ void LogMaintenance::on_command(ShardKey key) {
   const Shard* const shard = deps_.state.find(key);
   if (shard == nullptr) return;
   if (shard->compaction) {
+    deps_.replica.log().set_compacted(key);
+    deps_.replica.log().set_compacted(net::compacted_log_of(key));
     const auto& copy = shard->compaction->next;
     deps_.replica.log().set_temporary(net::compacted_log_of(key),
                                       copy ? std::optional(copy->stored_at) : std::nullopt);

@@ -96,6 +96,12 @@ void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
   idle_ticks_ = 0;
   drop_snapshot_file();
   if (staged_->log && staged_->log->position().id.index > offer.last.id.index) drop_log();
+  // The staged log may lack records that a compaction between the two snapshots has copied. A
+  // leader at this level avoids the restart by writing a new snapshot file in its own term.
+  if (offer.last.id.index < staged_for_ && deps_.feature_level() >= kColumnSnapshotsLevel) {
+    drop_log();
+  }
+  staged_for_ = offer.last.id.index;
   pull();
 }
 

@@ -176,6 +176,8 @@ class SnapshotReceiver {
   // The replica's commit index at the last tick, and when the staged log was begun.
   Index commit_;
   Index commit_at_begin_;
+  // The index of the newest snapshot that the staged log was received for.
+  Index staged_for_;
   // The progress of Deps::make_room for the current offer.
   enum class Room : std::uint8_t { kEnough, kNeeded, kMade };
   Room room_ = Room::kEnough;

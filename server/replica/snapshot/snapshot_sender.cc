@@ -113,9 +113,12 @@ void SnapshotSender::want(const raft::SendSnapshot& request) {
     begun->second.request = request;
     return;
   }
-  // What follows the snapshot file has to be sent as entries. open() runs after this write.
+  // What follows the snapshot file has to be sent as entries. A file from an earlier term may also
+  // be older than that of a transfer which the follower could resume. open() runs after this write.
+  const Index newest = checkpoints_.newest_snapshot_file();
   if (feature_level_() >= kColumnSnapshotsLevel &&
-      log_.count_segments(checkpoints_.newest_snapshot_file(), log_.last().index).compressed > 0) {
+      (log_.count_segments(newest, log_.last().index).compressed > 0 ||
+       log_.id_at(newest).value_or(LogId()).term < log_.last().term)) {
     need_snapshot_file_();
   }
   Transfer& transfer = transfers_[request.to];

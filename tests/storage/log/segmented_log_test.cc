@@ -107,6 +107,20 @@ TEST_F(Segmented, SegmentIsNotCleanedBeforeItsSealIsDurable) {
   EXPECT_EQ(after_power_cut(), "");
 }
 
+TEST_F(Segmented, CompactionAfterAPinnedSnapshotFreesNothing) {
+  fill_segment(shard_key(0));
+  const Index snapshot = world_.log().durable();
+  fill_segment(shard_key(1));
+  Log& log = world_.log();
+  log.pin_above(snapshot);
+  log.set_compacted(shard_key(0));
+  log.set_shard_start(shard_key(0), world_.model.next.at(shard_key(0)), log.durable());
+  log.purge_dead();
+  EXPECT_FALSE(clean());
+  log.pin_above(std::nullopt);
+  EXPECT_TRUE(clean());
+}
+
 TEST_F(Segmented, TheEntryBeforeAGapKeepsItsOwnTerm) {
   fill_segment(shard_key(0));
   world_.set_term(2);
