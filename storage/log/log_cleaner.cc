@@ -350,8 +350,10 @@ bool LogCleaner::has_dead_to_purge(const Segment& segment) const {
 }
 
 bool LogCleaner::needs_copy(const Segment& segment, Index durable_snapshot_file) const {
+  // A copy would keep the records of an update that the pin holds back, and be due again at once.
+  const bool held = !start_updates_.empty() && start_updates_.front().at <= purge_starts_at_;
   return truncated_.contains(segment.id()) ||
-         (purge_starts_at_ <= std::min(durable_snapshot_file, pinned_) && has_dead_to_purge(segment));
+         (purge_starts_at_ <= durable_snapshot_file && !held && has_dead_to_purge(segment));
 }
 
 bool LogCleaner::active_needs_purge() const {
@@ -603,8 +605,7 @@ void LogCleaner::forget_dropped_shards() {
   std::set<ShardKey> needed(held.begin(), held.end());
   for (const StartUpdate& update : start_updates_) needed.insert(update.shard);
   const auto gone = [&needed](const Starts::value_type& known) {
-    return known.second == kDroppedShardStart &&
-           !needed.contains(known.first);
+    return known.second == kDroppedShardStart && !needed.contains(known.first);
   };
   for (const Starts::value_type& known : starts_) {
     if (!gone(known)) continue;

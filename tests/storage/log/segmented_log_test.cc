@@ -121,6 +121,24 @@ TEST_F(Segmented, CompactionAfterAPinnedSnapshotFreesNothing) {
   EXPECT_TRUE(clean());
 }
 
+TEST_F(Segmented, TrimAfterAPinnedSnapshotIsPurged) {
+  fill_segment(shard_key(0));
+  const Offset start = world_.model.next.at(shard_key(0));
+  fill_segment(shard_key(0));
+  const Index snapshot = world_.log().durable();
+  fill_segment(shard_key(1));
+  Log& log = world_.log();
+  log.pin_above(snapshot);
+  world_.model.starts[shard_key(0)] = start;
+  log.set_shard_start(shard_key(0), start, log.durable());
+  // The first segment is dead, but the second has only one dead batch, which takes a purge.
+  ASSERT_TRUE(clean());
+  log.purge_dead();
+  ASSERT_EQ(log.purge_backlog().segments, 1U);
+  EXPECT_TRUE(clean());
+  EXPECT_EQ(log.purge_backlog().segments, 0U);
+}
+
 TEST_F(Segmented, TheEntryBeforeAGapKeepsItsOwnTerm) {
   fill_segment(shard_key(0));
   world_.set_term(2);
