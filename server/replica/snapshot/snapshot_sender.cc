@@ -116,13 +116,13 @@ void SnapshotSender::want(const raft::SendSnapshot& request) {
   // What follows the snapshot file has to be sent as entries. A file from an earlier term may also
   // be older than that of a transfer which the follower could resume. open() runs after this write.
   const Index newest = checkpoints_.newest_snapshot_file();
-  if (feature_level_() >= kColumnSnapshotsLevel &&
-      (log_.count_segments(newest, log_.last().index).compressed > 0 ||
-       log_.id_at(newest).value_or(LogId()).term < log_.last().term)) {
-    need_snapshot_file_();
-  }
+  const bool outdated = feature_level_() >= kColumnSnapshotsLevel &&
+                        (log_.count_segments(newest, log_.last().index).compressed > 0 ||
+                         log_.id_at(newest).value_or(LogId()).term < log_.last().term);
   Transfer& transfer = transfers_[request.to];
   transfer = {.request = request, .number = ++last_number_};
+  transfer.needs_newer_file = outdated && checkpoints_.busy();
+  if (outdated && !checkpoints_.busy()) need_snapshot_file_();
   open(transfer);
 }
 
@@ -140,7 +140,8 @@ void SnapshotSender::open(Transfer& transfer) {
         Transfer* const mine = find(to, number);
         if (mine == nullptr) return;
         mine->busy = false;
-        if (outcome && out->source && out->config) {
+        const bool outdated = std::exchange(mine->needs_newer_file, false);
+        if (!outdated && outcome && out->source && out->config) {
           opened(*mine, std::move(out->source), out->config->membership);
         } else {
           // The next tick retries.

@@ -140,6 +140,9 @@ class SnapshotSender {
     bool pulled = false;
     // A chunk is being read, or the snapshot file is being opened.
     bool busy = false;
+    // A running checkpoint kept want() from requesting a snapshot file. open() completes after that
+    // checkpoint, and makes the request then.
+    bool needs_newer_file = false;
     std::shared_ptr<const storage::SnapshotFileSource> snapshot_file;
     raft::Snapshot snapshot;
     // A pull that waits for the rate limit. Served at a later tick.
