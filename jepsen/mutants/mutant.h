@@ -173,6 +173,7 @@ enum class Mutant : std::uint8_t {
   kFailingSegmentIsPicked,
   kCompactionIsAlwaysOverdue,
   kEvictionDoesNotStop,
+  kSnapshotLacksCompactedKeys,
 };
 
 #ifdef LIGNUM_MUTANTS

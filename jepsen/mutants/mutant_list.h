@@ -33,7 +33,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 153> kMutantList = {{
+inline constexpr std::array<MutantDescription, 154> kMutantList = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -961,6 +961,12 @@ inline constexpr std::array<MutantDescription, 153> kMutantList = {{
      .bug = "a node above its limit evicts all that is evictable",
      .killers = {killers::kCause},
      .lifecycle = true},
+    {.mutant = Mutant::kSnapshotLacksCompactedKeys,
+     .name = "snapshot-lacks-compacted-keys",
+     .place = "storage/log/log_cleaner.cc apply_start_updates",
+     .bug = "a leader frees the originals of a compaction while it sends an earlier snapshot",
+     .killers = {killers::kTable},
+     .test = "SnapshotTest.CompactionDuringATransferLosesNoKey"},
 }};
 
 }  // namespace lignum

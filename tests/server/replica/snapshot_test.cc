@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -28,10 +29,14 @@
 #include "server/base/env.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
+#include "server/state/meta/stream_config.h"
+#include "storage/format/compression.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
 #include "storage/log/log_position.h"
 #include "storage/log/space_ledger.h"
+#include "storage/node/snapshot_file.h"
 #include "tests/server/batches.h"
 #include "tests/server/manual_env.h"
 #include "tests/server/sim_cluster.h"
@@ -340,34 +345,78 @@ TEST(SnapshotTest, DiskStallsDoNotRestartTransfer) {
   }
 }
 
-TEST(SnapshotTest, NewLeaderResumesTransfer) {
-  SnapshotScenario trial;
-  ASSERT_NO_FATAL_FAILURE(trial.prepare());
-  // Half of the chunks arrive, then the sender stops.
+Replica* replica_of(SnapshotScenario& trial, std::size_t node) {
+  for (Replica* each : trial.cluster.node(node).host().replicas()) {
+    if (each->group() == kData) return each;
+  }
+  return nullptr;
+}
+
+// The leader fails after three chunks of a transfer, and the other follower completes it.
+struct FailoverScenario : SnapshotScenario {
+  void transfer() {
+    cluster.on_deliver([this](const net::PeerMessage& message) {
+      const auto* const log = std::get_if<net::SnapshotLogChunk>(&message.body);
+      if (log == nullptr || log->items.empty()) return true;
+      snapshots.push_back(log->snapshot.index);
+      if (log->from.node.value() != leader + 1) {
+        if (!resumed_at) resumed_at = log->after.id.index;
+        return true;
+      }
+      if (snapshots.size() > 3) return false;
+      const storage::RetainedItem& last = log->items.back();
+      reached = last.skip_to ? last.skip_to->id.index : last.entry.header.index;
+      return true;
+    });
+    ASSERT_TRUE(cluster.start(away));
+    ASSERT_TRUE(cluster.wait([&] { return snapshots.size() > 3; }));
+    cluster.kill(leader);
+    ASSERT_TRUE(cluster.wait([&] { return sent() > 0; }));
+    ASSERT_TRUE(resumed_at);
+    ASSERT_TRUE(cluster.start(leader));
+    expect_equal();
+  }
+
+  // The index of the snapshot that each chunk belonged to.
+  std::vector<Index> snapshots;
+  // Where the chunks of the first leader ended, and where those of the second began.
   Index reached;
   std::optional<Index> resumed_at;
-  std::size_t chunks = 0;
-  trial.cluster.on_deliver([&](net::PeerMessage& message) {
-    const auto* const log = std::get_if<net::SnapshotLogChunk>(&message.body);
-    if (log == nullptr || log->items.empty()) return true;
-    const bool first = log->from.node.value() == trial.leader + 1;
-    if (!first) {
-      if (!resumed_at) resumed_at = log->after.id.index;
-      return true;
-    }
-    if (++chunks > 3) return false;
-    const storage::RetainedItem& last = log->items.back();
-    reached = last.skip_to ? last.skip_to->id.index : last.entry.header.index;
-    return true;
-  });
-  ASSERT_TRUE(trial.cluster.start(trial.away));
-  ASSERT_TRUE(trial.cluster.wait([&] { return chunks > 3; }));
-  trial.cluster.kill(trial.leader);
-  ASSERT_TRUE(trial.cluster.wait([&] { return trial.sent() > 0; }));
-  EXPECT_GT(reached, Index(0));
-  EXPECT_EQ(resumed_at, reached);
-  ASSERT_TRUE(trial.cluster.start(trial.leader));
-  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+};
+
+// Gives the leader a newer snapshot file than the other running replica has.
+void advance_snapshot_file(SnapshotScenario& trial) {
+  trial.cluster.advance(30 * kSecond);
+  ASSERT_TRUE(trial.append(0, 100));
+  trial.leader = *trial.cluster.leader(kData);
+  replica_of(trial, trial.leader)->checkpoint();
+  trial.cluster.advance(kSecond);
+}
+
+TEST(SnapshotTest, NewLeaderResumesTransfer) {
+  FailoverScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.prepare());
+  ASSERT_NO_FATAL_FAILURE(advance_snapshot_file(trial));
+  ASSERT_NO_FATAL_FAILURE(trial.transfer());
+  EXPECT_GT(trial.reached, Index(0));
+  EXPECT_EQ(trial.resumed_at, trial.reached);
+}
+
+TEST(SnapshotTest, OlderOfferRestartsTheStagedLog) {
+  FailoverScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.prepare());
+  ASSERT_NO_FATAL_FAILURE(advance_snapshot_file(trial));
+  // The next leader fails to write a snapshot file, so it offers the one that it has.
+  jepsen::SimDisk& disk = *trial.cluster.cell(3 - trial.leader - trial.away).disk;
+  disk.fail({.op = jepsen::DiskOp::kCreate,
+             .error = Errc::kNoSpace,
+             .span = jepsen::FaultSpan::kUntilCleared,
+             .path_part = storage::kSnapshotFileTemporaryName});
+  ASSERT_NO_FATAL_FAILURE(trial.transfer());
+  ASSERT_LT(trial.snapshots.back(), trial.snapshots.front());
+  // A staged log that reaches beyond the offer would be dropped for that reason alone.
+  ASSERT_LT(trial.reached, trial.snapshots.back());
+  EXPECT_LT(trial.resumed_at, trial.reached);
 }
 
 TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
@@ -422,6 +471,91 @@ TEST(SnapshotTest, LeaderFreesTrimmedRecordsDuringATransfer) {
   EXPECT_EQ(trial.sent(), 0U);
   EXPECT_LT(used(), before / 2);
   trial.cluster.on_deliver(nullptr);
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
+// A follower needs a snapshot with a compacted stream, in which each record has its own key.
+struct CompactionScenario : SnapshotScenario {
+  static constexpr std::uint64_t kKeys = 40;
+
+  void prepare_table() {
+    ASSERT_NO_FATAL_FAILURE(prepare());
+    wire::Request create = create_request("table");
+    create.mutable_create_stream()->set_shards(1);
+    encode_config(ConfigChanges{{"cleanup.policy", "compact"}, {"segment.bytes", "20000"}},
+                  *create.mutable_create_stream()->mutable_config());
+    table = cluster.make_stream(create, kData).value_or(0);
+    cluster.advance(5 * kSecond);
+    for (std::uint64_t key = 0; key < kKeys; ++key) ASSERT_TRUE(put(std::to_string(key)));
+    advance_snapshot_file(*this);
+  }
+  bool put(const std::string& key) {
+    const std::vector<std::byte> value(9000);
+    BatchBuilder builder;
+    EXPECT_TRUE(
+        builder.add({.key = std::as_bytes(std::span(key)), .value = Bytes(value), .headers = {}}));
+    const auto answer = cluster.call(*cluster.leader(kData), append_request(table, 0),
+                                     builder.build(std::nullopt, Codec::kNone).value());
+    return answer && answer->response.has_append();
+  }
+  // Lifts the default minimum lag of an hour, and waits until the compaction has ended.
+  bool compact() {
+    wire::Request change;
+    change.mutable_change_stream()->set_name("table");
+    encode_config(ConfigChanges{{"min.compaction.lag.ms", "0"}},
+                  *change.mutable_change_stream()->mutable_config());
+    return cluster.call(*cluster.leader(kMetaGroup), change) && cluster.wait([&] {
+      const auto answer = cluster.call(leader, read_request(table, 0, kKeys - 1));
+      return answer && answer->response.read().compacted_below() == kKeys;
+    });
+  }
+  // Counts the original records in the log, since an isolated replica serves no compacted stream.
+  std::uint64_t originals(std::size_t node) {
+    const ShardKey shard{.stream = StreamId(table), .shard = {}};
+    std::uint64_t count = 0;
+    for (Offset at; at < Offset(kKeys); at = at + 1) {
+      const auto plan =
+          replica_of(*this, node)
+              ->log()
+              .read_shard(shard, {.from = at, .below = at + 1, .bytes_max = kSegment});
+      if (const auto batches = plan->run()) count += batches->size();
+    }
+    return count;
+  }
+
+  std::uint64_t table = 0;
+};
+
+TEST(SnapshotTest, CompactionDuringATransferLosesNoKey) {
+  CompactionScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.prepare_table());
+  SimCluster& cluster = trial.cluster;
+  // One chunk in five seconds keeps the transfer alive.
+  int chunks = 0;
+  cluster.on_deliver([&chunks](const net::PeerMessage& message) {
+    return !std::holds_alternative<net::SnapshotLogChunk>(message.body) || ++chunks % 10 == 0;
+  });
+  ASSERT_TRUE(cluster.start(trial.away));
+  ASSERT_TRUE(cluster.wait([&] { return chunks > 0; }));
+  const Index before_compaction = cluster.status_of(trial.leader, kData).applied;
+  ASSERT_TRUE(trial.compact());
+  cluster.advance(25 * kSecond);
+  ASSERT_EQ(trial.sent(), 0U);
+
+  // The snapshot file comes last, and fits into one chunk.
+  cluster.on_deliver([&](const net::PeerMessage& message) {
+    if (std::holds_alternative<net::SnapshotFileChunk>(message.body)) cluster.cut_off(trial.away);
+    return true;
+  });
+  ASSERT_TRUE(
+      cluster.wait([&] { return replica_of(trial, trial.away)->snapshots_installed() > 0; }));
+  ASSERT_LE(cluster.status_of(trial.away, kData).applied, before_compaction);
+  EXPECT_EQ(trial.originals(trial.away), CompactionScenario::kKeys);
+
+  cluster.on_deliver(nullptr);
+  cluster.heal();
+  cluster.advance(25 * kSecond);
+  EXPECT_LT(trial.originals(trial.leader), CompactionScenario::kKeys / 2);
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
@@ -586,13 +720,6 @@ void wait_to_install(SnapshotScenario& trial) {
   ASSERT_TRUE(trial.cluster.wait([&] { return world.flushes_waiting() > 0; }));
   trial.cluster.advance(kSecond);
   trial.cluster.on_deliver([](net::PeerMessage&) { return true; });
-}
-
-Replica* replica_of(SnapshotScenario& trial, std::size_t node) {
-  for (Replica* each : trial.cluster.node(node).host().replicas()) {
-    if (each->group() == kData) return each;
-  }
-  return nullptr;
 }
 
 TEST(SnapshotTest, ReplicaHaltedDuringInstallIsRepaired) {
