@@ -155,9 +155,8 @@ class HistoryGenerator {
                                 .returned = read.returned});
       return;
     }
-    Values values = slice(read.from, random_.below(end() - read.from + 1));
-    if (values.size() > 5) values.resize(5, Value::unreadable());
-    draft_.reads.push_back({read, std::move(values)});
+    const std::uint64_t count = std::min<std::uint64_t>(random_.below(end() - read.from + 1), 5);
+    draft_.reads.push_back({read, slice(read.from, count)});
   }
 
   void deliver() {
@@ -181,9 +180,10 @@ class HistoryGenerator {
     const WallTime time =
         wall_time(static_cast<std::int64_t>(random_.below(static_cast<std::uint64_t>(now_) + 20)));
     Search search{.client = 50, .time = time, .start = kept_, .end = end()};
-    for (std::size_t at = log_.size(); at > kept_.value() && records_[at - 1].time >= time; --at) {
-      search.found = Offset(at - 1);
-    }
+    const auto kept = std::span(records_).subspan(kept_.value());
+    const auto found = std::ranges::lower_bound(kept, time, {}, &Record::time);
+    if (found != kept.end())
+      search.found = kept_ + static_cast<std::uint64_t>(found - kept.begin());
     draft_.searches.push_back(search);
   }
 
