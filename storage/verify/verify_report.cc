@@ -111,9 +111,12 @@ void ByteAccounting::use_until(std::uint64_t end, ByteUse use) {
 
 void ByteAccounting::zeros_until(std::uint64_t end, ByteUse use, Bytes file,
                                  std::string_view meaning) {
+  if (position_ >= end) return;
+  // The range is usually all zeros, which content_end() skips a block at a time.
+  const std::uint64_t zeros_from = content_end(file.first(end), position_);
   const auto next_bad = [&](std::uint64_t from) {
-    while (from < end && file[from] == std::byte{0}) ++from;
-    return from;
+    while (from < zeros_from && file[from] == std::byte{0}) ++from;
+    return from < zeros_from ? from : end;
   };
   for (std::uint64_t bad = next_bad(position_); position_ < end; bad = next_bad(position_)) {
     use_until(bad, use);
