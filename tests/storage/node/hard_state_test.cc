@@ -2,11 +2,13 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <malloc.h>
 
 #include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <map>
 #include <memory>
 #include <optional>
@@ -104,6 +106,10 @@ void expect_recovers(SimDisk& after, const History& history) {
 }
 
 TEST(HardStateFile, NoCrashLosesAnAcknowledgedState) {
+  // By default, malloc returns the buffers of each recovery to the kernel, and the page faults of
+  // the next one take nearly half of the test's time.
+  (void)::mallopt(M_MMAP_THRESHOLD, 32 << 20);
+  (void)::mallopt(M_TRIM_THRESHOLD, 256 << 20);
   std::uint64_t operations = 0;
   {
     SimDisk disk;
@@ -212,7 +218,10 @@ TEST(HardStateFile, AnyFlippedBitIsRepairedWithoutLoss) {
       reports += loaded->corruption.size();
     }
     ASSERT_EQ(reports, at < hard_state_position(GroupId(0), 0, 0) ? 0U : 1U) << at;
-    ASSERT_EQ(corrupt->contents(kHardStateFileName), good) << "not healed: byte " << at;
+    // Comparing the vectors would go byte by byte, and take most of the test's time.
+    const auto healed = corrupt->contents(kHardStateFileName);
+    ASSERT_EQ(healed.size(), good.size()) << at;
+    ASSERT_EQ(std::memcmp(healed.data(), good.data(), good.size()), 0) << "not healed: byte " << at;
   }
 }
 
