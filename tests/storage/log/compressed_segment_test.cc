@@ -138,14 +138,21 @@ TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
     some.resize(*(*file)->read_at(at, some));
     ASSERT_TRUE(some.empty() || std::memcmp(some.data(), &log.plain[at], some.size()) == 0) << at;
   }
-  EXPECT_EQ(difference(log.world.log(), log.world.model), "");
+  EXPECT_EQ(difference_by_index(log.world.log(), log.world.model), "");
+  for (std::uint32_t shard = 0; shard < LogFixture::kShards; ++shard) {
+    EXPECT_EQ(difference_of_shard(log.world.log(), log.world.model, shard_key(shard), 30'000), "");
+  }
   // Retention must not depend on whether a replica has compressed its segments.
   const Log::Usage after = log.world.log().usage();
   EXPECT_EQ(after.bytes, before.bytes);
   EXPECT_EQ(after.live_bytes, before.live_bytes);
   EXPECT_EQ(after.disk_bytes, before.disk_bytes - log.plain.size() +
                                   log.disk.contents(kFirst).size() + after.search_index_bytes);
+  // difference() also reads one batch at a time. Without the cache that a node has, each of those
+  // thousands of reads would decompress a block.
+  log.world.options.column_cache = std::make_shared<columns::ColumnCache>(16 << 20);
   ASSERT_TRUE(log.world.open());
+  EXPECT_EQ(difference(log.world.log(), log.world.model), "");
   EXPECT_EQ(log.world.log().usage().disk_bytes, after.disk_bytes);
   EXPECT_EQ(log.world.log().take_idle(log.world.log().durable(), MonotonicTime(kSecond)), nullptr);
 }
