@@ -30,8 +30,9 @@ constexpr int kLocalError = 7;
 constexpr int kUnhealthy = 10;
 constexpr int kRecords = 300;
 
-std::unique_ptr<Client> connect(const Node& node) {
-  auto client = Client::connect({.endpoints = {node.endpoint()}});
+std::unique_ptr<Client> connect(const Node& node, ClientOptions options = {}) {
+  options.endpoints = {node.endpoint()};
+  auto client = Client::connect(std::move(options));
   if (!client) {
     ADD_FAILURE() << client.error().describe();
     return nullptr;
@@ -116,7 +117,8 @@ TEST(Corruption, NodeStopsWhenDataDirectoryIsRemoved) {
 TEST(Corruption, NoAckAfterFilesAreRemoved) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
-  const auto client = connect(node);
+  // The node exits, so the last append is retried until this deadline.
+  const auto client = connect(node, {.append_deadline = std::chrono::seconds(10)});
   ASSERT_NE(client, nullptr);
   ASSERT_TRUE(client->create_stream("app", {.shards = 1}));
   ASSERT_TRUE(client->append_wait("app", {.value = to_bytes("before")}));
