@@ -5,6 +5,7 @@ and shares no code with logd. It has no parser and no index: the generator knows
 record, and a query is a pair of its text and the set of records that it selects.
 """
 
+import collections
 import dataclasses
 import datetime
 import functools
@@ -150,20 +151,37 @@ class Reference:
         self.by_time = {record.ms: record for record in self.records}
         self.everything = frozenset(self.by_time)
         self.known = {}
+        # For each source of where_any(), the event times of the records that have each text.
+        self.times_by_text = {}
 
     def where(self, text, predicate):
         if text not in self.known:
             self.known[text] = frozenset(r.ms for r in self.records if predicate(r))
         return Query(text, self.known[text])
 
+    def where_any(self, text, source, texts_of, matches):
+        """Selects the records for which one of texts_of(record) matches. `source` names that function.
+
+        Most texts occur in many records, so each distinct one is tested only once.
+        """
+        if source not in self.times_by_text:
+            self.times_by_text[source] = collections.defaultdict(list)
+            for record in self.records:
+                for each in texts_of(record):
+                    self.times_by_text[source][each].append(record.ms)
+        if text not in self.known:
+            times = self.times_by_text[source]
+            self.known[text] = frozenset(ms for each in filter(matches, times) for ms in times[each])
+        return Query(text, self.known[text])
+
     def anywhere(self, text, matches):
-        return self.where(text, lambda r: any(map(matches, r.texts())))
+        return self.where_any(text, "anywhere", Record.texts, matches)
 
     def as_stored(self, text, matches):
-        return self.where(text, lambda r: any(map(matches, [r.message, *r.fields.values()])))
+        return self.where_any(text, "stored", lambda r: [r.message, *r.fields.values()], matches)
 
     def in_field(self, text, name, matches):
-        return self.where(text, lambda r: any(map(matches, r.values(name))))
+        return self.where_any(text, f"field {name}", lambda r: r.values(name), matches)
 
     def negate(self, text, query):
         return Query(text, self.everything - query.selected)
@@ -183,11 +201,9 @@ class Reference:
             flags = re.IGNORECASE if pattern == pattern.lower() else 0
             return self.as_stored(f'~"{pattern}"', re.compile(pattern, flags).search)
         if kind == 4:
-            matches = text_matcher(word)
-            return self.where(f"msg:{word}", lambda r: any(map(matches, r.message_texts())))
+            return self.where_any(f"msg:{word}", "msg", Record.message_texts, text_matcher(word))
         if kind == 5:
-            matches = text_matcher(word)
-            return self.where(f"note:{word}", lambda r: matches(r.note))
+            return self.where_any(f"note:{word}", "note", lambda r: [r.note], text_matcher(word))
         return self.anywhere(word, text_matcher(word))
 
     def condition(self):
