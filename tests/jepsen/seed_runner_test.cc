@@ -37,6 +37,8 @@ RunPlan short_plan() {
 // A contradictory plan, which fails a CHECK in the simulator when the faults are healed.
 RunPlan crashing_plan() {
   RunPlan plan = short_plan();
+  // Shrinking repeats the run about 30 times.
+  plan.fault_duration = 2 * kSecond;
   plan.faults.wipe = kSecond;
   plan.held_down = 1;
   return plan;
@@ -85,6 +87,7 @@ TEST(SingleRun, ReportsCrashWithTrace) {
   EXPECT_EQ(code, 5);
   EXPECT_THAT(reported, AllOf(HasSubstr(" phase    setup\n"), HasSubstr(" phase    calm\n"),
                               HasSubstr(std::string("\n  crash: ") + kItsCheck)));
+  EXPECT_THAT(reported, HasSubstr(" fault    ")) << "ShrinksCrash has no fault to remove";
 }
 
 TEST(SingleRun, ShrinksCrash) {
