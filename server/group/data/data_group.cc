@@ -963,9 +963,16 @@ void DataGroup::forget_sizes() {
 }
 
 void DataGroup::forget_below_starts() {
-  if (replica_.log().last().index > replica_.applied().index) return;
+  const storage::Log& log = replica_.log();
+  if (replica_.applied().index < std::min(last_at_startup_, log.last().index)) return;
   starts_pending_ = false;
-  for (const ShardKey key : replica_.log().shards()) forget_below_start(key);
+  const WallTime unapplied = replica_.closed_time() + Duration(1);
+  for (const ShardKey key : log.shards()) {
+    // An unknown shard with unapplied batches was not dropped, but has yet to be opened.
+    storage::FooterSet none;
+    if (state_->find(key) != nullptr || !log.find_time(key, unapplied, none))
+      forget_below_start(key);
+  }
   maintenance_.on_starts_known();
 }
 

@@ -277,7 +277,8 @@ class DataGroup final : public Group {
   // Tells the log which entries of a shard are no longer needed.
   void forget_below_start(ShardKey shard);
   // Calls forget_below_start() for every shard in the log, including those dropped before the last
-  // restart. Waits until the whole log is applied, because entries also open shards.
+  // restart. Waits only for the entries that the log had at startup, because a busy follower
+  // always has newer ones that are not applied yet.
   void forget_below_starts();
 
   SizeRetentionState& sizes_;
@@ -318,6 +319,7 @@ class DataGroup final : public Group {
   bool disk_full_ = false;
   // forget_below_starts() has not run since startup, or since the last snapshot.
   bool starts_pending_ = true;
+  const Index last_at_startup_ = replica_.log().last().index;
   FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };

@@ -563,6 +563,38 @@ TEST_F(EvictionTest, LogThatAwaitsEntriesEvictsNothingFromOtherGroups) {
   EXPECT_EQ(start("app", shard), 0U);
 }
 
+TEST_F(EvictionTest, RestartedFollowerFindsOldTrimsWhileEntriesAreInFlight) {
+  serve(3);
+  create("app", kNever);
+  append("app", 10);
+  trim("app", 10);
+  advance(kRound);
+  const std::size_t busy = (leader() + 1) % 3;
+  Index commit_max = cluster->status_of(busy, kGroup).log_last;
+  cluster->on_deliver([&](net::PeerMessage& message) {
+    auto* const sent = std::get_if<raft::Message>(&message.body);
+    if (sent == nullptr || message.group != kGroup || sent->to.node.value() != busy + 1)
+      return true;
+    if (auto* const entries = std::get_if<raft::AppendEntries>(&sent->body))
+      entries->commit = std::min(entries->commit, commit_max);
+    if (auto* const heartbeat = std::get_if<raft::Heartbeat>(&sent->body))
+      heartbeat->commit = std::min(heartbeat->commit, commit_max);
+    return true;
+  });
+  append("app", 1);
+  // The checkpoint of this stop includes the trim, which is therefore not replayed.
+  ASSERT_TRUE(cluster->stop(busy));
+  restart(busy);
+  const Index at_startup = cluster->status_of(busy, kGroup).log_last;
+  advance(kRound);
+  create("new", kNever);
+  append("new", 2);
+  commit_max = at_startup;
+  advance(kRound);
+  // The follower has not opened the new shard yet, and must not take it for a dropped one.
+  EXPECT_EQ(usage(busy).live_bytes / record_bytes, 3U);
+}
+
 TEST_F(EvictionTest, CopyOfACompactionEvictsNothing) {
   serve();
   create("app", 0);
