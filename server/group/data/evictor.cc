@@ -69,6 +69,9 @@ bool Evictor::report_usage(const DiskLimit::Usage& usage, MonotonicTime now) {
 
 void Evictor::watch_limit(const Now& now, bool starts_known) {
   const Replica& replica = deps_.replica;
+  // This is also tracked below the limit, because the node may exceed it during an election.
+  if (replica.core().leader() || leader_seen_at_ == MonotonicTime())
+    leader_seen_at_ = now.monotonic;
   const auto& error = replica.log().prepare_error();
   const DiskLimit::Usage usage{
       .bytes = replica.log().disk_bytes(),
@@ -98,11 +101,9 @@ bool Evictor::may_lag(MonotonicTime now) {
   constexpr Duration kLagMax = 10 * kSecond;
   constexpr Duration kValidity = 2 * kSecond;
   if (deps_.replica.admitting()) return false;
-  const bool has_leader = deps_.replica.other_leader().has_value();
-  if (has_leader || current_until_ == MonotonicTime())
-    current_until_ = std::max(current_until_, now);
   // An election proves nothing, but a group that stays without a leader still takes its space.
-  if (!has_leader) return now >= current_until_ && now < current_until_ + kLagMax;
+  if (!deps_.replica.other_leader())
+    return now >= current_until_ && now < leader_seen_at_ + kLagMax;
   if (now >= current_until_ - kValidity / 2 && !std::exchange(confirming_, true)) {
     deps_.replica.confirm_read(now + kLagMax,
                                lifetime_.guard([this, kValidity](const Result<void>& current) {

@@ -120,7 +120,9 @@ class Evictor {
   MonotonicTime requested_at_;
   std::optional<Pass> pass_;
   bool loading_footer_ = false;
-  // The state of may_lag().
+  // For may_lag(): when the group last had a leader, until when the last ReadIndex is valid, and
+  // whether another is in flight.
+  MonotonicTime leader_seen_at_;
   MonotonicTime current_until_;
   bool confirming_ = false;
   // The last trim that this replica has proposed.

@@ -550,10 +550,12 @@ TEST_F(EvictionTest, LogThatAwaitsEntriesEvictsNothingFromOtherGroups) {
   append("orders", 250);
   advance(kRound);
   const std::size_t slow = (leader(behind) + 1) % 3;
-  cluster->on_deliver([behind, slow](const net::PeerMessage& message) {
+  bool hears_leader = true;
+  cluster->on_deliver([&](const net::PeerMessage& message) {
     const auto* const sent = std::get_if<raft::Message>(&message.body);
     return message.group != behind || message.to().node.value() != slow + 1 ||
-           (sent != nullptr && !std::holds_alternative<raft::AppendEntries>(sent->body));
+           (hears_leader && sent != nullptr &&
+            !std::holds_alternative<raft::AppendEntries>(sent->body));
   });
   trim("orders", 250);
   append("app", 200, shard);
@@ -561,6 +563,18 @@ TEST_F(EvictionTest, LogThatAwaitsEntriesEvictsNothingFromOtherGroups) {
   advance(kRound);
   ASSERT_GT(used(slow), kLimit);
   EXPECT_EQ(start("app", shard), 0U);
+
+  // The same holds if the node exceeds its limit again during an election.
+  set_limit(2 * kLimit, slow);
+  advance(2 * kRound);
+  hears_leader = false;
+  advance(4 * kSecond);
+  set_limit(kLimit, slow);
+  advance(4 * kSecond);
+  EXPECT_EQ(start("app", shard), 0U);
+  // The log of a group that stays without a leader does count.
+  advance(2 * kRound);
+  EXPECT_GT(start("app", shard), 0U);
 }
 
 TEST_F(EvictionTest, RestartedFollowerFindsOldTrimsWhileEntriesAreInFlight) {
