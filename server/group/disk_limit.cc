@@ -120,9 +120,19 @@ void DiskLimit::report_forecast(GroupId group, storage::SpaceForecast forecast, 
   Report& report = reports_.at(group);
   report.forecast_overhead = std::min(report.usage.overhead_bytes, forecast.accounts.live);
   report.forecast = std::move(forecast);
+  report.lagging = false;
   plan_ = make_plan(now);
   // If the logs themselves have filled the disk, the room returns when they shrink.
   if (plan_.stuck && used_ < highest_limit(size_)) room_taken_ = true;
+}
+
+void DiskLimit::report_lag(GroupId group, MonotonicTime now) {
+  const MutexLock lock(mutex_);
+  Report& report = reports_.at(group);
+  report.forecast_overhead = 0;
+  report.forecast.emplace();
+  report.lagging = true;
+  plan_ = make_plan(now);
 }
 
 void DiskLimit::forget(GroupId group) {
@@ -161,6 +171,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     }
     const storage::SpaceForecast& forecast = *report.forecast;
     plan.accounts += forecast.accounts;
+    if (report.lagging) plan.lagging_bytes += report.usage.bytes;
     unmeasured += forecast.unmeasured_bytes;
     overhead += report.forecast_overhead;
     plan.protected_bytes += forecast.protected_bytes;
@@ -199,10 +210,11 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
 std::string DiskLimit::describe_excess() const {
   const storage::SpaceAccounts& accounts = plan_.accounts;
   const std::uint64_t largest =
-      std::max({accounts.backlog, accounts.reclaimable, accounts.temporary});
+      std::max({accounts.backlog, accounts.reclaimable, accounts.temporary, plan_.lagging_bytes});
   const char* what = "are the copy of a running compaction";
   if (largest == accounts.reclaimable) what = "of deleted records are not freed yet";
   if (largest == accounts.backlog) what = "are not compressed yet";
+  if (largest == plan_.lagging_bytes) what = "are in replicas that lag behind their leaders";
   std::string advice = "Write more slowly, or give the node more CPU time or disk space";
   for (const auto& [group, report] : reports_) {
     if (!report.usage.job_error.empty()) advice = "The last error was: " + report.usage.job_error;
@@ -254,7 +266,8 @@ std::optional<std::pair<Severity, std::string>> DiskLimit::take_log_line(Monoton
                                  "waiting for compression",
                                  human_bytes(size_.limit), human_bytes(paced_backlog_)));
   }
-  const bool has_excess = plan_.accounts.total() - plan_.accounts.live > compression_allowance();
+  const bool has_excess =
+      plan_.accounts.total() - plan_.accounts.live + plan_.lagging_bytes > compression_allowance();
   excess_since_ = has_excess ? std::optional(excess_since_.value_or(now)) : std::nullopt;
   excess_overdue_ = excess_since_ && now >= *excess_since_ + kExcessDelay;
   if (!plan_.blocked && !excess_overdue_) {

@@ -91,6 +91,9 @@ class DiskLimit {
   // next reports while the node is within its limit.
   void report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now)
       EXCLUDES(mutex_);
+  // Takes the place of the forecast for a replica that may not know of all deletions yet. Its log
+  // causes no eviction, but it causes a warning if this lasts.
+  void report_lag(GroupId group, MonotonicTime now) EXCLUDES(mutex_);
   // The node has deleted its replica of the group.
   void forget(GroupId group) EXCLUDES(mutex_);
   // Returns nullopt if the group need not evict anything.
@@ -114,6 +117,8 @@ class DiskLimit {
     std::optional<storage::SpaceForecast> forecast{};
     // The overhead at the time of the forecast.
     std::uint64_t forecast_overhead = 0;
+    // True if the forecast is empty because of report_lag().
+    bool lagging = false;
   };
   // What the forecasts call for.
   struct Plan {
@@ -123,6 +128,8 @@ class DiskLimit {
     std::uint64_t protected_bytes = 0;
     std::uint64_t young_bytes = 0;
     storage::SpaceAccounts accounts{};
+    // The size of the lagging logs, which are in none of the accounts.
+    std::uint64_t lagging_bytes = 0;
     // The temporary and unmeasured bytes for which the file system has no room above the limit.
     std::uint64_t unfitting_bytes = 0;
     // Since when the disk has been full without a job that is about to free space.

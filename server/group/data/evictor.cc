@@ -86,7 +86,7 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
     // Until the log knows of past trims, it would count deleted records as live. A follower with a
     // full disk counts anyway, because it may be unable to catch up without an eviction.
     next_forecast_ = MonotonicTime();
-    deps_.limit.report_forecast(replica.group(), {}, now.monotonic);
+    deps_.limit.report_lag(replica.group(), now.monotonic);
   } else {
     if (now.monotonic >= next_forecast_) update_forecast(now);
     if (const auto horizon = deps_.limit.horizon(replica.group()))

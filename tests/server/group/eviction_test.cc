@@ -562,6 +562,9 @@ TEST_F(EvictionTest, LogThatAwaitsEntriesEvictsNothingFromOtherGroups) {
   set_limit(kLimit, slow);
   advance(kRound);
   ASSERT_GT(used(slow), kLimit);
+  EXPECT_EQ(limit(slow).status().warning, "");
+  advance(DiskLimit::kExcessDelay);
+  EXPECT_THAT(limit(slow).status().warning, HasSubstr("lag behind their leaders"));
   EXPECT_EQ(start("app", shard), 0U);
 
   // The same holds if the node exceeds its limit again during an election.
