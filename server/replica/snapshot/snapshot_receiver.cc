@@ -381,6 +381,13 @@ void SnapshotReceiver::tick(Index commit) {
   }
   ++idle_ticks_;
   if (offer_->last.id.index <= commit || idle_ticks_ > kGiveUpTicks) {
+    if (offer_->last.id.index > commit) {
+      deps_.env.report(Severity::kWarn,
+                       fmt::format("group {}: timed out waiting for the next chunk of the snapshot "
+                                   "from node {}, at entry {} of {}; waiting for a new offer",
+                                   deps_.group.value(), offer_->from.node.value(),
+                                   received().value(), offer_->last.id.index.value()));
+    }
     offer_.reset();
     positioned_ = false;
     drop_snapshot_file();

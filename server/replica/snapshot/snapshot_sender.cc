@@ -197,6 +197,15 @@ bool SnapshotSender::advance_transfer(Transfer& transfer, const raft::Core& core
   return true;
 }
 
+void SnapshotSender::report_timeout(const Transfer& transfer) const {
+  const std::string_view why =
+      transfer.snapshot_file ? "that node has stopped requesting chunks; see its log"
+                             : "no recent snapshot file can be opened; check this node's disk";
+  env_.report(Severity::kWarn,
+              fmt::format("group {}: the snapshot for node {} timed out, because {}",
+                          group_.value(), transfer.request.to.node.value(), why));
+}
+
 void SnapshotSender::tick(const raft::Core& core) {
   self_ = core.self();
   const std::vector<raft::PeerStatus> peers = core.peers();
@@ -217,7 +226,11 @@ void SnapshotSender::tick(const raft::Core& core) {
       ++at;
     } else {
       // A follower that was merely down may have a snapshot as soon as it returns.
-      if (transfer.pulled || !transfer.snapshot_file) paused_until_[at->first] = pause_end;
+      if (transfer.pulled || !transfer.snapshot_file) {
+        // The core retries at once, so only the first of a series of failures is logged.
+        if (std::exchange(paused_until_[at->first], pause_end) <= env_.now().monotonic)
+          report_timeout(transfer);
+      }
       failed.push_back(transfer.request);
       at = transfers_.erase(at);
     }

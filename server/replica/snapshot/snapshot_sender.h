@@ -150,6 +150,7 @@ class SnapshotSender {
   };
 
   void open(Transfer& transfer);
+  void report_timeout(const Transfer& transfer) const;
   void opened(Transfer& transfer, std::shared_ptr<const storage::SnapshotFileSource> snapshot_file,
               const raft::Membership& membership);
   // Called every tick. Returns false if the follower is silent for too long.

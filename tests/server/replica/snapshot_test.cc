@@ -629,6 +629,12 @@ TEST(SnapshotTest, LogIsReplayedIfColumnFilesNeverArrive) {
   trial.delivers = [](auto&) { return false; };
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+  std::string logs;
+  for (std::size_t i = 0; i < trial.cluster.size(); ++i) {
+    for (const std::string& line : trial.cluster.node(i).world.reports) logs += line + "\n";
+  }
+  EXPECT_TRUE(logs.contains("timed out waiting for the next chunk")) << logs;
+  EXPECT_TRUE(logs.contains("has stopped requesting chunks")) << logs;
 }
 
 TEST(SnapshotTest, TransfersProducerState) {
