@@ -419,6 +419,13 @@ TEST(SnapshotTest, OlderOfferRestartsTheStagedLog) {
   EXPECT_LT(trial.resumed_at, trial.reached);
 }
 
+Replica* replica_of(SnapshotScenario& trial, std::size_t node) {
+  for (Replica* each : trial.cluster.node(node).host().replicas()) {
+    if (each->group() == kData) return each;
+  }
+  return nullptr;
+}
+
 TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
@@ -444,7 +451,24 @@ TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
   trial.cluster.advance(kSecond);
   EXPECT_TRUE(trial.read(trial.away, 0).empty());
   EXPECT_EQ(trial.cluster.status_of(trial.away, kData).corruption, "");
-  trial.cluster.on_deliver([](const net::PeerMessage&) { return true; });
+
+  // A read of the freed records finds no corruption, even if the replica leads when it ends.
+  testing::SimNode& node = trial.cluster.node(trial.away);
+  node.world.hold_reads(true);
+  const testing::Pending stale = node.send(read_request(trial.stream, 0, 0));
+  trial.cluster.run();
+  trial.cluster.on_deliver(nullptr);
+  ASSERT_TRUE(trial.cluster.wait([&] { return trial.converged(kData); }));
+  ASSERT_TRUE(trial.cluster.wait([&] {
+    if (replica_of(trial, trial.away)->admitting()) return true;
+    const std::size_t leader = trial.cluster.leader(kData).value_or(trial.leader);
+    (void)replica_of(trial, leader)->transfer_leadership(trial.cluster.cell(trial.away).self);
+    return false;
+  }));
+  ASSERT_FALSE(stale->has_value());
+  node.world.hold_reads(false);
+  ASSERT_TRUE(trial.cluster.wait([&] { return stale->has_value(); }));
+  EXPECT_EQ(testing::code_of(*stale), Errc::kUnavailable);
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 

@@ -112,6 +112,18 @@ TEST(SegmentTransferTest, SendsFilesAroundHolesAndDeletedSegments) {
   }
 }
 
+TEST(SegmentTransferTest, SendsAHoleThatEndsWhereTheSnapshotEnds) {
+  FileTransfer transfer("010");
+  // The ends of the segments, newest first.
+  const std::vector<LogPosition> ends = transfer.source.log().boundaries(3);
+  transfer.delete_shard_1();
+  const auto chunk = transfer.source.log().read_for_snapshot(ends.at(2).id.index,
+                                                             ends.at(1).id.index, 1 << 20, {})();
+  ASSERT_TRUE(chunk);
+  ASSERT_EQ(chunk->items.size(), 1U);
+  EXPECT_TRUE(chunk->items.front().skip_to == ends.at(1));
+}
+
 TEST(SegmentTransferTest, DetectsEveryFlippedByteAndThenTakesEntries) {
   FileTransfer transfer("b0");
   const LogChunk whole = *transfer.read(1 << 20);
