@@ -45,8 +45,8 @@ constexpr Duration kCompactionStepTimeout = 10 * kSecond;
 constexpr Duration kCompactionBackoffMax = kMinute;
 
 // A shard that has moved has several sections, and cannot be compacted. Its stream is compacted
-// only if the metadata was recovered, or if the policy changed while the seal of a withdrawn move
-// was being committed. The other shards are unaffected, because each key stays in one shard.
+// only if the metadata was recovered, or if the policy changed just before a leader sealed it for
+// a withdrawn move. The other shards are unaffected, because each key stays in one shard.
 std::optional<CompactionConfig> config_to_compact(const net::RoutingTable& table, ShardKey key,
                                                   const Shard& shard) {
   const net::StreamRoute* const stream = table.find(key);

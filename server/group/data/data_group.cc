@@ -609,15 +609,14 @@ void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome
 }
 
 void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
-  const auto make_reply = [this, request](Reply<OffsetsOutcome> back) {
-    find_offsets(request, std::move(back));
+  if (!request.linearizable) return find_offsets(request, std::move(reply));
+  auto find = [this, request, reply = std::move(reply)](const auto& ready) mutable {
+    if (!ready) return reply(std::unexpected(ready.error()));
+    find_offsets(request, std::move(reply));
   };
-  if (!request.linearizable || replica_.leads_alone()) return make_reply(std::move(reply));
-  replica_.confirm_read(request.confirm_by, [this, make_reply, reply = std::move(reply)](
-                                                const Result<void>& confirmed) mutable {
-    if (confirmed) return make_reply(std::move(reply));
-    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
-  });
+  // A stream may become compacted if this reply shows no seal, so it waits for one in flight.
+  when_confirmed(request.confirm_by,
+                 mover_.after_seal(request.shard, request.confirm_by, std::move(find)));
 }
 
 void DataGroup::when_confirmed(MonotonicTime deadline, Reply<Done> reply) {

@@ -256,6 +256,16 @@ void ShardMover::seal(ShardKey stored, Payload command) {
   if (id) deps_.admission.sealing(stored, *id);
 }
 
+Reply<Done> ShardMover::after_seal(ShardKey stored, MonotonicTime deadline, Reply<Done> reply) {
+  return [this, stored, deadline,
+          reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+    if (!outcome || !deps_.admission.is_sealing(stored)) return reply(outcome);
+    if (!deps_.replica.can_wait())
+      return reply(refuse(Errc::kOverloaded, "too many pending requests; retry"));
+    reply_when_applied(deps_.replica.core().last(), deadline, std::move(reply));
+  };
+}
+
 void ShardMover::hand_over(ShardKey stored, const Shard& section, const net::Section& successor) {
   // The command may be large, so encode it only if it will be sent.
   if (open_[stored] != Wait::kNothing) return;

@@ -114,6 +114,9 @@ class ShardMover {
   // Proposes, in the new group, the TakeShard command that the old group has sent. Replies once the
   // section is open, immediately if it already is.
   void take(Payload command, MonotonicTime deadline, Reply<Done> reply);
+  // Wraps `reply` so that a success is delayed until a proposed seal of the section, if there is
+  // one, has been applied. It becomes a failure if that has not happened by `deadline`.
+  [[nodiscard]] Reply<Done> after_seal(ShardKey stored, MonotonicTime deadline, Reply<Done> reply);
 
  private:
   // What a section waits for.

@@ -9,13 +9,17 @@
 #include <optional>
 #include <span>
 #include <utility>
+#include <variant>
 #include <vector>
 
+#include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/messages.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
 #include "storage/format/compression.h"
@@ -30,8 +34,9 @@ namespace {
 
 class CompactorTest : public ::testing::Test {
  protected:
+  explicit CompactorTest(std::size_t nodes = 1) : cluster(nodes) {}
   void SetUp() override {
-    cluster.cell(0).groups = 2;
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = 2;
     ASSERT_TRUE(cluster.start_all());
     wire::Request create = create_request("table");
     create.mutable_create_stream()->set_shards(1);
@@ -64,7 +69,7 @@ class CompactorTest : public ::testing::Test {
     return cluster.node(0).host().router().compactions().totals().completed;
   }
 
-  SimCluster cluster{1};
+  SimCluster cluster;
   std::unique_ptr<InternalClients> clients;
   std::uint64_t stream = 0;
 };
@@ -97,6 +102,37 @@ TEST_F(CompactorTest, StreamCannotBecomeCompactedWhileAWithdrawnMoveCompletes) {
             Errc::kUnknownOutcome);
   ASSERT_TRUE(ask(move_request("table", 0, first)).response.shards().move().withdrawn());
   EXPECT_THAT(ask(compact_request()).response.failure().message(),
+              ::testing::HasSubstr("shard 0 is moving"));
+}
+
+class ReplicatedCompactorTest : public CompactorTest {
+ protected:
+  ReplicatedCompactorTest() : CompactorTest(3) {}
+};
+
+TEST_F(ReplicatedCompactorTest, StreamCannotBecomeCompactedWhileASealIsUncommitted) {
+  // The preferred leaders lead by then, and stay.
+  clients->advance(40 * kSecond);
+  const std::size_t meta = cluster.leader(kMetaGroup).value_or(0);
+  const GroupId first = cluster.node(meta).host().router().table()->find("table")->shards.at(0);
+  bool sealing = false;
+  cluster.on_deliver([&](const net::PeerMessage& message) {
+    const auto* const raft = std::get_if<raft::Message>(&message.body);
+    const auto* const append =
+        raft != nullptr ? std::get_if<raft::AppendEntries>(&raft->body) : nullptr;
+    if (message.group != first || append == nullptr || append->entries.empty()) return true;
+    sealing = sealing || append->entries.back().header.kind == EntryKind::kCommand;
+    return !sealing;
+  });
+  static_cast<void>(cluster.node(meta).send(move_request("table", 0, GroupId(3 - first.value()))));
+  for (int i = 0; i < 500 && !sealing; ++i) clients->advance(10 * kMillisecond);
+  EXPECT_TRUE(
+      clients->call(meta, move_request("table", 0, first)).response.shards().move().withdrawn());
+  const Pending change = cluster.node(meta).send(compact_request());
+  clients->advance(100 * kMillisecond);
+  cluster.on_deliver(nullptr);
+  clients->advance(5 * kSecond);
+  EXPECT_THAT(change->value_or(ServiceReply()).response.failure().message(),
               ::testing::HasSubstr("shard 0 is moving"));
 }
 
