@@ -89,7 +89,8 @@ Offset SpaceChecker::start_of(ShardKey shard) const {
 }
 
 void SpaceChecker::observe(SimNode& node) {
-  if (node.state() != SimNode::State::kServing) return;
+  // The jobs of a process cannot meet those of the next one.
+  if (node.state() != SimNode::State::kServing) return nodes_[node.number()].jobs.clear();
   if (Node& seen = nodes_[node.number()]; world_.now() >= seen.next_sample) {
     seen.next_sample = world_.now() + kSpaceSampleInterval;
     seen.excesses.push_back(excess_bytes(node));
@@ -193,6 +194,8 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
 void SpaceChecker::check_horizon(SimNode& node, GroupId group) {
   const auto horizon = node.host()->disk_limit().horizon(group);
   Node& seen = nodes_[node.number()];
+  // An eviction can begin and end between two calls of count_job_pairs().
+  if (horizon) seen.jobs["eviction"] = world_.now();
   if (!horizon || *horizon <= seen.horizons[group]) return;
   seen.horizons[group] = *horizon;
   const bool is_latest = horizon > horizon_;
@@ -304,7 +307,6 @@ void SpaceChecker::count_job_pairs(SimNode& node) {
     const server::ReplicaStatus status = replica->status();
     note("compaction", status.usage.accounts.temporary > 0);
     note("compression", status.usage.accounts.backlog > 0);
-    note("eviction", node.host()->disk_limit().horizon(replica->group()).has_value());
     note("pacing", !replica->admits_records());
     note("purge", status.usage.unpurged_segments > 0);
     note("snapshot", status.received > Index());

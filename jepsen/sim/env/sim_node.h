@@ -221,6 +221,8 @@ class SimNode final : public StreamHandler {
   // Suspend and continue the process, like SIGSTOP and SIGCONT.
   void pause();
   void resume();
+  // Changes limits.disk. The node must be down.
+  void set_disk_limit(std::uint64_t bytes) { plan_.disk_limit = bytes; }
   // Changes the speed of the disk.
   void set_pace(const DiskLatency& pace);
   SimClock& clock() { return clock_; }
@@ -281,7 +283,7 @@ class SimNode final : public StreamHandler {
   Hosts* hosts_ = &world_.hosts;
   SimNetwork& network_;
   const HostNumber number_;
-  const NodePlan plan_;
+  NodePlan plan_;
   NodeObserver& watcher_;
   Random random_;
   ReplicaId self_;

@@ -53,7 +53,7 @@ constexpr std::size_t kMarkerBytes = 12;
 constexpr std::size_t kOpenAppendsMax = 32;
 
 // The sizes are those of production, divided by about 500.
-NodePlan draw_small_node(Random& random) {
+NodePlan draw_small_node(Random& random, bool overflows) {
   constexpr std::size_t kSegmentBytes = std::size_t{128} << 10;
   // The reserve, the margins, the work space, the hard state file of 1 MiB, and the metadata group.
   constexpr std::uint64_t kFixedBytes = 17 * kSegmentBytes;
@@ -65,10 +65,12 @@ NodePlan draw_small_node(Random& random) {
                    .column_cache = std::make_shared<columns::ColumnCache>(8 << 20),
                    .compress = true,
                    .free_bytes_min = 2 * kSegmentBytes};
-  plan.disk_limit = (std::uint64_t{2} * plan.data_groups + 8 + random.below(6)) * kSegmentBytes;
+  const std::uint64_t sealed_segments = 8 + (overflows ? 0 : random.below(6));
+  plan.disk_limit = (std::uint64_t{2} * plan.data_groups + sealed_segments) * kSegmentBytes;
   plan.disk.capacity_bytes = kFixedBytes + plan.disk_limit * (12 + random.below(19)) / 10;
   constexpr std::array<int, 5> kJobMillisMax = {30, 30, 300, 300, 1500};
-  const int job_millis_max = kJobMillisMax.at(random.below(kJobMillisMax.size()));
+  // A new node requests no eviction until it has caught up, which slow compression would delay.
+  const int job_millis_max = overflows ? 200 : kJobMillisMax.at(random.below(kJobMillisMax.size()));
   plan.pace.idle_job = draw_between(random, 1, job_millis_max) * kMillisecond;
   // With slow flushes, a compaction lasts long enough to meet the other jobs.
   plan.pace.most = draw_between(random, 1, 20) * kMillisecond;
@@ -96,7 +98,8 @@ LifecycleScenario::LifecycleScenario(World& world, const NodePlan& /*unused*/)
       random_(world.stream("lifecycle")),
       // The nodes, a reader for each of them, and the client.
       network_(world, 2 * kLifecycleNodes + 1),
-      plan_(with_drawn_level(draw_small_node(random_), world.stream("lifecycle level"))),
+      plan_(
+          with_drawn_level(draw_small_node(random_, overflows_), world.stream("lifecycle level"))),
       client_(
           make_client(2 * kLifecycleNodes, {node_address(0), node_address(1), node_address(2)})),
       features_(random_.chance(1, 2) ? UINT64_MAX : random_.next()) {
@@ -127,21 +130,25 @@ std::unique_ptr<SimClient> LifecycleScenario::make_client(HostNumber host,
 void LifecycleScenario::draw_streams() {
   constexpr std::array<std::size_t, 5> kRatios = {1, 2, 3, 10, 20};
   constexpr std::size_t kTableRandomBytes = kLifecycleRecordBytes * 6 / 10;
-  constexpr std::uint64_t kRecordsMax = 1000;
+  // The number of records determines the CPU time of a run, so one that must overflow uses those
+  // that compress least.
+  const std::uint64_t records_max = overflows_ ? 640 : 1000;
+  const std::size_t ratio = kRatios.at(random_.below(overflows_ ? 2 : kRatios.size()));
   const std::uint64_t room =
       plan_.disk_limit - 2 * plan_.segments.segment_bytes_max * plan_.data_groups;
-  const std::size_t random_bytes =
-      (kLifecycleRecordBytes - kMarkerBytes) / kRatios.at(random_.below(kRatios.size()));
+  const std::size_t random_bytes = (kLifecycleRecordBytes - kMarkerBytes) / ratio;
   const auto records_in = [&](std::uint64_t percent) {
-    return std::min(room * percent / 100 / (random_bytes + 300), kRecordsMax);
+    return std::min(room * percent / 100 / (random_bytes + 300), records_max);
   };
-  // Half of the runs write too little to reach the limit, so that any eviction is a violation.
-  const std::uint64_t logs_percent = random_.chance(1, 2) ? 25 : 250;
-  const std::uint64_t keys = 1 + room * (random_.chance(1, 2) ? 45 : 3) / 100 / kTableRandomBytes;
+  // Half of the other runs write too little to reach the limit, so that any eviction is a
+  // violation.
+  const std::uint64_t logs_percent = !overflows_ && random_.chance(1, 2) ? 25 : 250;
+  const std::uint64_t keys =
+      1 + room * (overflows_ || random_.chance(1, 2) ? 45 : 3) / 100 / kTableRandomBytes;
   streams_ = {
       {.name = "logs",
        .random_bytes = random_bytes,
-       .policy = {.evict_after_ms = random_.chance(1, 2) ? 0 : 15'000},
+       .policy = {.evict_after_ms = overflows_ || random_.chance(1, 2) ? 0 : 15'000},
        .planned = records_in(logs_percent)},
       {.name = "orders", .random_bytes = random_bytes, .planned = records_in(5)},
       {.name = "table", .random_bytes = kTableRandomBytes, .keys = keys, .planned = keys + 20}};
@@ -281,8 +288,9 @@ void LifecycleScenario::change_stream() {
   if (!uses(change) || change == Change::kBackup || acked_.empty()) return;
   if (change == Change::kCorrupt) return corrupt_log();
   if (change == Change::kPolicy) {
-    // The last stream is compacted, and so has no retention.
-    Stream& stream = streams_[random_.below(streams_.size() - 1)];
+    // The last stream is compacted, and so has no retention. If the first one must overflow, a
+    // retention or a minimum age would prevent its eviction.
+    Stream& stream = streams_[overflows_ ? 1 : random_.below(streams_.size() - 1)];
     if (random_.chance(1, 3)) delay_metadata();
     return set_policy(stream, draw_policy(stream), /*is_original=*/false);
   }
@@ -419,6 +427,9 @@ bool LifecycleScenario::replace_node() {
   if (!wait_for([this] { return unrepaired(); })) return false;
   SimNode& node = *nodes_[random_.below(nodes_.size())];
   node.wipe(SimNode::RejoinMode::kAnotherNode);
+  // With equal limits, the other nodes evict first, and the snapshot always fits. With a lower one,
+  // the new node must request an eviction as soon as it has installed the snapshot.
+  if (overflows_) node.set_disk_limit(plan_.disk_limit - 4 * plan_.segments.segment_bytes_max);
   node.start();
   return true;
 }

@@ -137,6 +137,9 @@ class LifecycleScenario final : public NodeObserver {
   Random random_;
   SimNetwork network_;
   SpaceChecker checker_{world_};
+  // Whether the run is arranged so that evictions meet the other jobs. Independent draws rarely
+  // achieve that. The parity of the seed decides, so that every range of seeds has such runs.
+  const bool overflows_ = world_.seed() % 2 == 0;
   const NodePlan plan_;
   std::vector<std::unique_ptr<SimNode>> owned_nodes_;
   const std::vector<SimNode*> nodes_ = make_nodes();
