@@ -174,6 +174,10 @@ enum class Mutant : std::uint8_t {
   kCompactionIsAlwaysOverdue,
   kEvictionDoesNotStop,
   kSnapshotLacksCompactedKeys,
+  kImportSkipsChecksums,
+  kImportSkipsHashChain,
+  kFingerprintIgnored,
+  kSnapshotSkipsErasures,
 };
 
 #ifdef LIGNUM_MUTANTS

@@ -20,7 +20,7 @@ struct MutantDescription {
   std::string_view place;  // file and function that contain it
   std::string_view bug;    // what it does wrong
   // The checks that detect it; any of them may fail first. Unused elements are empty.
-  std::array<std::string_view, 3> killers;
+  std::array<std::string_view, 3> killers{};
   // A seed that has detected it, or 0. It is tried first, but may fail to detect it once the
   // simulation has changed.
   std::uint64_t seed = 0;

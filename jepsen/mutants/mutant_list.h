@@ -33,7 +33,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 154> kMutantList = {{
+inline constexpr std::array<MutantDescription, 158> kMutantList = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -965,6 +965,26 @@ inline constexpr std::array<MutantDescription, 154> kMutantList = {{
      .bug = "a leader frees the originals of a compaction while it sends an earlier snapshot",
      .killers = {killers::kTable},
      .test = "SnapshotTest.CompactionDuringATransferLosesNoKey"},
+    {.mutant = Mutant::kImportSkipsChecksums,
+     .name = "import-skips-checksums",
+     .place = "storage/log/segment_transfer.cc open_intact_columns",
+     .bug = "a received column file is accepted although its checksums do not match",
+     .test = "SegmentTransferTest.DetectsEveryFlippedByteAndThenTakesEntries"},
+    {.mutant = Mutant::kImportSkipsHashChain,
+     .name = "import-skips-hash-chain",
+     .place = "storage/log/segment_transfer.cc follow_frame",
+     .bug = "a received column file need not continue the hash chain",
+     .test = "SegmentTransferTest.RefusesAFileOfAnotherHistory"},
+    {.mutant = Mutant::kFingerprintIgnored,
+     .name = "fingerprint-ignored",
+     .place = "storage/log/segment_transfer.cc read_column_file_part",
+     .bug = "a transfer resumes in the middle of a file that has been rewritten",
+     .test = "SegmentTransferTest.BeginsAgainIfTheSenderRewritesTheFile"},
+    {.mutant = Mutant::kSnapshotSkipsErasures,
+     .name = "snapshot-skips-erasures",
+     .place = "server/group/data/data_group.cc on_restored",
+     .bug = "the segments of an installed snapshot are not checked for erased records",
+     .test = "SnapshotTest.ReceiverPurgesErasedRecordsFromColumnFiles"},
 }};
 
 }  // namespace lignum

@@ -27,6 +27,7 @@
 #include "raft/membership.h"
 #include "raft/messages.h"
 #include "server/base/env.h"
+#include "server/group/data/data_group.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
@@ -35,6 +36,7 @@
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/log/log_position.h"
+#include "storage/log/segment.h"
 #include "storage/log/space_ledger.h"
 #include "storage/node/snapshot_file.h"
 #include "tests/server/batches.h"
@@ -646,6 +648,58 @@ TEST(SnapshotTest, CorruptColumnFileIsReplacedByItsEntries) {
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   EXPECT_GT(trial.files.size(), 5U);
+}
+
+// True if a plain or compressed segment of the data group contains `text`.
+bool segments_contain(jepsen::SimDisk& disk, std::string_view text) {
+  constexpr std::string_view kPrefix = "groups/1/";
+  const auto directory = disk.root()->open_directory("groups").value()->open_directory("1").value();
+  return std::ranges::any_of(disk.files(), [&](const jepsen::SimDisk::FileInfo& info) {
+    if (!info.path.starts_with(kPrefix) || !info.path.ends_with(".seg")) return false;
+    const auto file =
+        storage::open_segment(*directory, info.path.substr(kPrefix.size()), nullptr).value();
+    std::string bytes(file->size().value(), '\0');
+    EXPECT_TRUE(file->read_at(0, std::as_writable_bytes(std::span(bytes))));
+    return bytes.contains(text);
+  });
+}
+
+TEST(SnapshotTest, ReceiverPurgesErasedRecordsFromColumnFiles) {
+  ColumnScenario trial;
+  SimCluster& cluster = trial.cluster;
+  trial.values = 987'654'320;
+  constexpr std::string_view kErased = "987654321...";
+  const std::uint64_t offset = trial.append(0, 9000).value_or(0);
+  trial.fill(10);
+  cluster.advance(5 * kSecond);
+  // The other nodes cannot rewrite the segment, so they send it with the erased record.
+  const std::vector<std::size_t> senders = {trial.leader, (trial.away + 1) % 3};
+  for (const std::size_t node : senders) {
+    cluster.cell(node).disk->fail({.op = jepsen::DiskOp::kOpen,
+                                   .span = jepsen::FaultSpan::kUntilCleared,
+                                   .path_part = ".plain"});
+  }
+  const auto erased = cluster.call(cluster.leader(kData).value_or(trial.leader),
+                                   testing::erase_request(trial.stream, offset, 1));
+  ASSERT_TRUE(erased && erased->response.has_erase());
+  cluster.advance(5 * kSecond);
+  // The receiver must learn of the erasure from the snapshot's state, and not from the command.
+  for (const std::size_t node : senders) {
+    ASSERT_TRUE(cluster.node(node).host().router().on_group(
+        kData, [](DataGroup& data) { data.replica().checkpoint(); }));
+  }
+  cluster.advance(5 * kSecond);
+
+  ASSERT_TRUE(cluster.start(trial.away));
+  ASSERT_TRUE(cluster.wait([&] { return trial.converged(kData); }));
+  ASSERT_GT(trial.files.size(), 5U);
+  // A purge waits for two snapshot files, and each of them needs a new entry.
+  for (int i = 0; i < 20; ++i) {
+    ASSERT_TRUE(trial.append(1, 10));
+    cluster.advance(kSecond);
+  }
+  EXPECT_TRUE(segments_contain(*cluster.cell(trial.leader).disk, kErased));
+  EXPECT_FALSE(segments_contain(*cluster.cell(trial.away).disk, kErased));
 }
 
 TEST(SnapshotTest, LogIsReplayedIfColumnFilesNeverArrive) {
