@@ -79,6 +79,8 @@ namespace lignum::server {
 namespace {
 
 constexpr std::size_t kReadThreadsMin = 2;
+// One account gets half of these places.
+constexpr std::size_t kQueuedReadsMax = 8192;
 constexpr std::uint64_t kTicksPerExpiryCheck = 60;
 
 OutboundPolicy outbound_policy(const Options& options) {
@@ -367,8 +369,8 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_threads, .queue_max = SIZE_MAX});
   const std::size_t cores = std::max<std::size_t>(2, resources_->cores());
-  read_pool_ =
-      std::make_unique<WorkPool>(WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2)});
+  read_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
+      .threads = std::max(kReadThreadsMin, cores / 2), .queue_max = kQueuedReadsMax});
   // One thread each: the files of a group are renamed and removed in the order of the requests.
   background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});

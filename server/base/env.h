@@ -94,14 +94,20 @@ class Env {
   // bounded: if one is full, `work` does not run and `done` receives kOverloaded.
   virtual void run(Pool pool, Work work, WorkDone done) = 0;
 
-  // Like run() above, but passes the value that `job` returns to `done`. `done` receives an error
+  // Like run(), for work that a client has requested. The accounts share the pool's threads and
+  // its queue (see WorkPool). An Env without threads has nothing to share, and ignores the account.
+  virtual void run_for(const std::string& /*account*/, Pool pool, Work work, WorkDone done) {
+    run(pool, std::move(work), std::move(done));
+  }
+
+  // Like run_for(), but passes the value that `job` returns to `done`. `done` receives an error
   // only if `job` did not run; a job that can fail makes T a Result.
   template <class T>
   void run(Pool pool, std::move_only_function<T()> job,
-           std::move_only_function<void(Result<T>)> done) {
+           std::move_only_function<void(Result<T>)> done, const std::string& account = {}) {
     auto value = std::make_shared<std::optional<T>>();
-    run(
-        pool,
+    run_for(
+        account, pool,
         [value, compute = std::move(job)]() mutable -> Result<void> {
           value->emplace(compute());
           return {};

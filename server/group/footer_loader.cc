@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <expected>
+#include <string>
 #include <utility>
 
 #include "raft/base/error.h"
@@ -10,7 +11,7 @@
 
 namespace lignum::server {
 
-void FooterLoader::load(storage::FooterSet footers, Loaded done) const {
+void FooterLoader::load(storage::FooterSet footers, Loaded done, const std::string& account) const {
   env_.run<storage::FooterSet>(
       Pool::kRead,
       [footers = std::move(footers)]() mutable {
@@ -21,11 +22,14 @@ void FooterLoader::load(storage::FooterSet footers, Loaded done) const {
        done = std::move(done)](Result<storage::FooterSet> loaded) mutable {
         if (*alive && !replica_.retired()) return done(std::move(loaded));
         done(fail(Errc::kShuttingDown, "the replica has stopped; retry"));
-      });
+      },
+      account);
 }
 
-void FooterLoader::for_each(std::size_t count, Step step, WorkDone done) const {
-  resume({.count = count, .step = std::move(step), .done = std::move(done)}, {});
+void FooterLoader::for_each(std::size_t count, Step step, WorkDone done,
+                            const std::string& account) const {
+  resume({.count = count, .step = std::move(step), .done = std::move(done), .account = account},
+         {});
 }
 
 void FooterLoader::resume(Loop loop, storage::FooterSet footers) const {
@@ -35,11 +39,14 @@ void FooterLoader::resume(Loop loop, storage::FooterSet footers) const {
     footers.shrink();
   }
   if (loop.next == loop.count) return loop.done({});
-  load(std::move(footers),
-       [this, loop = std::move(loop)](Result<storage::FooterSet> loaded) mutable {
-         if (!loaded) return loop.done(std::unexpected(loaded.error()));
-         resume(std::move(loop), *std::move(loaded));
-       });
+  const std::string account = loop.account;
+  load(
+      std::move(footers),
+      [this, loop = std::move(loop)](Result<storage::FooterSet> loaded) mutable {
+        if (!loaded) return loop.done(std::unexpected(loaded.error()));
+        resume(std::move(loop), *std::move(loaded));
+      },
+      account);
 }
 
 }  // namespace lignum::server

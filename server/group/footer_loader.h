@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <string>
 #include <utility>
 
 #include "raft/base/error.h"
@@ -19,7 +20,8 @@ namespace lignum::server {
 //
 // Used on the group's reactor. The completions run exactly once. They receive kOverloaded if the
 // pool is full, and kShuttingDown if the replica was retired or the loader destroyed, so after an
-// error they must not assume that the loader's owner still exists.
+// error they must not assume that the loader's owner still exists. A lookup for a client must name
+// its `account`, or it would delay the reads of replication and retention.
 class FooterLoader {
  public:
   using Loaded = std::move_only_function<void(Result<storage::FooterSet>)>;
@@ -29,19 +31,23 @@ class FooterLoader {
   FooterLoader(const Replica& replica, Env& env) : replica_(replica), env_(env) {}
 
   // Passes the set, which must be incomplete, to `done` once it has its missing footer.
-  void load(storage::FooterSet footers, Loaded done) const;
+  void load(storage::FooterSet footers, Loaded done, const std::string& account = {}) const;
   // Like load(), for a request: calls `again(reply, footers)`, or replies with the error.
   template <class T, class Again>
-  void retry(storage::FooterSet footers, Reply<T> reply, Again again) const {
-    load(std::move(footers), [reply = std::move(reply),
-                              again = std::move(again)](Result<storage::FooterSet> loaded) mutable {
-      if (!loaded) return reply(refuse(loaded.error()));
-      again(std::move(reply), *std::move(loaded));
-    });
+  void retry(storage::FooterSet footers, Reply<T> reply, Again again,
+             const std::string& account = {}) const {
+    load(
+        std::move(footers),
+        [reply = std::move(reply),
+         again = std::move(again)](Result<storage::FooterSet> loaded) mutable {
+          if (!loaded) return reply(refuse(loaded.error()));
+          again(std::move(reply), *std::move(loaded));
+        },
+        account);
   }
   // Runs `step` for each index below `count` in order, and then `done`. If no footer is missing,
   // all that happens within this call. After an error, the remaining steps are skipped.
-  void for_each(std::size_t count, Step step, WorkDone done) const;
+  void for_each(std::size_t count, Step step, WorkDone done, const std::string& account = {}) const;
 
  private:
   struct Loop {
@@ -49,6 +55,7 @@ class FooterLoader {
     std::size_t count = 0;
     Step step;
     WorkDone done;
+    std::string account;
   };
   void resume(Loop loop, storage::FooterSet footers) const;
 

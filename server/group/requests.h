@@ -183,7 +183,7 @@ struct ReadRequest {
   // reactor. If memory is short, the reply has fewer batches, or the read fails with kOverloaded.
   // May be null.
   std::shared_ptr<net::Grant> memory = {};
-  // The name of the account whose share of the group's waiting reads this read occupies.
+  // The name of the account whose share of the waiting reads and of the read threads is used.
   std::string account{};
 };
 
@@ -217,6 +217,8 @@ struct OffsetsRequest {
   bool with_bytes = false;
   // If true, the reply includes OffsetsOutcome::splits.
   bool with_splits = false;
+  // As in ReadRequest.
+  std::string account{};
 };
 
 // An offset at which a batch begins, so that one search can end there and another one begin.

@@ -55,25 +55,29 @@ Now AsioEnv::now() const { return clock_.now(); }
 
 void AsioEnv::post(Task task) { boost::asio::post(reactor_, std::move(task)); }
 
-bool AsioEnv::submit(Pool pool, WorkPool::Item& item) {
+bool AsioEnv::submit(Pool pool, WorkPool::Item& item, const std::string& account) {
   switch (pool) {
     case Pool::kFlush:
       return flushes_.submit(item);
     case Pool::kRead:
-      return pools_.read->submit(item);
+      return pools_.read->submit(item, account);
     case Pool::kBackground:
-      return pools_.background->submit(item);
+      return pools_.background->submit(item, account);
     case Pool::kPrepare:
-      return pools_.prepare->submit(item);
+      return pools_.prepare->submit(item, account);
     case Pool::kIdle:
-      return pools_.idle->submit(item);
+      return pools_.idle->submit(item, account);
     case Pool::kSearch:
-      return pools_.search->submit(item);
+      return pools_.search->submit(item, account);
   }
   return false;
 }
 
 void AsioEnv::run(Pool pool, Work work, WorkDone done) {
+  run_for({}, pool, std::move(work), std::move(done));
+}
+
+void AsioEnv::run_for(const std::string& account, Pool pool, Work work, WorkDone done) {
   // Shared by the two paths: a pool thread runs the work, or it is refused here.
   auto completion = std::make_shared<WorkDone>(std::move(done));
   auto guard = boost::asio::make_work_guard(reactor_);
@@ -90,7 +94,7 @@ void AsioEnv::run(Pool pool, Work work, WorkDone done) {
                         (*completion)(std::move(outcome));
                       });
   };
-  if (submit(pool, item)) return;
+  if (submit(pool, item, account)) return;
   CHECK(pool != Pool::kFlush);
   boost::asio::post(reactor_, [completion] {
     (*completion)(fail(Errc::kOverloaded, "the disk work queue is full"));

@@ -56,6 +56,7 @@ class AsioEnv final : public Env {
   [[nodiscard]] Now now() const override;
   void post(Task task) override;
   void run(Pool pool, Work work, WorkDone done) override;
+  void run_for(const std::string& account, Pool pool, Work work, WorkDone done) override;
   void on_wake(std::function<void()> callback) override;
   void wake_at(MonotonicTime monotonic) override;
   void send(net::PeerMessage message) override;
@@ -63,7 +64,7 @@ class AsioEnv final : public Env {
   void report(Severity severity, std::string text) override;
 
  private:
-  [[nodiscard]] bool submit(Pool pool, WorkPool::Item& item);
+  [[nodiscard]] bool submit(Pool pool, WorkPool::Item& item, const std::string& account);
 
   boost::asio::io_context& reactor_;
   Pools pools_;

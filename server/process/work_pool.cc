@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <thread>
 #include <utility>
 
@@ -43,14 +44,28 @@ void WorkPool::stop() {
   for (std::thread& thread : threads_) thread.join();
 }
 
-bool WorkPool::submit(Item& item) {
+bool WorkPool::submit(Item& item, const std::string& account) {
   {
     const MutexLock lock(mutex_);
-    if (queue_.size() >= queue_max_) return false;
-    queue_.push_back(std::move(item));
+    const auto own = queues_.find(account);
+    const std::size_t held = account.empty() || own == queues_.end() ? 0 : own->second.size();
+    if (queued_ + held >= queue_max_) return false;
+    queues_[account].push_back(std::move(item));
+    ++queued_;
   }
   changed_.notify_one();
   return true;
+}
+
+WorkPool::Item WorkPool::take_next() {
+  auto next = queues_.upper_bound(last_account_);
+  if (next == queues_.end()) next = queues_.begin();
+  last_account_ = next->first;
+  Item item = std::move(next->second.front());
+  next->second.pop_front();
+  if (next->second.empty()) queues_.erase(next);
+  --queued_;
+  return item;
 }
 
 void WorkPool::run_thread() {
@@ -58,10 +73,9 @@ void WorkPool::run_thread() {
     Item item;
     {
       const MutexLock lock(mutex_);
-      while (queue_.empty() && !stopping_) changed_.wait(mutex_);
-      if (queue_.empty()) return;
-      item = std::move(queue_.front());
-      queue_.pop_front();
+      while (queued_ == 0 && !stopping_) changed_.wait(mutex_);
+      if (queued_ == 0) return;
+      item = take_next();
     }
     item();
   }

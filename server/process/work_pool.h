@@ -9,7 +9,9 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
+#include <string>
 #include <thread>
 #include <vector>
 
@@ -32,7 +34,8 @@ void lower_thread_priority(int nice);
 // core to the threads that Raft and all requests share.
 inline constexpr int kRequestThreadNice = 5;
 
-// A pool of threads that run work items in submission order.
+// A pool of threads that run work items. The items of one account start in submission order, and
+// the accounts take turns, so a long queue delays only its own account.
 //
 // Implements the pools of server/base/env.h. Owned by App, which stops a pool after the reactors
 // that submit to it. Thread-safe.
@@ -47,17 +50,24 @@ class WorkPool {
   WorkPool(const WorkPool&) = delete;
   WorkPool& operator=(const WorkPool&) = delete;
 
-  // Returns false and leaves `item` unchanged if the queue is full.
-  [[nodiscard]] bool submit(Item& item) EXCLUDES(mutex_);
+  // Returns false and leaves `item` unchanged if the queue is full, or if `account` already has as
+  // many items in it as there are free places. The node's own work has the empty account, and may
+  // take every place.
+  [[nodiscard]] bool submit(Item& item, const std::string& account = {}) EXCLUDES(mutex_);
 
  private:
+  [[nodiscard]] Item take_next() REQUIRES(mutex_);
   void run_thread() EXCLUDES(mutex_);
   void stop() EXCLUDES(mutex_);
 
   const std::size_t queue_max_;
   Mutex mutex_;
   ConditionVariable changed_;
-  std::deque<Item> queue_ GUARDED_BY(mutex_);
+  // By account. No queue is empty.
+  std::map<std::string, std::deque<Item>> queues_ GUARDED_BY(mutex_);
+  // The account whose item started last. The accounts take turns in the order of their names.
+  std::string last_account_ GUARDED_BY(mutex_);
+  std::size_t queued_ GUARDED_BY(mutex_) = 0;
   bool stopping_ GUARDED_BY(mutex_) = false;
   std::vector<std::thread> threads_;
 };

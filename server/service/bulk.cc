@@ -136,7 +136,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         [this, &group](std::size_t index, storage::FooterSet& footers) {
           add_offsets(group, static_cast<int>(index), footers);
         },
-        finisher());
+        finisher(), call_.account.name);
   }
 
   void add_offsets(const DataGroup& group, int index, storage::FooterSet& footers) {
@@ -211,7 +211,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         [this, &group](std::size_t index, storage::FooterSet& footers) {
           add_next_time(group, index, footers);
         },
-        finisher());
+        finisher(), call_.account.name);
   }
 
   void start_reads(DataGroup& group) {
@@ -254,12 +254,13 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (shard.has_after_us()) read.set_after_us(shard.after_us());
     if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
     if (read.has_aggregate()) read.mutable_aggregate()->set_below_offset(shard.below_offset());
-    return prepare_read(read, job, call_.memory,
-                        [self = shared_from_this(), &group, slot](ServiceReply response) {
-                          self->wave_[slot] = std::move(response);
-                          if (--self->open_reads_ == 0 && self->collect_wave())
-                            self->run_waves(group);
-                        });
+    PendingRead pending = prepare_read(
+        read, job, call_.memory, [self = shared_from_this(), &group, slot](ServiceReply response) {
+          self->wave_[slot] = std::move(response);
+          if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
+        });
+    pending.request.account = call_.account.name;
+    return pending;
   }
 
   // Adds the results of a wave to the reply. Returns false if it has failed the request instead,

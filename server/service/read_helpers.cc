@@ -165,12 +165,13 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
 }
 
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
-                   MonotonicTime deadline, Respond respond) {
+                   const ReadContext& context, MonotonicTime deadline, Respond respond) {
   OffsetsRequest request{
       .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
       .at = std::nullopt,
       .linearizable = wanted.linearizable(),
-      .confirm_by = deadline};
+      .confirm_by = deadline,
+      .account = context.account};
   if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
   if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
   request.with_bytes = wanted.with_bytes();

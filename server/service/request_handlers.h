@@ -54,7 +54,7 @@ struct ReadContext {
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
                 const ReadContext& context, MonotonicTime deadline, Respond respond);
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
-                   MonotonicTime deadline, Respond respond);
+                   const ReadContext& context, MonotonicTime deadline, Respond respond);
 
 // The services for readers of many shards of one group (bulk.cc). Both omit streams on which the
 // caller has no permission.

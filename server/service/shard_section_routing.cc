@@ -75,7 +75,7 @@ void serve_here(const Router& router, GroupId group, const wire::Request& reques
   if (request.has_erase()) {
     return serve_erase(router, group, request.erase(), context, deadline, std::move(respond));
   }
-  serve_offsets(router, group, request.offsets(), deadline, std::move(respond));
+  serve_offsets(router, group, request.offsets(), context, deadline, std::move(respond));
 }
 
 Errc code_of(const ServiceReply& outcome) {

@@ -588,7 +588,8 @@ void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome
     OffsetsOutcome found = offsets_now(*shard, request, footers);
     if (footers.incomplete()) {
       return footer_loader_.retry(std::move(footers), std::move(reply),
-                                  std::bind_front(&DataGroup::find_offsets, this, request));
+                                  std::bind_front(&DataGroup::find_offsets, this, request),
+                                  request.account);
     }
     return reply(std::move(found));
   }
@@ -705,7 +706,8 @@ void DataGroup::admit_erase(const EraseRequest& request, Reply<Done> reply,
   if (checked) checked = check_history(request, footers);
   if (footers.incomplete()) {
     return footer_loader_.retry(std::move(footers), std::move(reply),
-                                std::bind_front(&DataGroup::admit_erase, this, request));
+                                std::bind_front(&DataGroup::admit_erase, this, request),
+                                request.account);
   }
   if (!checked) return reply(refuse(checked.error()));
   erase_admission_.admit(request, [this, alive = alive(), request,

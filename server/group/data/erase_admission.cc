@@ -122,7 +122,8 @@ void EraseAdmission::read_next(const std::shared_ptr<Trial>& trial) {
                 .from = from,
                 .bytes_max = 1,
                 .confirm_by = request.deadline,
-                .memory = request.memory},
+                .memory = request.memory,
+                .account = request.account},
                [this, trial](std::expected<ReadOutcome, Refusal> read) {
                  if (read) {
                    trial->position = read->next;
@@ -155,7 +156,8 @@ void EraseAdmission::try_batches(const std::shared_ptr<Trial>& trial, std::vecto
         if (!*large) return trial->decided(std::unexpected(large->error()));
         if (**large) trial->has_large_batch = true;
         read_next(trial);
-      });
+      },
+      trial->request.account);
 }
 
 bool EraseAdmission::is_erasing(ShardKey shard) const {

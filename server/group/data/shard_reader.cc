@@ -204,7 +204,8 @@ void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
   if (!continues(request, *bounds, footers)) return reply(other_history(*bounds));
   if (footers.incomplete()) {
     return footer_loader_.retry(std::move(footers), std::move(reply),
-                                std::bind_front(&ShardReader::try_read, this, request));
+                                std::bind_front(&ShardReader::try_read, this, request),
+                                request.account);
   }
   if (request.from > bounds->next) {
     return reply(std::unexpected(Refusal{
@@ -355,7 +356,8 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
         if (!*alive || replica_.retired()) return reply(shutting_down());
         fetched->reserved = reserved;
         finish(request, bounds, std::move(*fetched), std::move(reply));
-      });
+      },
+      request.account);
 }
 
 void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds& bounds,
@@ -390,7 +392,8 @@ void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds&
         // finish() may drop batches from the end, unless there are none.
         if (fetched.entries && fetched.entries->empty()) fetched.last = found->last;
         finish(request, bounds, std::move(fetched), std::move(reply));
-      });
+      },
+      request.account);
 }
 
 void ShardReader::search(std::vector<PendingRead> reads) {
@@ -408,7 +411,8 @@ void ShardReader::search(std::vector<PendingRead> reads) {
       [this, pending](const Result<void>& compared) {
         if (compared) return admit_search(std::move(*pending));
         for (PendingRead& read : *pending) read.reply(refuse(compared.error()));
-      });
+      },
+      pending->front().request.account);
 }
 
 void ShardReader::admit_search(std::vector<PendingRead> reads) {

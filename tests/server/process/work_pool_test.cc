@@ -11,6 +11,7 @@
 #include <fstream>
 #include <functional>
 #include <latch>
+#include <string>
 #include <system_error>
 #include <thread>
 #include <vector>
@@ -48,6 +49,29 @@ TEST(WorkPool, RejectsWorkWhenQueueIsFull) {
   EXPECT_FALSE(pool.submit(third));
   EXPECT_TRUE(third) << "it is still the caller's";
   free.count_down();
+}
+
+TEST(WorkPool, AccountsShareTheQueueAndTakeTurns) {
+  std::latch free(1);
+  std::latch busy(1);
+  std::string order;
+  {
+    WorkPool pool({.threads = 1, .queue_max = 8});
+    submit(pool, [&] {
+      busy.count_down();
+      free.wait();
+    });
+    busy.wait();
+    for (const std::string account : {"a", "b", ""}) {
+      WorkPool::Item item;
+      while (!item) {
+        item = [&order, account] { order += account.empty() ? "-" : account; };
+        if (pool.submit(item, account)) item = nullptr;
+      }
+    }
+    free.count_down();
+  }
+  EXPECT_EQ(order, "ab-ab-aa");
 }
 
 // Limits the address space, during its lifetime, to the stacks of a few more threads.
