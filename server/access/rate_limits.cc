@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 
@@ -21,16 +22,23 @@ RateLimits::Bucket& RateLimits::refill(std::string_view user, Flow flow, std::ui
                                        MonotonicTime now) {
   const auto per_second = static_cast<double>(rate);
   const double full = per_second * to_seconds(burst_);
-  auto& buckets = buckets_[flow];
+  auto& [buckets, kept] = buckets_[flow];
   auto found = buckets.find(user);
   if (found == buckets.end()) {
-    if (buckets.size() >= kBucketsMax) buckets.clear();
+    if (buckets.size() >= kept + kBucketsPerEviction) {
+      std::erase_if(buckets, [this, now](const auto& entry) {
+        const Bucket& each = entry.second;
+        return each.bytes >= each.per_second * to_seconds(burst_ - (now - each.at));
+      });
+      kept = buckets.size();
+    }
     found = buckets.emplace(std::string(user), Bucket{.bytes = full, .at = now}).first;
   }
   Bucket& bucket = found->second;
   const auto passed = static_cast<double>(to_micros(std::max(now - bucket.at, Duration::zero())));
   bucket.bytes = std::min(full, bucket.bytes + per_second * passed / kMicrosPerSecond);
   bucket.at = std::max(now, bucket.at);
+  bucket.per_second = per_second;
   return bucket;
 }
 

@@ -47,17 +47,24 @@ class RateLimits {
   struct Bucket {
     double bytes = 0;
     MonotonicTime at{};
+    // The rate that was in force at that time.
+    double per_second = 0;
   };
-  // A full bucket carries no information, so full buckets are evicted at this size, including those
-  // of removed users.
-  static constexpr std::size_t kBucketsMax = 4096;
+  struct Buckets {
+    std::map<std::string, Bucket, std::less<>> by_user;
+    // The number of buckets that the last eviction kept.
+    std::size_t kept = 0;
+  };
+  // A full bucket carries no information, so full buckets are evicted, including those of removed
+  // users. That happens whenever this many buckets have been added.
+  static constexpr std::size_t kBucketsPerEviction = 4096;
 
   [[nodiscard]] Bucket& refill(std::string_view user, Flow flow, std::uint64_t rate,
                                MonotonicTime now) REQUIRES(mutex_);
 
   const Duration burst_;
   Mutex mutex_;
-  std::map<Flow, std::map<std::string, Bucket, std::less<>>> buckets_ GUARDED_BY(mutex_);
+  std::map<Flow, Buckets> buckets_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

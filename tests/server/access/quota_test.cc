@@ -61,6 +61,14 @@ TEST(RateLimits, LongBurstRefillsAtTheRate) {
   EXPECT_EQ(limits.admit("ada", Flow::kWrite, 10, 0, kBegin + kSecond), 4 * kSecond);
 }
 
+TEST(RateLimits, ManyOtherAccountsDoNotResetAQuota) {
+  RateLimits limits;
+  limits.charge("eve", Flow::kWrite, 10, 100, kBegin);
+  const MonotonicTime now = kBegin + 2 * kSecond;
+  for (int i = 0; i < 10'000; ++i) limits.charge(std::to_string(i), Flow::kWrite, 1000, 0, now);
+  EXPECT_EQ(limits.admit("eve", Flow::kWrite, 10, 0, now), 7 * kSecond);
+}
+
 TEST(RateLimits, ChargesDelayedButNotRejectedRequests) {
   RateLimits limits;
   const auto admit = [&] {
