@@ -477,12 +477,18 @@ void AuditLog::admit(const schema::AuditEvent& event, Sender sender) {
       ++found->second.count;
       return;
     }
-    if (above_quota || used_[budget] >= (identified ? kUserEventsMax : kAnonymousEventsMax)) {
+    Used& used = used_[budget];
+    // As in a pool, a user may hold no more than remains free. One user could otherwise keep the
+    // logins, queries and refusals of all others out of the log.
+    const bool has_share = identified && event.user() != Caller::kNode;
+    const std::size_t held = has_share ? used.by_user[event.user()] : 0;
+    if (above_quota || used.total + held >= (identified ? kUserEventsMax : kAnonymousEventsMax)) {
       ++dropped_;
       ++dropped_total_;
       return;
     }
-    ++used_[budget];
+    ++used.total;
+    if (has_share) ++used.by_user[event.user()];
     seen_.emplace(std::move(key), std::move(repeated));
     enqueue(event);
   }

@@ -194,7 +194,11 @@ class AuditLog {
   // By the serialized event without its time and ports.
   std::map<std::string, Repeated> seen_ GUARDED_BY(mutex_);
   // How many of them count against each limit.
-  std::map<std::string_view, std::size_t> used_ GUARDED_BY(mutex_);
+  struct Used {
+    std::size_t total = 0;
+    std::map<std::string, std::size_t> by_user;
+  };
+  std::map<std::string_view, Used> used_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

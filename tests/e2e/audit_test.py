@@ -343,6 +343,17 @@ class Floods(Case):
         self.assertTrue(any("quota of audited changes" in log_in("e" * 255) for _ in range(2200)))
         self.assertEqual(log_in("ben"), "")
 
+    def test_refusals_of_one_user_leave_room_for_those_of_others(self):
+        node = self.start()
+        node.add_user("ada", "--admin")
+        ben, eve = (node.native(node.add_user(name, "--read", "app")) for name in ("ben", "eve"))
+        for number in range(1100):
+            self.assertTrue(failure_of(eve, {DELETE: {1: f"s{number}"}}))
+        # If a minute has just ended, eve has had two shares, and they may fill the node's queue.
+        wait_for(lambda: self.events(node, 'action="drop events"'))
+        self.assertTrue(failure_of(ben, {DELETE: {1: "app"}}))
+        wait_for(lambda: self.events(node, "kind=refusal", "user=ben"))
+
     def test_events_evict_no_records(self):
         node = self.start("node", "--limits-disk", "16MiB", "--compress-segments=false", "--search-index=false")
         ada = node.add_user("ada", "--admin")
