@@ -230,6 +230,10 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] bool admits_records() const {
     return log_->admits_records(space_guard_.unstaged_bytes());
   }
+  // See DiskSpaceGuard::space_left().
+  [[nodiscard]] std::optional<std::uint64_t> space_left() const {
+    return space_guard_.space_left();
+  }
   // The last checkpoint failed.
   [[nodiscard]] bool checkpoint_failed() const { return housekeeper_.failed(); }
   // The error for requests refused because the last space() returned kNoSpace or kFailed.

@@ -926,6 +926,9 @@ void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::R
 }
 
 bool DataGroup::disk_full() const {
+  // A follower never sees the appends that its leader refuses because of this report.
+  if (const auto left = replica_.space_left(); left && replica_.other_leader())
+    return *left < kBatchBytesMax;
   // The log keeps retrying, so it may have found space since the last append.
   const auto& error = replica_.log().prepare_error();
   return disk_full_ && error && error->code() == Errc::kNoSpace;

@@ -193,7 +193,8 @@ class DataGroup final : public Group {
   [[nodiscard]] std::size_t shard_count() const;
   // The applied state, for observers such as the simulator. Call on the reactor.
   [[nodiscard]] const ShardState& state() const { return *state_; }
-  // True while appends are refused because the disk is full.
+  // True while appends are refused because the disk is full. On a follower, true while its disk has
+  // no room for a batch of the maximum size.
   [[nodiscard]] bool disk_full() const;
 
  private:

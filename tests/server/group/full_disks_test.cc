@@ -130,6 +130,22 @@ TEST_F(FullFollowersTest, LeaderRefusesAppendsAndCommitsTrimsUntilSpaceIsFreed) 
   EXPECT_TRUE(reply && reply->response.has_append()) << message_of(reply);
 }
 
+TEST_F(FullFollowersTest, FollowerReportsItsFullDiskUntilSpaceIsFreed) {
+  const auto is_full = [this](std::size_t node) {
+    wire::Request request;
+    request.mutable_stat();
+    return cluster.call(node, request).value().response.stat().disk_full();
+  };
+  set_free(first_, 0);
+  set_free(second_, 0);
+  expect_names(append_until_refused(kSmall), first_);
+  EXPECT_TRUE(is_full(first_));
+  EXPECT_FALSE(is_full(leader_));
+  set_free(first_, kAmple);
+  cluster.advance(3 * kSecond);
+  EXPECT_FALSE(is_full(first_));
+}
+
 TEST_F(FullFollowersTest, OneFullFollowerStopsAppendsOnlyWhileTheOtherIsDown) {
   set_free(first_, 0);
   cluster.cut_off(second_);
