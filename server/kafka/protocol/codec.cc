@@ -1,10 +1,11 @@
 #include "server/kafka/protocol/codec.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <limits>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -113,14 +114,23 @@ void Reader::operator()(Records& records) {
   if (bytes && !bytes->empty()) records.buffers = {bytes_.slice(at, bytes->size())};
 }
 
+std::byte* Writer::extend(std::size_t count) {
+  // A response is encoded in one turn and can have millions of fields, and resizing the vector for
+  // each would take most of that turn. The spare bytes are limited, because they are zero-filled.
+  constexpr std::size_t kSpareBytesMax = 4096;
+  const std::size_t at = size_;
+  size_ += count;
+  if (size_ > bytes_.size()) bytes_.resize(size_ + std::min(size_, kSpareBytesMax));
+  return bytes_.data() + at;
+}
+
 void Writer::put_varint(std::uint32_t number) {
-  for (; number >= 0x80U; number >>= 7U) bytes_.push_back(static_cast<std::byte>(number | 0x80U));
-  bytes_.push_back(static_cast<std::byte>(number));
+  for (; number >= 0x80U; number >>= 7U) *extend(1) = static_cast<std::byte>(number | 0x80U);
+  *extend(1) = static_cast<std::byte>(number);
 }
 
 void Writer::append(std::string_view text) {
-  const Bytes bytes = std::as_bytes(std::span(text));
-  bytes_.insert(bytes_.end(), bytes.begin(), bytes.end());
+  if (!text.empty()) std::memcpy(extend(text.size()), text.data(), text.size());
 }
 
 void Writer::operator()(const std::string& text) {
@@ -143,10 +153,11 @@ void Writer::operator()(const Records& records) {
   std::size_t bytes = 0;
   for (const Payload& buffer : records.buffers) bytes += buffer.size();
   put_length(static_cast<std::int32_t>(bytes));
-  for (const Payload& buffer : records.buffers) inserted_.emplace_back(bytes_.size(), buffer);
+  for (const Payload& buffer : records.buffers) inserted_.emplace_back(size_, buffer);
 }
 
 std::vector<Payload> Writer::frame() {
+  bytes_.resize(size_);
   std::size_t length = bytes_.size() - sizeof(std::int32_t);
   for (const auto& [at, buffer] : inserted_) length += buffer.size();
   store_be<std::int32_t>(bytes_, 0, static_cast<std::int32_t>(length));

@@ -239,8 +239,7 @@ class Writer : public Fields<Writer> {
 
   template <std::signed_integral Number>
   void operator()(Number number) {
-    bytes_.resize(bytes_.size() + sizeof(Number));
-    store_be<Number>(bytes_, bytes_.size() - sizeof(Number), number);
+    store_be<Number>({extend(sizeof(Number)), sizeof(Number)}, 0, number);
   }
   void operator()(bool flag) { (*this)(static_cast<std::int8_t>(flag)); }
   void operator()(Code code) { (*this)(std::to_underlying(code)); }
@@ -282,9 +281,12 @@ class Writer : public Fields<Writer> {
     put_varint(static_cast<std::uint32_t>(length + 1));
   }
   void append(std::string_view text);
+  // Adds `count` bytes to the output, and returns their address for the caller to fill.
+  [[nodiscard]] std::byte* extend(std::size_t count);
 
-  // Begins with space for the length prefix.
+  // Begins with space for the length prefix. Only the first size_ bytes are output.
   std::vector<std::byte> bytes_ = std::vector<std::byte>(sizeof(std::int32_t));
+  std::size_t size_ = sizeof(std::int32_t);
   // Records, and the positions in bytes_ at which they belong.
   std::vector<std::pair<std::size_t, Payload>> inserted_;
 };
