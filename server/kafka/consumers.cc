@@ -200,19 +200,25 @@ bool needs_current_metadata(const Job<OffsetFetch>& job, const OffsetFetch::Grou
 void fill_offsets(Job<OffsetFetch>& job, const OffsetFetch::Group& request,
                   CommittedOffsets offsets, OffsetFetch::Response::Group& group) {
   if (!request.topics) return add_all_offsets(job, offsets, group);
-  each_partition(
-      job, *request.topics, group.topics,
-      [&](std::int32_t /*partition*/, OffsetFetch::Response::Partition& response, ShardKey shard) {
-        const auto found = offsets.find(shard);
-        if (found == offsets.end()) {
-          if (reads_from_start(job.table(), offsets, shard)) response.offset = 0;
-          return;
-        }
-        response.offset = found->second.offset;
-        response.leader_epoch = found->second.leader_epoch;
-        // Once: a request that repeats a partition must not multiply the text.
-        response.text = std::exchange(found->second.text, {});
-      });
+  each_partition(job, *request.topics, group.topics,
+                 [&job, offsets = std::move(offsets)](std::int32_t /*partition*/,
+                                                      OffsetFetch::Response::Partition& response,
+                                                      ShardKey shard) mutable {
+                   const auto found = offsets.find(shard);
+                   if (found == offsets.end()) {
+                     if (reads_from_start(job.table(), offsets, shard)) response.offset = 0;
+                     return;
+                   }
+                   response.offset = found->second.offset;
+                   response.leader_epoch = found->second.leader_epoch;
+                   // Once: a request that repeats a partition must not multiply the text.
+                   response.text = std::exchange(found->second.text, {});
+                 });
+}
+
+// Sets the error codes of the partitions, once fill_offsets() has visited them all.
+void finish_offsets(const Job<OffsetFetch>& job, const OffsetFetch::Group& request,
+                    OffsetFetch::Response::Group& group) {
   for (auto& topic : group.topics) {
     for (OffsetFetch::Response::Partition& response : topic.partitions) {
       // As in Kafka, what does not exist has no offset.
@@ -220,22 +226,34 @@ void fill_offsets(Job<OffsetFetch>& job, const OffsetFetch::Group& request,
         response.error = Code::kNone;
     }
   }
-}
-
-OffsetFetch::Response::Group fetched_offsets(Job<OffsetFetch>& job,
-                                             const OffsetFetch::Group& request,
-                                             CodeResult<CommittedOffsets> offsets) {
-  OffsetFetch::Response::Group group{.name = request.name, .error = code_in(offsets)};
-  if (offsets) fill_offsets(job, request, *std::move(offsets), group);
   // Version 1 has errors only for partitions.
-  if (group.error == Code::kNone || job.header().version > 1 || !request.topics) return group;
+  if (group.error == Code::kNone || job.header().version > 1 || !request.topics) return;
   for (const auto& topic : *request.topics) {
     group.topics.push_back({.name = topic.name});
     for (const std::int32_t partition : topic.partitions) {
       group.topics.back().partitions.push_back({.partition = partition, .error = group.error});
     }
   }
-  return group;
+}
+
+// `offsets` has one element for each group of the request.
+void report_offsets(Job<OffsetFetch>& job, std::vector<CodeResult<CommittedOffsets>> offsets,
+                    bool batched) {
+  const std::size_t count = offsets.size();
+  job.response.groups.resize(count);
+  job.for_each_index(count, [&job, offsets = std::move(offsets)](std::size_t i) mutable {
+    OffsetFetch::Response::Group& group = job.response.groups[i];
+    group = {.name = job.request.groups[i].name, .error = code_in(offsets[i])};
+    if (offsets[i]) fill_offsets(job, job.request.groups[i], *std::move(offsets[i]), group);
+  });
+  job.then([&job, count, batched] {
+    for (std::size_t i = 0; i < count; ++i) {
+      finish_offsets(job, job.request.groups[i], job.response.groups[i]);
+    }
+    if (batched) return;
+    job.response.topics = std::move(job.response.groups.front().topics);
+    job.response.error = job.response.groups.front().error;
+  });
 }
 
 void describe_view(const Exchange& exchange, const ConsumerGroupView& view,
@@ -372,6 +390,54 @@ void report_deletion(Job<OffsetDelete>& job, const CodeResult<std::set<std::stri
       if (response.error == Code::kNone) response.error = Code::kGroupSubscribedToTopic;
     }
   }
+}
+
+void send_offset_deletion(Job<OffsetDelete>& job, ShardsByTopic requested) {
+  using Topics = std::set<std::string>;
+  std::string topics;
+  for (const auto& [topic, shards] : requested) topics += (topics.empty() ? "" : ", ") + topic;
+  change_consumer_group<Topics>(
+      job, {.action = "delete offsets", .name = job.request.group, .detail = topics},
+      [requested = std::move(requested)](Coordinator& coordinator, const ConsumerKey& key,
+                                         CoordinatorCallback<Topics> callback) mutable {
+        coordinator.when_current(
+            [&coordinator, key, requested = std::move(requested),
+             callback = std::move(callback)](CoordinatorResult<void> current) mutable {
+              if (!current) return callback(std::unexpected(current.error()));
+              delete_offsets(coordinator, key, requested, std::move(callback));
+            });
+      },
+      [&job](const CodeResult<Topics>& subscribed) { report_deletion(job, subscribed); });
+}
+
+void send_offset_commit(Job<OffsetCommit>& job, CommittedOffsets offsets) {
+  MemberIdentity claim = claim_in(job.request);
+  claim.user = acting_user_name(*job.router().users(), job.link().caller);
+  with_coordinator<void>(
+      job, job.request.group,
+      [claim = std::move(claim), offsets = std::move(offsets)](
+          Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<void> callback) {
+        coordinator.commit(key, claim, offsets, std::move(callback));
+      },
+      [&job](const CodeResult<void>& outcome) {
+        // This is how tools reset offsets, but also how consumers with assign() commit.
+        if (outcome && job.request.generation < 0) {
+          job.broker().note(
+              job.link().caller,
+              {.action = "seek consumer group", .name = job.request.group, .frequent = true});
+        }
+        if (outcome) return;
+        const bool full = outcome.error() == Code::kGroupMaxSizeReached;
+        if (full)
+          job.link().warn(
+              "cannot commit offsets: the consumer group storage limit is reached; see 'logctl "
+              "consumers ls'");
+        for (auto& topic : job.response.topics) {
+          for (OffsetCommit::Response::Partition& response : topic.partitions) {
+            response.error = full ? Code::kInvalidCommitOffsetSize : outcome.error();
+          }
+        }
+      });
 }
 
 }  // namespace
@@ -546,45 +612,19 @@ void serve(Job<LeaveGroup>& job) {
 
 void serve(Job<OffsetCommit>& job) {
   using PartitionResponse = OffsetCommit::Response::Partition;
-  CommittedOffsets offsets;
+  const auto offsets = std::make_shared<CommittedOffsets>();
   each_partition(
       job, job.request.topics, job.response.topics,
-      [&offsets](OffsetCommit::Partition& sent, PartitionResponse& response, ShardKey shard) {
+      [offsets](OffsetCommit::Partition& sent, PartitionResponse& response, ShardKey shard) {
         if (sent.text.size() > kOffsetTextBytesMax) {
           response.error = Code::kOffsetMetadataTooLarge;
         } else {
-          offsets[shard] = {.offset = sent.offset,
-                            .text = std::move(sent.text),
-                            .leader_epoch = sent.leader_epoch};
+          (*offsets)[shard] = {.offset = sent.offset,
+                               .text = std::move(sent.text),
+                               .leader_epoch = sent.leader_epoch};
         }
       });
-  MemberIdentity claim = claim_in(job.request);
-  claim.user = acting_user_name(*job.router().users(), job.link().caller);
-  with_coordinator<void>(
-      job, job.request.group,
-      [claim = std::move(claim), offsets = std::move(offsets)](
-          Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<void> callback) {
-        coordinator.commit(key, claim, offsets, std::move(callback));
-      },
-      [&job](const CodeResult<void>& outcome) {
-        // This is how tools reset offsets, but also how consumers with assign() commit.
-        if (outcome && job.request.generation < 0) {
-          job.broker().note(
-              job.link().caller,
-              {.action = "seek consumer group", .name = job.request.group, .frequent = true});
-        }
-        if (outcome) return;
-        const bool full = outcome.error() == Code::kGroupMaxSizeReached;
-        if (full)
-          job.link().warn(
-              "cannot commit offsets: the consumer group storage limit is reached; see 'logctl "
-              "consumers ls'");
-        for (auto& topic : job.response.topics) {
-          for (PartitionResponse& response : topic.partitions) {
-            response.error = full ? Code::kInvalidCommitOffsetSize : outcome.error();
-          }
-        }
-      });
+  job.then([&job, offsets] { send_offset_commit(job, std::move(*offsets)); });
 }
 
 // The member id and epoch of version 9 are not checked, because reading offsets changes nothing.
@@ -608,37 +648,18 @@ void serve(Job<OffsetFetch>& job) {
       return needs_current_metadata(job, group);
     };
     if (std::ranges::any_of(groups, may_be_stale)) job.confirm();
-    job.then([&job, &groups, offsets, batched] {
-      for (std::size_t i = 0; i < groups.size(); ++i) {
-        job.response.groups.push_back(fetched_offsets(job, groups[i], std::move((*offsets)[i])));
-      }
-      if (batched) return;
-      job.response.topics = std::move(job.response.groups.front().topics);
-      job.response.error = job.response.groups.front().error;
-    });
+    job.then([&job, offsets, batched] { report_offsets(job, std::move(*offsets), batched); });
   });
 }
 
 void serve(Job<OffsetDelete>& job) {
-  using Topics = std::set<std::string>;
-  ShardsByTopic requested;
-  each_partition(
-      job, job.request.topics, job.response.topics,
-      [&](std::int32_t /*partition*/, OffsetDelete::Response::Partition& /*answer*/,
-          ShardKey shard) { requested[job.table().find(shard.stream)->name].insert(shard); });
-  std::string topics;
-  for (const auto& [topic, shards] : requested) topics += (topics.empty() ? "" : ", ") + topic;
-  change_consumer_group<Topics>(
-      job, {.action = "delete offsets", .name = job.request.group, .detail = topics},
-      [requested = std::move(requested)](Coordinator& coordinator, const ConsumerKey& key,
-                                         CoordinatorCallback<Topics> callback) {
-        coordinator.when_current([&coordinator, key, requested, callback = std::move(callback)](
-                                     CoordinatorResult<void> current) mutable {
-          if (!current) return callback(std::unexpected(current.error()));
-          delete_offsets(coordinator, key, requested, std::move(callback));
-        });
-      },
-      [&job](const CodeResult<Topics>& subscribed) { report_deletion(job, subscribed); });
+  const auto requested = std::make_shared<ShardsByTopic>();
+  each_partition(job, job.request.topics, job.response.topics,
+                 [&job, requested](std::int32_t /*partition*/,
+                                   OffsetDelete::Response::Partition& /*answer*/, ShardKey shard) {
+                   (*requested)[job.table().find(shard.stream)->name].insert(shard);
+                 });
+  job.then([&job, requested] { send_offset_deletion(job, std::move(*requested)); });
 }
 
 void serve(Job<ListGroups>& job) {

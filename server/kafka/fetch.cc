@@ -61,9 +61,9 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   explicit Fetching(Job<Fetch>& job) : job_(job) {}
 
   void begin() {
-    std::set<ShardKey> seen;
     each_partition(job_, job_.request.topics, job_.response.topics,
-                   [&](const Fetch::Partition& requested, Fetched& response, ShardKey shard) {
+                   [this, seen = std::set<ShardKey>()](const Fetch::Partition& requested,
+                                                       Fetched& response, ShardKey shard) mutable {
                      if (!seen.insert(shard).second) {
                        response.error = Code::kInvalidRequest;
                      } else if (requested.offset < 0) {
@@ -72,19 +72,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                        add_part(requested, response, shard);
                      }
                    });
-    limit_ = std::min(size_from(job_.request.bytes_max), kFetchBytesMax);
-    const Duration wait = std::min(job_.request.wait_ms, kWaitMaxMs) * kMillisecond;
-    std::size_t requested = 0;
-    for (const auto& topic : job_.request.topics) requested += topic.partitions.size();
-    // Errors are reported at once.
-    if (job_.request.bytes_min > 0 && parts_.size() == requested) deadline_ = job_.now() + wait;
-    if (deadline_ > MonotonicTime() && wait >= 2 * kDeadlineGrid) {
-      deadline_ -= deadline_.time_since_epoch() % kDeadlineGrid;
-    }
-    job_.on_stop_waiting([weak = weak_from_this()] {
-      if (const auto self = weak.lock()) self->stop_waiting();
-    });
-    poll();
+    job_.then([self = shared_from_this()] { self->start_polling(); });
   }
 
  private:
@@ -153,6 +141,22 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     if (response.error == Code::kKafkaStorageError && job_.header().version < 6) {
       response.error = Code::kNotLeaderOrFollower;
     }
+  }
+
+  void start_polling() {
+    limit_ = std::min(size_from(job_.request.bytes_max), kFetchBytesMax);
+    const Duration wait = std::min(job_.request.wait_ms, kWaitMaxMs) * kMillisecond;
+    std::size_t requested = 0;
+    for (const auto& topic : job_.request.topics) requested += topic.partitions.size();
+    // Errors are reported at once.
+    if (job_.request.bytes_min > 0 && parts_.size() == requested) deadline_ = job_.now() + wait;
+    if (deadline_ > MonotonicTime() && wait >= 2 * kDeadlineGrid) {
+      deadline_ -= deadline_.time_since_epoch() % kDeadlineGrid;
+    }
+    job_.on_stop_waiting([weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->stop_waiting();
+    });
+    poll();
   }
 
   void poll() {

@@ -167,17 +167,9 @@ void note_bounds(TimeSearch::Part part, const wire::Response& reply, TimeSearch&
   }
 }
 
-}  // namespace
-
-void serve(Job<ListOffsets>& job) {
-  std::vector<TimeSearch::Part> parts;
-  std::map<ShardKey, std::size_t> mentions;
-  each_partition(
-      job, job.request.topics, job.response.topics,
-      [&](const ListOffsets::Partition& requested, Listed& response, ShardKey shard) {
-        parts.push_back({.shard = shard, .time_ms = requested.time_ms, .response = &response});
-        ++mentions[shard];
-      });
+// `mentions` says how often the request names each shard.
+void look_up_offsets(Job<ListOffsets>& job, std::vector<TimeSearch::Part> parts,
+                     std::map<ShardKey, std::size_t> mentions) {
   const auto search = std::make_shared<TimeSearch>(job);
   const std::size_t count = parts.size();
   job.for_each_index(count, [&job, search, parts = std::move(parts),
@@ -198,6 +190,21 @@ void serve(Job<ListOffsets>& job) {
     });
   });
   job.then([search] { search->run(); });
+}
+
+}  // namespace
+
+void serve(Job<ListOffsets>& job) {
+  const auto parts = std::make_shared<std::vector<TimeSearch::Part>>();
+  const auto mentions = std::make_shared<std::map<ShardKey, std::size_t>>();
+  each_partition(
+      job, job.request.topics, job.response.topics,
+      [parts, mentions](const ListOffsets::Partition& requested, Listed& response, ShardKey shard) {
+        parts->push_back({.shard = shard, .time_ms = requested.time_ms, .response = &response});
+        ++(*mentions)[shard];
+      });
+  job.then(
+      [&job, parts, mentions] { look_up_offsets(job, std::move(*parts), std::move(*mentions)); });
 }
 
 }  // namespace lignum::server::kafka

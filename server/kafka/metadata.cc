@@ -142,35 +142,38 @@ class Description {
   [[nodiscard]] bool creates() const { return created_ > 0; }
 
   void discover_leaders() {
-    for (const TopicInfo& topic : job_.response.topics) {
-      const net::StreamRoute* const stream = stream_of(topic);
-      if (stream == nullptr) continue;
+    job_.for_each_index(job_.response.topics.size(), [this](std::size_t i) {
+      const net::StreamRoute* const stream = stream_of(job_.response.topics[i]);
+      if (stream == nullptr) return;
       for (const GroupId group : stream->shards) {
         if (groups_.try_emplace(group).second) discover_leader(job_, group);
       }
-    }
+    });
   }
 
-  void describe() {
-    const NodeId self(job_.broker().node.info.node_id);
+  void describe_topics() {
     for (const net::NodeRoute& node : job_.table().nodes()) {
       // Clients that query every broker would wait for a dead one.
       if (logged_in_ && job_.broker().is_alive(node.replica.node)) add_broker(node.replica.node);
     }
-    add_broker(self);
+    add_broker(self_);
     for (auto& [group, partition] : groups_) partition = partition_in(group);
-    for (TopicInfo& topic : job_.response.topics) {
+    job_.for_each_index(job_.response.topics.size(), [this](std::size_t i) {
+      TopicInfo& topic = job_.response.topics[i];
       if (const net::StreamRoute* const stream = stream_of(topic)) {
         topic.id = topic_id_of(stream->id);
         add_partitions(*stream, topic);
       } else if (topic.error == Code::kNone) {
         topic.error = Code::kLeaderNotAvailable;
       }
-    }
+    });
+  }
+
+  void describe_cluster() {
     for (auto& [id, info] : brokers_) job_.response.brokers.push_back(std::move(info));
     job_.response.cluster = job_.broker().cluster_id;
     // Any node can act as the controller, because it forwards changes to the metadata leader.
-    job_.response.controller = broker_id(self);
+    job_.response.controller = broker_id(self_);
   }
 
  private:
@@ -282,6 +285,7 @@ class Description {
   }
 
   Job<Metadata>& job_;
+  const NodeId self_{job_.broker().node.info.node_id};
   const Checked<void> logged_in_ = job_.check({.permission = Permission::kLogin});
   // The names point into the request.
   std::set<std::pair<std::string_view, Uuid>> seen_;
@@ -338,7 +342,10 @@ void serve(Job<Metadata>& job) {
     if (steps->creates()) job.confirm();
     job.then([&job, steps] {
       steps->discover_leaders();
-      job.then([steps] { steps->describe(); });
+      job.then([&job, steps] {
+        steps->describe_topics();
+        job.then([steps] { steps->describe_cluster(); });
+      });
     });
   });
 }

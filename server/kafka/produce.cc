@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -221,22 +222,24 @@ void end_without_reply(Job<Produce>& job) {
 
 void serve(Job<Produce>& job) {
   const std::int16_t acks = job.request.acks;
-  std::vector<Batch> batches;
+  const auto batches = std::make_shared<std::vector<Batch>>();
   each_partition(
       job, job.request.topics, job.response.topics,
-      [&](Produce::Partition& sent, Produced& response, ShardKey shard) {
+      [acks, batches](Produce::Partition& sent, Produced& response, ShardKey shard) {
         if (acks < -1 || acks > 1) {
           response.error = Code::kInvalidRequiredAcks;
           return;
         }
         std::vector<Payload> buffers = std::move(sent.records.buffers);
-        batches.push_back({.shard = shard,
-                           .bytes = buffers.empty() ? Payload() : std::move(buffers.front()),
-                           .response = &response});
+        batches->push_back({.shard = shard,
+                            .bytes = buffers.empty() ? Payload() : std::move(buffers.front()),
+                            .response = &response});
       });
   job.response.throttle_ms = job.throttle_ms(RateLimits::Flow::kWrite);
-  append_from(job, std::move(batches), 0);
-  if (acks == 0) job.then([&job] { end_without_reply(job); });
+  job.then([&job, acks, batches] {
+    append_from(job, std::move(*batches), 0);
+    if (acks == 0) job.then([&job] { end_without_reply(job); });
+  });
 }
 
 void serve(Job<InitProducerId>& job) {

@@ -333,10 +333,22 @@ class Job final : public Exchange {
 // Fills `response` with the topics and partitions of `request`, in the same order, and calls
 // `visit(requested, result, shard)` for each partition that exists and is authorized. The others
 // get error codes. References to the results remain valid.
+//
+// A long list takes several turns, and `first` is the topic at which this one begins. So `visit`
+// must not refer to local variables, and the caller continues with Exchange::then().
 template <class Topics, class Responses, class Visit>
-void each_partition(Exchange& exchange, Topics& request, Responses& response, Visit visit) {
+void each_partition(Exchange& exchange, Topics& request, Responses& response, Visit visit,
+                    std::size_t first = 0) {
   response.resize(request.size());
-  for (std::size_t t = 0; t < request.size(); ++t) {
+  std::size_t items = 0;
+  for (std::size_t t = first; t < request.size(); ++t) {
+    if (items >= Exchange::kItemsPerTurn) {
+      return exchange.yield(
+          [&exchange, &request, &response, visit = std::move(visit), t]() mutable {
+            each_partition(exchange, request, response, std::move(visit), t);
+          });
+    }
+    items += 1 + request[t].partitions.size();
     const auto stream = exchange.find_stream(request[t].name);
     response[t].name = request[t].name;
     response[t].partitions.resize(request[t].partitions.size());

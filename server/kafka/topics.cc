@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -329,16 +330,15 @@ void serve(Job<DeleteRecords>& job) {
     std::int64_t offset = 0;
     DeleteRecords::Response::Partition* response = nullptr;
   };
-  std::vector<Trim> trims;
+  const auto trims = std::make_shared<std::vector<Trim>>();
   each_partition(
       job, job.request.topics, job.response.topics,
-      [&trims](const DeleteRecords::Partition& requested,
-               DeleteRecords::Response::Partition& response, ShardKey shard) {
-        trims.push_back({.shard = shard, .offset = requested.offset, .response = &response});
+      [trims](const DeleteRecords::Partition& requested,
+              DeleteRecords::Response::Partition& response, ShardKey shard) {
+        trims->push_back({.shard = shard, .offset = requested.offset, .response = &response});
       });
-  const std::size_t count = trims.size();
-  job.for_each_index(count, [&job, trims = std::move(trims)](std::size_t i) {
-    const Trim& trim = trims[i];
+  const auto start_trim = [&job, trims](std::size_t i) {
+    const Trim& trim = (*trims)[i];
     if (trim.offset >= 0)
       return trim_before(job, trim.shard, static_cast<std::uint64_t>(trim.offset), *trim.response);
     if (trim.offset != -1) {
@@ -354,7 +354,8 @@ void serve(Job<DeleteRecords>& job) {
       if (!error) return trim_before(job, trim.shard, reply.offsets().watermark(), *trim.response);
       trim.response->error = code_of(error->code());
     });
-  });
+  };
+  job.then([&job, trims, start_trim] { job.for_each_index(trims->size(), start_trim); });
 }
 
 void serve(Job<DescribeConfigs>& job) {

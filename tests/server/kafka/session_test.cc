@@ -162,6 +162,26 @@ TEST_F(KafkaSessions, ProduceVersions8And9StoreRecordsWithoutAcks) {
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 2);
 }
 
+TEST_F(KafkaSessions, LongListOfPartitionsTakesSeveralTurns) {
+  OffsetCommit request = commit_of(4);
+  auto& partitions = request.topics.at(0).partitions;
+  partitions.resize(Exchange::kItemsPerTurn);
+  request.topics.push_back(commit_of(5).topics.at(0));
+  const auto consumer = connect();
+  // In version 2, the request fits into the first buffer of the session.
+  const std::string frame = consumer->frame(request, 2);
+  KafkaSession& session = consumer->session();
+  const auto space = session.prepare();
+  ASSERT_GE(space.size(), frame.size());
+  session.commit(frame.copy(reinterpret_cast<char*>(space.data()), frame.size()));
+  EXPECT_FALSE(session.advance());
+  node->world.run();
+  EXPECT_EQ(committed(), -1);
+
+  EXPECT_EQ(consumer->receive<OffsetCommit>(2).topics.at(1).partitions.at(0).error, Code::kNone);
+  EXPECT_EQ(committed(), 5);
+}
+
 TEST_F(KafkaSessions, ProduceResponseSaysWhyABatchWasRefused) {
   std::vector<std::byte> batch = testing::make_batch(1, std::nullopt);
   batch.back() ^= std::byte{1};
