@@ -94,9 +94,12 @@ RoutingTable RoutingTable::changed(Epoch epoch, std::span<const StreamId> change
   RoutingTable next = *this;
   next.epoch_ = epoch;
   for (const StreamId id : changed) {
-    next.remove(id);
     const auto found = streams.find(id);
-    if (found != streams.end()) next.put(found->second);
+    if (found == streams.end()) {
+      next.remove(id);
+    } else {
+      next.put(found->second);
+    }
   }
   return next;
 }
@@ -141,8 +144,10 @@ std::vector<const StreamRoute*> RoutingTable::streams() const {
   return all;
 }
 
-bool RoutingTable::has_streams() const {
-  return std::ranges::any_of(by_id_, [](const auto& part) { return part && !part->empty(); });
+std::size_t RoutingTable::stream_count() const {
+  std::size_t count = 0;
+  for (const auto& part : by_id_) count += part == nullptr ? 0 : part->size();
+  return count;
 }
 
 std::vector<StreamId> RoutingTable::changed_since(const RoutingTable& older) const {

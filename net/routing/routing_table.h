@@ -169,7 +169,8 @@ class RoutingTable {
   [[nodiscard]] const std::vector<GroupId>& groups() const { return groups_; }
   // All streams in ascending order of id. Valid as long as the table.
   [[nodiscard]] std::vector<const StreamRoute*> streams() const;
-  [[nodiscard]] bool has_streams() const;
+  [[nodiscard]] std::size_t stream_count() const;
+  [[nodiscard]] bool has_streams() const { return stream_count() > 0; }
   // Returns the streams that were created, changed or deleted since `older`, in ascending order. If
   // this table was derived from `older` by changed(), the cost depends on their number; otherwise
   // all streams count as changed.

@@ -276,7 +276,7 @@ class Restore {
     metadata_.rebuild_for_restore(
         options_.cluster.bytes,
         {.replica = self_, .address = {}, .max_feature_level = kMaxFeatureLevel});
-    outcome_.streams = metadata_.table()->streams().size();
+    outcome_.streams = metadata_.table()->stream_count();
     return {};
   }
 

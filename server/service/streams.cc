@@ -131,7 +131,7 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
   constexpr std::size_t kStreamBytes = 512;
   constexpr std::size_t kPrepaidStreams = 16;
   constexpr std::size_t kPageBytesMax = std::size_t{2} << 20;
-  const std::size_t streams = router.table()->streams().size();
+  const std::size_t streams = router.table()->stream_count();
   if (call.memory && streams > kPrepaidStreams) {
     const auto grown = call.memory->grow(std::min(streams * kStreamBytes, kPageBytesMax));
     if (!grown) return respond(failure(grown.error()));

@@ -249,6 +249,7 @@ TEST(RoutingTable, ListsStreamsChangedSinceOlderTable) {
   EXPECT_EQ(newer.changed_since(older), ids);
   EXPECT_TRUE(newer.changed_since(newer).empty());
   EXPECT_TRUE(newer.has_streams());
+  EXPECT_EQ(newer.stream_count(), newer.streams().size());
   EXPECT_FALSE(older.changed(Epoch(2), newer.changed_since(RoutingTable()), {})
                    .changed(Epoch(3), ids, {})
                    .has_streams());
