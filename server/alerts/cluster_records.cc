@@ -104,12 +104,13 @@ Result<std::vector<std::string>> ClusterRecords::Owner::readable_streams() {
   }
   const auto table = node_.router.table();
   std::vector<std::string> names;
-  for (const net::StreamRoute* const stream : table->streams()) {
-    if (name_.empty() || user->second.may(Permission::kRead, stream->name)) {
-      names.push_back(stream->name);
+  // This visits the streams in the order of their names, which the caller needs.
+  table->visit_after({}, [&](const net::StreamRoute& stream) {
+    if (name_.empty() || user->second.may(Permission::kRead, stream.name)) {
+      names.push_back(stream.name);
     }
-  }
-  std::ranges::sort(names);
+    return true;
+  });
   return names;
 }
 
