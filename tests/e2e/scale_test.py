@@ -2,6 +2,7 @@
 
 The test fills a node to the limits of docs/limits.md, and sends each request with its largest input.
 It measures nothing itself: the node aborts if one turn uses too much CPU time (net/rpc/stall_watch.h).
+Each case states its outcome, because a refused request would not reach the work that might stall.
 Like audit_coverage_test.py, it fails until each request has a case, or a reason in WITHOUT_CASE.
 
 Usage: scale_test.py PROGRAMS
@@ -10,14 +11,17 @@ LIGNUM_STALL_ABORT_MS replaces the limit for one turn.
 """
 
 import base64
+import collections
 import contextlib
 import http.client
 import io
+import itertools
 import json
 import os
 import pathlib
 import random
 import re
+import struct
 import sys
 import time
 import unittest
@@ -34,14 +38,30 @@ from http_case import loki_json, otlp_json
 
 # Far above the 100 ms at which a node warns, because the preset `dev` does not optimize the front ends,
 # and a slow machine must pass too. The test prints the node's warnings about shorter stalls.
-STALL_ABORT_MS = 5000
+STALL_ABORT_MS, SANITIZED_STALL_ABORT_MS = 2000, 5000
 
 STREAMS, SHARDS, USERS, ROLES, RULES, RECEIVERS = 50_000, 1024, 10_000, 1000, 1000, 100
 MEMBERS, OFFSETS, ERASED_RANGES = 1000, 12_000, 10_000
 # A Kafka request has up to 200,000 array elements, and changes up to 1,000 topics.
 ELEMENTS, CHANGES = 199_000, 1000
-# Kafka's error codes for success, and for a deadline inside the node, which a busy machine can miss.
-ACCEPTED_CODES = (0, 6, 7, 15, 16)
+# DescribeConfigs refuses further topics once its response has 400,000 settings. A topic has 37.
+DESCRIBED = 400_000 // 37 + 1
+# Kafka's error codes.
+OK, UNKNOWN_TOPIC, UNKNOWN_MEMBER, TOPIC_DENIED, TOPIC_EXISTS, INVALID_PARTITIONS = 0, 3, 25, 29, 36, 37
+POLICY_VIOLATION, UNKNOWN_GROUP, NO_REASSIGNMENT, SUBSCRIBED, INVALID_REGEX = 44, 69, 85, 86, 128
+# A busy machine can miss a deadline inside the node, or fill a queue. These codes never count as an
+# outcome: the test repeats the request, as a client would.
+RETRIABLE_CODES = {6, 7, 15, 19}
+
+# The layout of each API's response, in the version that its case uses, up to the last error code.
+# E is an error code, a digit skips that many bytes, s is a string, b is a byte array, and [] encloses
+# the element of an array. S and {} are the compact forms of s and [].
+RESPONSES = {
+    0: "[s[4E88]]", 1: "4[s[4E88[88]b]]", 2: "[s[4E88]]", 3: "4[4s4s]s4[Es1[28[4][4]]]", 8: "[s[4E]]",
+    9: "[s[48sE]]E", 10: "E", 11: "E", 12: "E", 13: "4E[ssE]", 14: "E", 15: "[Essss[sssbb]]", 16: "5E",
+    19: "[sE]", 20: "[sE]", 21: "4[s[48E]]", 22: "4E", 32: "4[Es1s[ss3[ss1]]]", 33: "4[Es1s]",
+    35: "4[Es[s[4881]]]", 37: "4[sEs]", 42: "4[sE]", 44: "4[Es1s]", 45: "5ES{S{4ES1}1}", 46: "5E",
+    47: "E4[s[4E]]", 68: "5E", 69: "5{ESSS8S{SSS4SS{S}S{88S{4}1}1{88S{4}1}2}5}"}
 
 # Native requests have the names of their fields, and Kafka's the numbers of their APIs.
 WITHOUT_CASE = {
@@ -95,6 +115,10 @@ PERMISSIONS = ([{1: "read", 2: f"n{n}*"} for n in range(300)]
                + [{1: permission, 2: "s-*"} for permission in ("read", "write", "manage", "group")])
 
 
+def is_sanitized():
+    return re.search(rb"__[at]san_init", (secrets_test.PROGRAMS / "logd").read_bytes())
+
+
 def blob(data):
     return pack("i", len(data)) + data
 
@@ -113,10 +137,41 @@ def first_partitions(names, rest=b""):
     return array(text(name) + pack("ii", 1, 0) + rest for name in names)
 
 
+def error_codes(api, reply):
+    """Returns all error codes in a Kafka response, in order."""
+    codes, read = [], io.BytesIO(reply.getvalue()).read
+    length_bytes = {"s": 2, "b": 4, "[": 4}
+
+    def parse(layout):
+        return [(kind, parse(layout) if kind in "[{" else None)
+                for kind in itertools.takewhile(lambda kind: kind not in "]}", layout)]
+
+    def read_varint():
+        byte, = read(1)
+        return byte & 127 | read_varint() << 7 if byte > 127 else byte
+
+    def visit(fields):
+        for kind, element in fields:
+            if kind == "E":
+                codes.extend(struct.unpack(">h", read(2)))
+            elif kind.isdigit():
+                read(int(kind))
+            else:
+                length = read_varint() - 1 if kind in "S{" else int.from_bytes(read(length_bytes[kind]), signed=True)
+                if element:
+                    for _ in range(length):
+                        visit(element)
+                elif length > 0:
+                    read(length)
+
+    visit(parse(iter(RESPONSES[api])))
+    return codes
+
+
 class Scale(audit_test.Case):
     def setUp(self):
         super().setUp()
-        os.environ.setdefault("LIGNUM_STALL_ABORT_MS", str(STALL_ABORT_MS))
+        os.environ.setdefault("LIGNUM_STALL_ABORT_MS", str(SANITIZED_STALL_ABORT_MS if is_sanitized() else STALL_ABORT_MS))
         self.node = self.start("first", "--limits-memory", "2GiB", "--audit-mode", "off")
         self.covered = set()
         self.ada = self.node.add_user("ada", "--admin")
@@ -166,15 +221,39 @@ class Scale(audit_test.Case):
         self.native(f"alerts.{action}", *({1: ACTIONS[action], 3: name, 4: json.dumps(document)}
                                           for name, document in documents), via=self.admin)
 
-    def kafka(self, api, version, body, error_at=None):
-        """The node closes the connection if `body` is malformed. `error_at` locates an error code in the reply."""
-        with self.case(api):
+    def kafka(self, api, version, body, *outcomes):
+        """The response must match one of `outcomes`, which say how often it contains each error code."""
+        def ask():
+            nonlocal reply, codes
             reply = self.broker.ask(api, version, body)
-            if error_at is not None:
-                self.assertIn(int.from_bytes(reply.getvalue()[error_at:][:2]), ACCEPTED_CODES, reply.getvalue()[:200])
-            return reply
+            codes = collections.Counter(error_codes(api, reply))
+            return RETRIABLE_CODES.isdisjoint(codes)
 
-    def route(self, route, name="", body=None, user=None, **query):
+        reply = codes = None
+        with self.case(api):
+            wait_for(ask, lambda: codes, seconds=300)
+            self.assertIn(codes, outcomes)
+        return reply
+
+    def change_topics(self, api, encode_topic, trailer, if_repeated=OK):
+        """Changes CHANGES topics in one request. Each change must succeed.
+
+        A change that timed out may have taken effect, so its repetition may also return `if_repeated`.
+        """
+        names, accepted = NAMES[-CHANGES:], {OK}
+
+        def ask():
+            codes = error_codes(api, self.broker.ask(api, 0, array(map(encode_topic, names)) + trailer))
+            self.assertLessEqual(set(codes) - RETRIABLE_CODES, accepted)
+            names[:] = [name for name, code in zip(names, codes, strict=True) if code in RETRIABLE_CODES]
+            accepted.add(if_repeated)
+            return not names
+
+        with self.case(api):
+            wait_for(ask, lambda: f"{len(names)} topics remain", seconds=300)
+
+    def route(self, route, name="", body=None, user=None, status=200, expect="", **query):
+        """The body of the response must match the regular expression `expect`."""
         method, path = re.sub(r"\*+", name, route).split()
         login = base64.b64encode(":".join(user or self.eve).encode()).decode()
         connection = http.client.HTTPConnection("127.0.0.1", self.node.http_port, timeout=300)
@@ -182,7 +261,9 @@ class Scale(audit_test.Case):
             connection.request(method, f"{path}?{urllib.parse.urlencode(query)}", body,
                                {"Authorization": f"Basic {login}", "Content-Type": "application/json"})
             response = connection.getresponse()
-            self.assertIn(response.status, (200, 204), response.read()[:500])
+            content = response.read().decode()
+            self.assertEqual(response.status, status, content[:500])
+            self.assertTrue(re.search(expect, content), content[:500])
 
     def fill_streams(self):
         self.native("users.set", {1: "eve", 2: PERMISSIONS, 7: 100_000}, via=self.admin)
@@ -193,11 +274,13 @@ class Scale(audit_test.Case):
     def fill_users(self):
         self.native("users.add_provider", *({1: f"p{n}", 2: f"{ISSUER}/{n}", 3: "logs"} for n in range(16)), via=self.admin)
         self.native("users.add_role", {1: "all", 2: PERMISSIONS[-4:], 75: "p0:sub=*"}, via=self.admin)
+        # Each new role is compared with all users, so most roles are added first to save time.
+        roles = [{1: f"r{n}", 2: PERMISSIONS[-4:], 75: f"p0:team={n}"} for n in range(ROLES - 1)]
+        self.native("users.add_role", *roles[:-20], via=self.admin)
         self.native("users.log_in", *({1: "p0", 2: f"{ISSUER}/0", 3: f"u{n}", 4: f"u{n}", 5: {1: "sub", 2: f"u{n}"}, 6: 1}
                                       for n in range(USERS - ROLES - 3)),
                     via=self.as_node(self.node), envelope={audit_test.ACTS_FOR: "__node"})
-        self.native("users.add_role", *({1: f"r{n}", 2: PERMISSIONS[-4:], 75: f"p0:team={n}"}
-                                        for n in range(ROLES - 1)), via=self.admin)
+        self.native("users.add_role", *roles[-20:], via=self.admin)
         self.native("users.add", {1: "last", 2: PERMISSIONS}, via=self.admin)
 
     def use_records(self):
@@ -210,71 +293,83 @@ class Scale(audit_test.Case):
         self.native("read", {1: self.ids[0], 4: 4 << 20}, {1: self.wide, 4: 4 << 20, 10: QUERY})
         self.native("offsets", {1: self.ids[0], 3: 1, 6: 1, 7: 1})
         shards = [{1: stream} for stream in self.ids[:SHARDS]]
-        self.native("bulk", {1: 1, 2: shards, 3: {3: 1, 6: 1}}, {1: 1, 2: shards, 4: {4: 4 << 20, 10: QUERY}, 5: 8 << 20})
+        bounds, reads = self.native("bulk", {1: 1, 2: shards, 3: {3: 1, 6: 1}},
+                                    {1: 1, 2: shards, 4: {4: 4 << 20, 10: QUERY}, 5: 8 << 20})
+        # A bulk request also succeeds if the node declines its shards.
+        with self.case("bulk"):
+            self.assertIn(1, decode(bounds[1]))
+            self.assertIn(2, decode(reads[1]))
         self.native("watch", {1: 1, 2: 1, 3: [bound for n in range(256) for bound in (200 * n + 1, 200 * n + 200)]})
         self.native("read_group", {1: 0, 2: {}}, {1: 1, 2: {}}, {1: 1, 3: {2: int(time.time() * 1e6)}}, via=self.admin)
         self.native("trim", {1: self.ids[0], 3: 50 * ERASED_RANGES})
 
     def use_kafka_records(self):
-        self.kafka(22, 0, pack("hi", -1, 60_000), error_at=4)
-        self.kafka(0, 3, pack("hhi", -1, -1, 300_000) + first_partitions(NAMES, blob(batch_of())), error_at=21)
+        self.kafka(22, 0, pack("hi", -1, 60_000), {OK: 1})
+        self.kafka(0, 3, pack("hhi", -1, -1, 300_000) + first_partitions(NAMES, blob(batch_of())), {OK: len(NAMES)})
         # The response is small, because reading every partition would keep the read pool busy for 35 s.
-        self.kafka(1, 4, pack("iiiib", -1, 0, 0, 16 << 10, 0) + first_partitions(NAMES[1:], pack("qi", 0, 1 << 20)), error_at=25)
-        self.kafka(2, 1, pack("i", -1) + first_partitions(NAMES, pack("q", -1)), error_at=21)
-        self.kafka(21, 0, first_partitions(NAMES[-CHANGES:], pack("q", 1)) + pack("i", 300_000), error_at=-2)
+        self.kafka(1, 4, pack("iiiib", -1, 0, 0, 16 << 10, 0) + first_partitions(NAMES[1:], pack("qi", 0, 1 << 20)),
+                   {OK: len(NAMES) - 1})
+        self.kafka(2, 1, pack("i", -1) + first_partitions(NAMES, pack("q", -1)), {OK: len(NAMES)})
+        self.kafka(21, 0, first_partitions(NAMES[-CHANGES:], pack("q", 1)) + pack("i", 300_000), {OK: CHANGES})
 
     def use_kafka_topics(self):
-        self.kafka(3, 1, pack("i", -1))
-        self.kafka(3, 4, array(map(text, NAMES + [f"denied-{n}" for n in range(ELEMENTS - STREAMS)])) + b"\0")
-        self.kafka(32, 1, array(b"\2" + text(name) + pack("i", -1) for name in NAMES) + b"\1", error_at=8)
-        self.kafka(32, 1, array([b"\2" + text("s-wide") + array([text("retention.ms")] * ELEMENTS)]) + b"\1", error_at=8)
-        self.kafka(35, 1, pack("i", -1), error_at=8)
+        self.kafka(3, 4, pack("ib", -1, 0), {OK: 1 + len(self.ids)})
+        self.kafka(3, 4, array(map(text, NAMES + [f"denied-{n}" for n in range(ELEMENTS - STREAMS)])) + b"\0",
+                   {OK: len(NAMES), TOPIC_DENIED: ELEMENTS - STREAMS})
+        self.kafka(32, 1, array(b"\2" + text(name) + pack("i", -1) for name in NAMES) + b"\1",
+                   {OK: DESCRIBED, POLICY_VIOLATION: len(NAMES) - DESCRIBED})
+        self.kafka(32, 1, array([b"\2" + text("s-wide") + array([text("retention.ms")] * ELEMENTS)]) + b"\1", {OK: 1})
+        self.kafka(35, 1, pack("i", -1), {OK: 1})
         self.kafka(45, 0, b"\0" + pack("i", 1000) + compact_array(
-            compact_text(name) + compact_array([pack("i", 0) + b"\0\0"]) + b"\0" for name in NAMES) + b"\0")
-        self.kafka(46, 0, b"\0" + pack("i", 1000) + b"\0\0", error_at=5)
-        names, timeout = NAMES[-CHANGES:], pack("i", 300_000)
-        self.kafka(33, 0, array(b"\2" + text(name) + pairs({"retention.ms": "86400000"}) for name in names) + b"\0", error_at=8)
-        self.kafka(44, 0, array(b"\2" + text(name) + array([text("retention.bytes") + pack("b", SET) + text("1000000000")])
-                                for name in names) + b"\0", error_at=8)
-        self.kafka(37, 0, array(text(name) + pack("ii", 2, -1) for name in names) + timeout + b"\0", error_at=17)
-        self.kafka(20, 0, array(map(text, names)) + timeout, error_at=13)
-        self.kafka(19, 0, array(text(name) + pack("ihii", 1, 1, 0, 0) for name in names) + timeout, error_at=13)
+            compact_text(name) + compact_array([pack("i", 0) + b"\0\0"]) + b"\0" for name in NAMES) + b"\0",
+                   {OK: 1, NO_REASSIGNMENT: len(NAMES)})
+        self.kafka(46, 0, b"\0" + pack("i", 1000) + b"\0\0", {OK: 1})
+        timeout = pack("i", 300_000)
+        self.change_topics(33, lambda name: b"\2" + text(name) + pairs({"retention.ms": "86400000"}), b"\0")
+        changes = array([text("retention.bytes") + pack("b", SET) + text("1000000000")])
+        self.change_topics(44, lambda name: b"\2" + text(name) + changes, b"\0")
+        self.change_topics(37, lambda name: text(name) + pack("ii", 2, -1), timeout + b"\0", INVALID_PARTITIONS)
+        self.change_topics(20, text, timeout, UNKNOWN_TOPIC)
+        self.change_topics(19, lambda name: text(name) + pack("ihii", 1, 1, 0, 0), timeout, TOPIC_EXISTS)
 
     def use_classic_groups(self):
         group = text("s-classic")
-        self.kafka(10, 0, group, error_at=0)
+        self.kafka(10, 0, group, {OK: 1})
         subscription = pack("h", 0) + array(map(text, NAMES)) + pack("i", -1)
         joined = self.kafka(11, 0, group + pack("i", 600_000) + text("") + text("consumer")
-                            + array([text("range") + blob(subscription)]), error_at=0)
+                            + array([text("range") + blob(subscription)]), {OK: 1})
         (_, generation), _, member = joined.take("hi"), joined.text(), text(joined.text())
         identity = group + pack("i", generation) + member
         assignment = pack("h", 0) + first_partitions(NAMES) + pack("i", -1)
-        self.kafka(14, 0, identity + array([member + blob(assignment)] * 10), error_at=0)
-        self.kafka(12, 0, identity, error_at=0)
-        self.kafka(8, 2, identity + pack("q", -1) + first_partitions(NAMES[:OFFSETS], pack("q", 0) + text("")), error_at=-2)
-        self.kafka(9, 2, group + first_partitions(NAMES), error_at=-2)
+        self.kafka(14, 0, identity + array([member + blob(assignment)] * 10), {OK: 1})
+        self.kafka(12, 0, identity, {OK: 1})
+        self.kafka(8, 2, identity + pack("q", -1) + first_partitions(NAMES[:OFFSETS], pack("q", 0) + text("")), {OK: OFFSETS})
+        self.kafka(9, 2, group + first_partitions(NAMES), {OK: 1 + len(NAMES)})
         self.native("consumers.list", {}, common={1: "s-classic"})
-        self.kafka(47, 0, group + first_partitions(NAMES), error_at=0)
+        self.kafka(47, 0, group + first_partitions(NAMES), {OK: 1, SUBSCRIBED: len(NAMES)})
         groups = array([group] + [text(f"s-{n}") for n in range(ELEMENTS)])
-        self.kafka(15, 0, groups, error_at=4)
-        self.kafka(16, 4, b"\0" + compact_array([compact_text("Stable")] * ELEMENTS) + b"\0", error_at=5)
-        self.kafka(13, 3, group + array([member + pack("h", -1)] * MEMBERS), error_at=4)
-        self.kafka(42, 0, groups)
+        self.kafka(15, 0, groups, {OK: 1 + ELEMENTS})
+        self.kafka(16, 4, b"\0" + compact_array([compact_text("Stable")] * ELEMENTS) + b"\0", {OK: 1})
+        self.kafka(13, 3, group + array([member + pack("h", -1)] * MEMBERS), {OK: 2, UNKNOWN_MEMBER: MEMBERS - 1})
+        # Only now that no member subscribes to the topics are offsets deleted. One stays, and so does the group.
+        self.kafka(47, 0, group + first_partitions(NAMES[1:]), {OK: len(NAMES)})
+        self.kafka(42, 0, groups, {OK: 1, UNKNOWN_GROUP: ELEMENTS})
 
     def use_incremental_groups(self):
-        def join(group, member, names=(), pattern=None, error_at=5):
+        def join(group, member, names=(), pattern=None, codes=(OK,)):
             self.kafka(68, 1, b"\0" + compact_text(group) + compact_text(member) + pack("ihi", 0, 0, 300_000)
-                       + compact_array(map(compact_text, names)) + compact_text(pattern) + b"\0\1\0", error_at)
+                       + compact_array(map(compact_text, names)) + compact_text(pattern) + b"\0\1\0",
+                       *({code: 1} for code in codes))
 
         # Whether this pattern is refused as too slow depends on the machine.
-        join("s-pattern", "m", pattern=SLOW_REGEX, error_at=None)
+        join("s-pattern", "m", pattern=SLOW_REGEX, codes=(OK, INVALID_REGEX))
         for n in range(2):
             join("s-topics", f"m{n}", NAMES[5000 * n:][:10_000])
         # Each join assigns all shards again, so the full number of members would take a minute.
         for n in range(MEMBERS // 10):
             join("s-members", f"m{n}", ["s-wide", NAMES[n]])
         groups = ["s-topics", "s-members", *(f"s-{n}" for n in range(ELEMENTS))]
-        self.kafka(69, 0, b"\0" + compact_array(map(compact_text, groups)) + b"\0\0")
+        self.kafka(69, 0, b"\0" + compact_array(map(compact_text, groups)) + b"\0\0", {OK: 2, UNKNOWN_GROUP: ELEMENTS})
 
     def use_offsets(self):
         offsets = {1: [{1: stream, 3: 1} for stream in self.ids[1:OFFSETS]]}
@@ -286,12 +381,14 @@ class Scale(audit_test.Case):
     def use_http(self):
         lines = [(name, time.time_ns(), "line") for name in NAMES[:CHANGES]]
         self.route("POST /v1/streams/*/records", "s-wide", '{"msg":"line"}\n' * 10_000)
-        self.route("POST /loki/api/v1/push", body=loki_json(lines))
-        self.route("POST /v1/logs", body=otlp_json(lines))
-        self.route("POST /es/**", "_bulk", "".join(f'{{"index":{{"_index":"{name}"}}}}\n{{}}\n' for name, _, _ in lines))
+        self.route("POST /loki/api/v1/push", body=loki_json(lines), status=204)
+        # These two protocols report rejected records with the status 200.
+        self.route("POST /v1/logs", body=otlp_json(lines), expect="^{}$")
+        self.route("POST /es/**", "_bulk", "".join(f'{{"index":{{"_index":"{name}"}}}}\n{{}}\n' for name, _, _ in lines),
+                   expect='"errors":false')
         self.route("GET /v1/streams/*/records", "s-wide", query=QUERY)
         self.route("GET /v1/streams/*/counts", "s-*")
-        self.route("GET /loki/api/v1/query_range", query='{stream="s-wide"} |= "line"')
+        self.route("GET /loki/api/v1/query_range", query='{stream="s-wide"} |= "line"', expect='"values"')
         for route in "GET /v1/cluster", "GET /metrics", "GET /metrics/logs":
             self.route(route, user=self.ada)
 
@@ -352,7 +449,7 @@ class Scale(audit_test.Case):
 
 class Footers(audit_test.Case):
     def test_waiting_bulk_reads_hold_no_footers(self):
-        if re.search(rb"__[at]san_init", (secrets_test.PROGRAMS / "logd").read_bytes()):
+        if is_sanitized():
             self.skipTest("a sanitizer distorts the memory usage")
         # The disk limit keeps the segments small, so that there are more footers than the cache holds.
         node = self.start("first", "--limits-disk", "128MiB", "--compress-segments=false", "--search-index=false")
