@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -103,12 +102,6 @@ AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> 
           .shard_chain = original.chain,
           .duplicate = true,
           .start = start};
-}
-
-// Returns the offset from which the log must keep a shard. `shard` is null if it was dropped.
-Offset first_needed(const Shard* shard) {
-  return shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max())
-                          : shard->stored_from();
 }
 
 }  // namespace

@@ -106,6 +106,11 @@ struct Shard {
   friend bool operator==(const Shard&, const Shard&) = default;
 };
 
+// Returns the offset from which the log must keep a shard. `shard` is null if it was dropped.
+[[nodiscard]] inline Offset first_needed(const Shard* shard) {
+  return shard == nullptr ? Offset(UINT64_MAX) : shard->stored_from();
+}
+
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
 // OpenShard is described at ShardSettings.
 [[nodiscard]] Payload encode_open_shard(const ShardSettings& settings);
