@@ -166,7 +166,12 @@ std::uint64_t SpaceChecker::excess_bytes(SimNode& node) {
       SimNode::kReserveBytes + plan.segments.free_bytes_min + 2 * plan.segments.segment_bytes_max;
   const bool full = node.disk().free_bytes() < kept_free;
   const std::uint64_t usable = full ? 0 : (plan.disk.capacity_bytes - kept_free) / 8 * 7;
-  return above(live_bytes_max(node), plan.disk_limit) +
+  // The active and spare segments lie above the limit, unless that room may have been taken.
+  bool& was_full = nodes_[node.number()].was_full;
+  was_full = was_full || full;
+  const std::uint64_t overhead = 2 * plan.segments.segment_bytes_max * plan.data_groups;
+  const std::uint64_t exempt = was_full ? 0 : std::min(overhead, above(usable, plan.disk_limit));
+  return above(live_bytes_max(node), plan.disk_limit + exempt) +
          above(measure_logs(node.disk()).bytes, excluded + std::max(plan.disk_limit, usable));
 }
 

@@ -83,6 +83,7 @@ class SpaceChecker {
     MonotonicTime next_sample{};
     // The recent results of excess_bytes(), oldest first.
     std::deque<std::uint64_t> excesses{};
+    bool was_full = false;
     // The horizons that were checked last.
     std::map<GroupId, WallTime> horizons{};
     // An upper bound for each group's records. A group under repair has no state, but keeps its
