@@ -11,11 +11,15 @@ set_tests_properties(
   CompressedSegmentTest.PreservesBytesAndPositions Corruption.NoAckAfterFilesAreRemoved
   CorruptionRuns.LosesGroupsButStaysSafeBeyondFaultModel CorruptionRuns.RecoversWithinFaultModel
   Disaster.RestoresLastBackupAndClientsContinue Disk.RestartsOnFullDiskAndTrimFreesSpaceRepeatedly
+  Endings/LogCorruption.FlippedByteIsHarmlessOrReported/1
+  Endings/LogCorruption.FlippedByteIsHarmlessOrReported/2
+  Endings/VerifyCorruptionTest.EveryFlippedByteIsReportedOrUnused/0
+  Endings/VerifyCorruptionTest.EveryFlippedByteIsReportedOrUnused/1
   Failover.RollingRestartLosesNothing FollowStress.NoLineIsLostOrDuplicated
   HardStateFile.AnyFlippedBitIsRepairedWithoutLoss HardStateFile.NoCrashLosesAnAcknowledgedState
   HttpAccessTest.RevokingPermissionOrKeyEndsTail JepsenCli.FailsWhenStdoutIsNotWritable
   Journal.DeliversExactlyOnceAcrossKills Live.ClusterSurvivesEachKindOfFault Live.DetectsLostRecords
-  Live.FeaturesWorkDuringFaults Live.InterruptedRunLeavesNoProcesses LogCheck.RunsInLinearTime
+  Live.FeaturesWorkDuringFaults Live.InterruptedRunLeavesNoProcesses
   ManyNodes.AgentResumesAfterClusterGrows ManyNodes.UnresponsiveNodeDoesNotStallClients
   Memory.SurvivesOverloadInSmallContainer RequestMemory.ReadsAreCharged
   SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
@@ -50,7 +54,7 @@ set_tests_properties(
   Addresses.FindsAllNodesFromOneKnownAddress CompressedSegmentTest.PreservesBytesAndPositions
   Corruption.NoAckAfterFilesAreRemoved Disaster.RestoresLastBackupAndClientsContinue
   Failover.KilledLeadersLoseNothing HardStateFile.NoCrashLosesAnAcknowledgedState
-  Live.ClusterSurvivesEachKindOfFault Live.FeaturesWorkDuringFaults LogCheck.RunsInLinearTime
+  Live.ClusterSurvivesEachKindOfFault Live.FeaturesWorkDuringFaults
   SingleRun.ShrinksCrash backup_s3 compaction demo disk_limit_load http_console
   http_console_features http_page http_reference http_search_limits operations_Membership peers
   scale sso_Programs units upgrade
