@@ -421,13 +421,6 @@ TEST(SnapshotTest, OlderOfferRestartsTheStagedLog) {
   EXPECT_LT(trial.resumed_at, trial.reached);
 }
 
-Replica* replica_of(SnapshotScenario& trial, std::size_t node) {
-  for (Replica* each : trial.cluster.node(node).host().replicas()) {
-    if (each->group() == kData) return each;
-  }
-  return nullptr;
-}
-
 TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
