@@ -571,10 +571,11 @@ TEST(SnapshotTest, CompactionDuringATransferLosesNoKey) {
   ASSERT_LE(cluster.status_of(trial.away, kData).applied, before_compaction);
   EXPECT_EQ(trial.originals(trial.away), CompactionScenario::kKeys);
 
+  EXPECT_GT(cluster.status_of(trial.leader, kData).usage.wasteful_segments, 0U);
   cluster.on_deliver(nullptr);
   cluster.heal();
   cluster.advance(25 * kSecond);
-  EXPECT_LT(trial.originals(trial.leader), CompactionScenario::kKeys / 2);
+  EXPECT_EQ(cluster.status_of(trial.leader, kData).usage.wasteful_segments, 0U);
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
@@ -668,7 +669,7 @@ TEST(SnapshotTest, ReceiverPurgesErasedRecordsFromColumnFiles) {
   // The other nodes cannot rewrite the segment, so they send it with the erased record.
   const std::vector<std::size_t> senders = {trial.leader, (trial.away + 1) % 3};
   for (const std::size_t node : senders) {
-    cluster.cell(node).disk->fail({.op = jepsen::DiskOp::kOpen,
+    cluster.cell(node).disk->fail({.op = jepsen::DiskOp::kCreate,
                                    .span = jepsen::FaultSpan::kUntilCleared,
                                    .path_part = ".plain"});
   }
