@@ -252,7 +252,7 @@ Result<std::optional<MissingRange>> LogRepair::missing_at_end() const {
 }
 
 // Shortens a hole that extends beyond the missing range. It must end at a position whose chain
-// value is known: the end of the segment, or the durable state.
+// value is known: the next intact frame, the end of the segment, or the durable state.
 std::optional<LogPosition> LogRepair::clipped(const LogPosition& hole) const {
   CHECK(wanted_.has_value());
   if (!wanted_->end) return std::nullopt;
@@ -262,6 +262,14 @@ std::optional<LogPosition> LogRepair::clipped(const LogPosition& hole) const {
   } else if (to.id.index > wanted_->end->index) {
     const SegmentRecord& record = segment().record;
     if (record.sealed && record.after.id.index < to.id.index) to = record.after;
+    // The source may have made the hole for a trim or a compaction that this replica lacks, so the
+    // intact entries in it are kept. The first is given up, because a hole needs the term and the
+    // append time of its last entry, and a frame does not record those of its predecessor.
+    const auto rest = std::span(segment().frames).subspan(frame_at_);
+    const auto next = std::ranges::find_if(rest, [](const IntactFrame& frame) {
+      return frame.kind != IntactFrame::Kind::kPositionOnly;
+    });
+    if (next != rest.end() && next->after.id.index < to.id.index) to = next->after;
     if (evidence_.position && evidence_.position->id.index < to.id.index) to = *evidence_.position;
     if (to.id.index < wanted_->end->index) return std::nullopt;
   }

@@ -489,7 +489,29 @@ TEST(LogRepair, AcceptsHoleOnlyIfStateCoversIt) {
   }
 }
 
-// The hole ends at the state's index, in the middle of a segment. Later entries are replayed, so
+TEST(LogRepair, WideHoleReplacesOnlyOneIntactEntryAfterEachCorruptRange) {
+  const SampleLog log;
+  const auto disk = log.disk->clone();
+  const std::string path = segments_of(*disk).front();
+  disk->flip(path, 10'000, 1);
+  disk->flip(path, 40'000, 1);
+  std::uint64_t replaced = 0;
+  const auto repaired = repair(*disk, evidence_of(log), [&](const MissingRange& range) {
+    if (range.end) replaced += range.end->index.value() - range.after.id.index.value() + 1;
+    return Result<std::vector<RetainedItem>>({RetainedItem{.skip_to = log.last, .entry = {}}});
+  });
+  ASSERT_TRUE(repaired) << repaired.error().describe();
+  LogFixture world(disk->root(), 1);
+  ASSERT_TRUE(world.open());
+  const Index last = log.last.id.index;
+  const auto items = world.log().read_retained(Index(), last, 1 << 20)();
+  ASSERT_TRUE(items);
+  const auto kept =
+      std::ranges::count_if(*items, [](const RetainedItem& item) { return !item.skip_to; });
+  EXPECT_EQ(static_cast<std::uint64_t>(kept), last.value() - replaced);
+}
+
+// The state ends just after the hole, in the middle of a segment. Later entries are replayed, so
 // they must be readable.
 TEST(LogRepair, EntriesAfterStateStayReadableAfterHole) {
   const SampleLog log;
