@@ -332,6 +332,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] bool awaits_snapshot() const {
     return receiver_.receiving() || receiver_.installing();
   }
+  // See SnapshotReceiver::behind_offered_snapshot().
+  [[nodiscard]] bool behind_offered_snapshot() const { return receiver_.behind_offered_snapshot(); }
 
   // A checkpoint starts after this much log was applied since the last one. The guaranteed bound on
   // the log without a checkpoint is twice that (invariant D1), which leaves headroom for entries

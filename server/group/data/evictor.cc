@@ -80,11 +80,13 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
       .compressible_bytes = replica.log().compressible_bytes(replica.applied().index),
       .disk_full = error && error->code() == Errc::kNoSpace,
       .job_error = std::string(deps_.maintenance.last_error(now.monotonic))};
+  // A follower with a full disk may be unable to catch up without an eviction. But if it needs a
+  // snapshot, much of its log may have been deleted long ago.
+  const bool counts_despite_lag = usage.disk_full && !replica.behind_offered_snapshot();
   if (!report_usage(usage, now.monotonic)) {
     next_forecast_ = MonotonicTime();
-  } else if (!starts_known || (!usage.disk_full && may_lag(now.monotonic))) {
-    // Until the log knows of past trims, it would count deleted records as live. A follower with a
-    // full disk counts anyway, because it may be unable to catch up without an eviction.
+  } else if (!starts_known || (!counts_despite_lag && may_lag(now.monotonic))) {
+    // Until the log knows of past trims, it would count deleted records as live.
     next_forecast_ = MonotonicTime();
     deps_.limit.report_lag(replica.group(), now.monotonic);
   } else {

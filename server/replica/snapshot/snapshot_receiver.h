@@ -98,6 +98,9 @@ class SnapshotReceiver {
 
   // True while a snapshot that this replica needs is being received.
   [[nodiscard]] bool receiving() const { return offer_.has_value(); }
+  // True until the replica has reached the last snapshot that it was offered, even if that transfer
+  // has failed.
+  [[nodiscard]] bool behind_offered_snapshot() const { return staged_for_ > commit_; }
   // Returns the index of the last log entry received so far, or 0 if no snapshot is being received.
   [[nodiscard]] Index received() const { return offer_ && positioned_ ? received_ : Index(); }
 

@@ -541,6 +541,37 @@ TEST_F(EvictionTest, LogThatAwaitsASnapshotEvictsNothingFromOtherGroups) {
   EXPECT_EQ(start("app", shard), 0U);
 }
 
+TEST_F(EvictionTest, FullFollowerEvictsNothingBetweenTwoSnapshotAttempts) {
+  serve(3, 2);
+  create("orders", kNever);
+  create("app", 0, 2);
+  const GroupId behind = route("orders").shards.at(0);
+  const std::uint32_t shard = route("app").shards.at(0) == behind ? 1 : 0;
+  append("orders", 250);
+  append("app", 200, shard);
+  advance(kRound);
+  const std::size_t full = (leader(behind) + 1) % 3;
+  const auto& disk = cluster->cell(full).disk;
+  disk->set_capacity(disk->used_bytes() + store.free_bytes_min / 4);
+  // The first transfer times out, and no later offer arrives.
+  bool begun = false;
+  cluster->on_deliver([&begun](const net::PeerMessage& message) {
+    const bool is_chunk = std::holds_alternative<net::SnapshotLogChunk>(message.body);
+    begun = begun || is_chunk;
+    return !is_chunk && (!begun || !std::holds_alternative<net::SnapshotOffer>(message.body));
+  });
+  append("orders", 100);
+  trim("orders", 350);
+  advance(kMinute);
+  ASSERT_GT(logged("the next segment cannot be prepared", full), 0);
+  ASSERT_GT(logged("timed out waiting for the next chunk", full), 0);
+  set_limit(kLimit, full);
+  advance(kRound);
+  EXPECT_GT(used(full), kLimit);
+  EXPECT_EQ(start("app", shard), 0U);
+  cluster->on_deliver(nullptr);
+}
+
 TEST_F(EvictionTest, LogThatAwaitsEntriesEvictsNothingFromOtherGroups) {
   serve(3, 2);
   create("orders", kNever);
