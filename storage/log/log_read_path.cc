@@ -535,7 +535,19 @@ ScrubStep LogContents::scrub(Index after, Index to, std::size_t bytes_max) const
   }
   // The read stops before a compressed segment, which it could serve from the cache.
   if (compressed != segments.end()) to = std::min(to, (*compressed)->record().before.id.index);
-  return scrub_by_reading(read_retained(after, to, bytes_max), after);
+  // It may also take a footer from the cache, so the footers of completed segments are read again.
+  std::vector<std::pair<Index, SegmentPtr>> sealed;
+  for (auto at = next; at != compressed && (*at)->record().sealed; ++at)
+    sealed.emplace_back((*at)->record().after.id.index, *at);
+  return [read = scrub_by_reading(read_retained(after, to, bytes_max), after),
+          sealed = std::move(sealed)]() mutable -> Result<Scrubbed> {
+    TRY_ASSIGN(done, read());
+    for (const auto& [last, segment] : sealed) {
+      if (last > done.last) break;
+      TRY(segment->load_index());
+    }
+    return done;
+  };
 }
 
 RetainedSource LogContents::retained_source() const {

@@ -336,11 +336,14 @@ Result<std::uint64_t> Segment::verify_compressed() {
   }
   TRY_ASSIGN(file, std::move(opened));
   const auto columns = columns_of(*file);
+  const Segment uncached(owner_, record_, directory_, std::move(file));
   if (columns && columns->key() == search_index_key(*this)) {
     TRY_ASSIGN(corrupt_ranges, columns->check());
+    // A footer that differs from the frames is stored as it was, so it may have been corrupt before
+    // the file got its checksums.
+    if (columns->head().footer.range.bytes == 0) TRY(uncached.load_index());
     if (corrupt_ranges.empty()) return columns->stored_bytes();
   }
-  const Segment uncached(owner_, record_, directory_, std::move(file));
   TRY_ASSIGN(index, uncached.load_index());
   for (const IndexEntry& entry : index->entries()) {
     const Location location{.position = entry.position, .bytes = entry.bytes};

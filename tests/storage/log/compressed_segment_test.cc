@@ -32,6 +32,7 @@
 #include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_frame_scanner.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_remover.h"
 #include "storage/log/segmented_log.h"
@@ -349,6 +350,17 @@ TEST(SpaceLedgerTest, SpaceIsPromisedOnlyOnce) {
   EXPECT_TRUE(rewrite.ensure(*directory, 200));
   EXPECT_TRUE(second.ensure(*directory, 80));
   EXPECT_EQ(options.ledger->reserved_bytes(), 980U);
+}
+
+TEST(CompressedSegmentTest, ScrubFindsAFooterThatWasCorruptBeforeCompression) {
+  Sealed log;
+  log.disk.flip(kFirst, content_end(log.plain, 0) - 1, 1);
+  Log& opened = log.world.log();
+  ASSERT_TRUE(run_idle_jobs(opened));
+  ASSERT_TRUE(segment_on(log.disk, kFirst).second);
+  const auto found = opened.scrub(Index(), opened.durable(), 1)();
+  ASSERT_FALSE(found);
+  EXPECT_EQ(found.error().code(), Errc::kCorrupt);
 }
 
 TEST(CompressedSegmentTest, CorruptSegmentIsNotCompressed) {

@@ -29,6 +29,7 @@
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_frame_scanner.h"
 #include "tests/storage/log_fixture.h"
 
 namespace lignum::storage {
@@ -137,6 +138,20 @@ TEST_F(Segmented, TrimAfterAPinnedSnapshotIsPurged) {
   ASSERT_EQ(log.purge_backlog().segments, 1U);
   EXPECT_TRUE(clean());
   EXPECT_EQ(log.purge_backlog().segments, 0U);
+}
+
+TEST_F(Segmented, ScrubFindsACorruptFooterThatIsCached) {
+  fill_segment(shard_key(0));
+  const auto scrub = [this] {
+    return world_.log().scrub(Index(), world_.log().durable(), 1 << 20)();
+  };
+  ASSERT_TRUE(scrub());
+  // The footer is the last part of a sealed segment.
+  const std::string file = segment_file_name(SegmentId(1));
+  disk_.flip(file, content_end(disk_.contents(file), 0) - 1, 1);
+  const auto found = scrub();
+  ASSERT_FALSE(found);
+  EXPECT_THAT(found.error().message(), ::testing::HasSubstr("the footer fails its checksum"));
 }
 
 TEST_F(Segmented, TheEntryBeforeAGapKeepsItsOwnTerm) {
