@@ -152,12 +152,17 @@ void Replica::on_snapshot_ready(const net::SnapshotOffer& offer) {
 // The trims in this state are committed. This replica cannot be elected without them, and applies
 // them before it serves as leader, so only a stale read can ask for the records again.
 void Replica::make_room(const StatePairs& pairs, Index at) {
-  const auto starts = owner_.starts_in(pairs);
+  // A compaction's copy is committed too, but without its originals this replica would be a worse
+  // survivor of a lost quorum. They go only if the alternative is that it never catches up.
+  const bool last_resort = receiver_.keeps_lacking_space();
+  const auto starts = owner_.starts_in(pairs, last_resort);
   // The installation reports a state that cannot be decoded.
   if (!starts || at <= applied_.id.index) return;
-  env_.report(Severity::kInfo, fmt::format("group {}: the disk has no room for the snapshot; first "
-                                           "freeing the records that were deleted up to entry {}",
-                                           group_.value(), at.value()));
+  env_.report(
+      last_resort ? Severity::kWarn : Severity::kInfo,
+      fmt::format("group {}: the disk has no room for the snapshot; first freeing the "
+                  "records that were {} up to entry {}",
+                  group_.value(), last_resort ? "deleted or compacted" : "deleted", at.value()));
   log_->set_future_starts(*starts, at);
   housekeeper_.make_room(at);
 }

@@ -76,9 +76,10 @@ class ReplicaOwner {
   // A snapshot replaced state and log, up to Replica::applied().
   virtual void on_restored() = 0;
   // Returns, for each shard in the log, the offset below which the state `pairs` has no records.
-  // Fails with kCorrupt.
+  // Those that a compaction has copied count as absent only `with_compactions`. Fails with
+  // kCorrupt.
   [[nodiscard]] virtual Result<std::map<ShardKey, Offset>> starts_in(
-      const StatePairs& /*pairs*/) const {
+      const StatePairs& /*pairs*/, bool /*with_compactions*/) const {
     return {};
   }
   // The cleaner has examined the log, and may have found segments to rewrite.

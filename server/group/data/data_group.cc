@@ -936,7 +936,8 @@ void DataGroup::on_restored() {
   mover_.on_restored();
 }
 
-Result<std::map<ShardKey, Offset>> DataGroup::starts_in(const StatePairs& pairs) const {
+Result<std::map<ShardKey, Offset>> DataGroup::starts_in(const StatePairs& pairs,
+                                                        bool with_compactions) const {
   ShardState state;
   for (const auto& [key, value] : pairs) TRY(state.restore(key, value));
   std::map<ShardKey, Offset> starts;
@@ -944,8 +945,9 @@ Result<std::map<ShardKey, Offset>> DataGroup::starts_in(const StatePairs& pairs)
     // A compaction moves live records into a copy, which this replica has yet to receive.
     const Shard* const owner =
         state.find(net::is_compacted_log(key) ? net::owner_of_compacted_log(key) : key);
-    if (owner == nullptr || (!owner->compaction && !net::is_compacted_log(key))) {
-      starts[key] = first_needed(owner);
+    if (with_compactions || owner == nullptr ||
+        (!owner->compaction && !net::is_compacted_log(key))) {
+      starts[key] = first_needed(state.find(key));
     } else if (const Shard* const applied = state_->find(key)) {
       starts[key] = first_needed(applied);
     }

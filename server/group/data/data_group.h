@@ -210,8 +210,8 @@ class DataGroup final : public Group {
   void on_leadership_lost() override;
   void on_applied(const Entry& entry) override;
   void on_restored() override;
-  [[nodiscard]] Result<std::map<ShardKey, Offset>> starts_in(
-      const StatePairs& pairs) const override;
+  [[nodiscard]] Result<std::map<ShardKey, Offset>> starts_in(const StatePairs& pairs,
+                                                             bool with_compactions) const override;
   void on_cleaned() override { maintenance_.run_next(); }
   std::optional<MonotonicTime> on_timer(const Now& now) override;
 

@@ -248,7 +248,9 @@ bool SnapshotReceiver::retries(const Error& error) {
       !deps_.log.shards().empty()) {
     room_ = Room::kNeeded;
   }
-  return ++space_retries_ <= kSpaceRetriesMax;
+  if (++space_retries_ <= kSpaceRetriesMax) return true;
+  if (room_ == Room::kMade) ++space_failures_;
+  return false;
 }
 
 void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
@@ -369,6 +371,7 @@ void SnapshotReceiver::drop_log() {
 
 void SnapshotReceiver::tick(Index commit) {
   commit_ = commit;
+  if (!behind_offered_snapshot()) space_failures_ = 0;
   if (stopped_ || installing()) return;
   if (busy_) {
     if (offer_ && ++idle_ticks_ % kRetryTicks == 0) pull_nothing();
@@ -436,6 +439,7 @@ Result<AppliedPosition> SnapshotReceiver::finish(StateMachine& machine) {
   machine.reset();
   for (const auto& [key, value] : done->pairs) TRY(machine.restore(key, value));
   ++installed_;
+  space_failures_ = 0;
   return done->position;
 }
 

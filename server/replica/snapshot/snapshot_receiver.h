@@ -101,6 +101,9 @@ class SnapshotReceiver {
   // True until the replica has reached the last snapshot that it was offered, even if that transfer
   // has failed.
   [[nodiscard]] bool behind_offered_snapshot() const { return staged_for_ > commit_; }
+  // True once three transfers have failed for lack of space although Deps::make_room had run. That
+  // takes about a minute, in which the node's other groups have freed what they can.
+  [[nodiscard]] bool keeps_lacking_space() const { return space_failures_ >= 3; }
   // Returns the index of the last log entry received so far, or 0 if no snapshot is being received.
   [[nodiscard]] Index received() const { return offer_ && positioned_ ? received_ : Index(); }
 
@@ -190,6 +193,7 @@ class SnapshotReceiver {
   bool stopped_ = false;
   std::uint32_t idle_ticks_ = 0;
   std::uint32_t space_retries_ = 0;
+  std::uint32_t space_failures_ = 0;
   std::shared_ptr<Installing> installing_;
   std::uint64_t installed_ = 0;
   Lifetime lifetime_;
