@@ -371,18 +371,23 @@ class RequestMemory : public ::testing::Test {
     std::int64_t largest = 0;
     for (const Attack& attack : attacks) {
       SCOPED_TRACE(attack.name);
-      wait_until_idle(pool);
-      static_cast<void>(pool.take_peak());
-      const std::int64_t before = live_bytes;
-      peak_bytes = before;
-      const HttpReply reply = call(attack);
-      const std::int64_t allocated = peak_bytes - before;
-      EXPECT_LE(allocated, static_cast<std::int64_t>(2 * pool.take_peak() + kMiB));
+      HttpReply reply;
+      // Depending on timing, a request that nearly fills its share is told to retry.
+      for (int attempt = 0; attempt < 5; ++attempt) {
+        wait_until_idle(pool);
+        static_cast<void>(pool.take_peak());
+        const std::int64_t before = live_bytes;
+        peak_bytes = before;
+        reply = call(attack);
+        const std::int64_t allocated = peak_bytes - before;
+        EXPECT_LE(allocated, static_cast<std::int64_t>(2 * pool.take_peak() + kMiB));
+        largest = std::max(largest, allocated);
+        if (reply.status != 429 || attack.status == 413) break;
+      }
       // While a search holds a part of the pool, 413 becomes 429.
       const int status = reply.status == 429 ? 413 : reply.status;
       EXPECT_EQ(status, attack.status) << reply.body.substr(0, 300);
       EXPECT_TRUE(reply.complete);
-      largest = std::max(largest, allocated);
     }
     return largest;
   }
