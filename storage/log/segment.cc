@@ -189,6 +189,9 @@ Result<std::shared_ptr<const File>> Segment::open() const {
   auto opened = open_segment(directory_, segment_file_name(id_), std::move(cache));
   if (opened) return std::shared_ptr<const File>(std::move(*opened));
   if (opened.error().code() != Errc::kNotFound) return std::unexpected(opened.error());
+  // The remover may have opened and deleted the file since the check above.
+  const MutexLock lock(mutex_);
+  if (file_ != nullptr) return file_;
   return fail(Errc::kCorrupt, fmt::format("{}: a segment of the log is missing", path_));
 }
 
