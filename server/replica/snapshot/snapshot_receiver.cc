@@ -248,9 +248,7 @@ bool SnapshotReceiver::retries(const Error& error) {
       !deps_.log.shards().empty()) {
     room_ = Room::kNeeded;
   }
-  if (++space_retries_ <= kSpaceRetriesMax) return true;
-  if (room_ == Room::kMade) ++space_failures_;
-  return false;
+  return ++space_retries_ <= kSpaceRetriesMax;
 }
 
 void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
@@ -340,6 +338,7 @@ void SnapshotReceiver::verified() {
 }
 
 void SnapshotReceiver::give_up(const Error& why) {
+  if (why.code() == Errc::kNoSpace && room_ == Room::kMade) ++space_failures_;
   deps_.env.report(Severity::kWarn, fmt::format("group {}: cannot receive a snapshot: {}",
                                                 deps_.group.value(), why.describe()));
   offer_.reset();
