@@ -372,7 +372,7 @@ class RequestMemory : public ::testing::Test {
     for (const Attack& attack : attacks) {
       SCOPED_TRACE(attack.name);
       HttpReply reply;
-      // Depending on timing, a request that nearly fills its share is told to retry.
+      // One query nearly fills its share, and may collide with its own searches (docs/limits.md).
       for (int attempt = 0; attempt < 5; ++attempt) {
         wait_until_idle(pool);
         static_cast<void>(pool.take_peak());
@@ -382,7 +382,7 @@ class RequestMemory : public ::testing::Test {
         const std::int64_t allocated = peak_bytes - before;
         EXPECT_LE(allocated, static_cast<std::int64_t>(2 * pool.take_peak() + kMiB));
         largest = std::max(largest, allocated);
-        if (reply.status != 429 || attack.status == 413) break;
+        if (reply.status != 429 || attack.name != "a message in many keys") break;
       }
       // While a search holds a part of the pool, 413 becomes 429.
       const int status = reply.status == 429 ? 413 : reply.status;
