@@ -3,15 +3,11 @@
 // GET /control/rotate replaces the signing key, /control/fail and /control/hang begin an outage,
 // and /control/recover ends it. Each returns how often the keys were fetched.
 
-import { generateKeyPairSync, webcrypto } from "node:crypto";
+import { generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { pathToFileURL } from "node:url";
-
-// Debian 12 has Node.js 18, which lacks these.
-URL.parse ??= (url, base) => (URL.canParse(url, base) ? new URL(url, base) : null);
-globalThis.crypto ??= webcrypto;
 
 const { default: Provider } = await import(
   pathToFileURL(`${process.argv[2]}/node_modules/oidc-provider/lib/index.js`));

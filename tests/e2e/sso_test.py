@@ -2,7 +2,7 @@
 
 The class People needs Node.js and npm's oidc-provider, and is skipped without them:
 
-    npm install --prefix build/oidc --ignore-scripts oidc-provider@9.16.1
+    npm install --prefix build/oidc --ignore-scripts oidc-provider@9.16.1  # 8.8.1 with Node.js 18
 """
 
 import base64
