@@ -217,23 +217,25 @@ void SnapshotSender::tick(const raft::Core& core) {
     if (peer == peers.end() || peer->state != raft::ProgressState::kSnapshot) {
       const bool has_it = transfer.snapshot_file && peer != peers.end() &&
                           peer->match >= transfer.snapshot.id.index;
-      if (has_it) ++sent_;
-      if (has_it) paused_until_[at->first] = pause_end;
+      if (has_it) {
+        ++sent_;
+        paused_until_[at->first] = pause_end;
+      }
       at = transfers_.erase(at);
       continue;
     }
     if (advance_transfer(transfer, core)) {
       ++at;
-    } else {
-      // A follower that was merely down may have a snapshot as soon as it returns.
-      if (transfer.pulled || !transfer.snapshot_file) {
-        // The core retries at once, so only the first of a series of failures is logged.
-        if (std::exchange(paused_until_[at->first], pause_end) <= env_.now().monotonic)
-          report_timeout(transfer);
-      }
-      failed.push_back(transfer.request);
-      at = transfers_.erase(at);
+      continue;
     }
+    // A follower that was merely down may have a snapshot as soon as it returns.
+    if (transfer.pulled || !transfer.snapshot_file) {
+      // The core retries at once, so only the first of a series of failures is logged.
+      if (std::exchange(paused_until_[at->first], pause_end) <= env_.now().monotonic)
+        report_timeout(transfer);
+    }
+    failed.push_back(transfer.request);
+    at = transfers_.erase(at);
   }
   for (const raft::SendSnapshot& each : failed) failed_(each);
 }
