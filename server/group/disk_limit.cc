@@ -177,7 +177,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     plan.protected_bytes += forecast.protected_bytes;
     plan.young_bytes += forecast.young_bytes;
     if (silent) continue;
-    full = full || report.usage.disk_full;
+    full |= report.usage.disk_full;
     about_to_be_freed += report.usage.compressible_bytes + forecast.accounts.reclaimable;
     for (const auto& step : forecast.steps) steps.emplace_back(step, group);
   }
@@ -190,8 +190,12 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   // retries, so the disk must stay full for a while.
   if (full && about_to_be_freed == 0) plan.full_since = plan_.full_since.value_or(now);
   plan.stuck = plan.full_since && now >= *plan.full_since + kWarningDelay;
-  const std::uint64_t exempt = plan.stuck ? 0 : exempt_part(std::min(overhead, plan.accounts.live));
-  const std::uint64_t room = plan.stuck ? 0 : room_above_limit(size_) - exempt;
+  std::uint64_t exempt = 0;
+  std::uint64_t room = 0;
+  if (!plan.stuck) {
+    exempt = exempt_part(std::min(overhead, plan.accounts.live));
+    room = room_above_limit(size_) - exempt;
+  }
   plan.unfitting_bytes = temporary - std::min(temporary, room);
   std::uint64_t expected = plan.accounts.live + plan.unfitting_bytes - exempt;
   if (expected <= size_.limit) return plan;
