@@ -38,20 +38,20 @@ std::string full_nodes_text(const std::vector<std::uint32_t>& nodes) {
 
 void FollowerSpace::observe(ReplicaId from, std::optional<std::uint64_t> space_left) {
   if (space_left && core_.role() == raft::Role::kLeader) {
-    space_left_[from] = *space_left;
+    full_[from].space_left = *space_left;
   } else {
-    space_left_.erase(from);
+    full_.erase(from);
   }
 }
 
 std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes) const {
-  if (space_left_.empty()) return {};
+  if (full_.empty()) return {};
   std::vector<std::uint32_t> full;
   std::vector<ReplicaId> storing = {core_.self()};
   for (const raft::PeerStatus& peer : core_.peers()) {
     if (!peer.recently_active || !core_.membership().is_voter(peer.replica)) continue;
-    const auto left = space_left_.find(peer.replica);
-    if (left != space_left_.end() && left->second < bytes) {
+    const auto left = full_.find(peer.replica);
+    if (left != full_.end() && left->second.space_left < bytes) {
       full.push_back(peer.replica.node.value());
     } else if (peer.state != raft::ProgressState::kSnapshot) {
       storing.push_back(peer.replica);
@@ -62,7 +62,7 @@ std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes) co
 }
 
 std::optional<Error> FollowerSpace::refusal(std::size_t bytes) const {
-  if (space_left_.empty()) return std::nullopt;
+  if (full_.empty()) return std::nullopt;
   // A report may predate all uncommitted entries. They count twice, because the core assumes less
   // overhead for each entry than the log does.
   const auto nodes = blocking_nodes(bytes + 2 * core_.load().uncommitted_bytes);
@@ -82,7 +82,27 @@ bool FollowerSpace::others_can_elect() const {
   return form_quorum(core_, active);
 }
 
+bool FollowerSpace::is_stuck(ReplicaId follower) const {
+  const auto found = full_.find(follower);
+  return found != full_.end() && found->second.idle_ticks >= kStuckTimeouts * election_ticks_;
+}
+
+void FollowerSpace::count_idle_ticks() {
+  if (full_.empty()) return;
+  for (const raft::PeerStatus& peer : core_.peers()) {
+    const auto found = full_.find(peer.replica);
+    if (found == full_.end()) continue;
+    FullFollower& follower = found->second;
+    // After a failed snapshot, entries get another turn, because they can use any space at all.
+    const bool idle = std::exchange(follower.match, peer.match) == peer.match &&
+                      peer.match < core_.commit() && peer.recently_active &&
+                      peer.state != raft::ProgressState::kSnapshot;
+    follower.idle_ticks = idle ? follower.idle_ticks + 1 : 0;
+  }
+}
+
 void FollowerSpace::tick(bool own_disk_full) {
+  count_idle_ticks();
   const bool advanced = std::exchange(commit_, core_.commit()) != core_.commit();
   if (suspended_ticks_left_ > 0) {
     suspended_ticks_left_ = advanced ? 0 : suspended_ticks_left_ - 1;

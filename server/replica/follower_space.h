@@ -21,6 +21,9 @@ namespace lignum::server {
 // room for it. This class lets the leader refuse such a batch. If it was accepted before the
 // followers knew that their disks were full, the leader steps down, and its successor discards it.
 //
+// If a quorum does store the batch, it blocks the trims only on the full follower. That follower is
+// offered a snapshot, whose state tells it what it may free.
+//
 // Part of a replica; called on its reactor. The references must outlive this object.
 class FollowerSpace {
  public:
@@ -29,6 +32,8 @@ class FollowerSpace {
   // It then does not campaign until an entry commits, or for this many. That leaves time for a
   // successor with the same entries to step down too.
   static constexpr raft::Ticks kSuspendedTimeouts = 20;
+  // A full follower is stuck after this many election timeouts without progress.
+  static constexpr raft::Ticks kStuckTimeouts = 20;
 
   FollowerSpace(GroupId group, Env& env, raft::Core& core, raft::Ticks election_ticks)
       : group_(group), env_(env), core_(core), election_ticks_(election_ticks) {}
@@ -36,7 +41,10 @@ class FollowerSpace {
   // Records the PeerMessage::space_left of a Raft message.
   void observe(ReplicaId from, std::optional<std::uint64_t> space_left);
   // Forgets all reports. Called when the replica's role changes.
-  void clear() { space_left_.clear(); }
+  void clear() { full_.clear(); }
+  [[nodiscard]] bool is_full(ReplicaId follower) const { return full_.contains(follower); }
+  // True if the follower's full disk keeps it from storing committed entries.
+  [[nodiscard]] bool is_stuck(ReplicaId follower) const;
   // Returns kNoSpace, naming the nodes, if full disks would keep a quorum from storing an entry of
   // `bytes` after the uncommitted ones.
   [[nodiscard]] std::optional<Error> refusal(std::size_t bytes) const;
@@ -44,6 +52,14 @@ class FollowerSpace {
   void tick(bool own_disk_full);
 
  private:
+  struct FullFollower {
+    std::uint64_t space_left = 0;
+    // Its match index, and for how long replication has failed to bring that nearer to the commit.
+    Index match{};
+    raft::Ticks idle_ticks = 0;
+  };
+
+  void count_idle_ticks();
   // Returns the nodes of the voters that lack space for `bytes`, or none if the remaining voters
   // can commit without them.
   [[nodiscard]] std::vector<std::uint32_t> blocking_nodes(std::uint64_t bytes) const;
@@ -53,8 +69,7 @@ class FollowerSpace {
   Env& env_;
   raft::Core& core_;
   const raft::Ticks election_ticks_;
-  // Contains only the followers whose disks are full.
-  std::map<ReplicaId, std::uint64_t> space_left_;
+  std::map<ReplicaId, FullFollower> full_;
   // The commit index at the previous tick.
   Index commit_;
   raft::Ticks blocked_ticks_ = 0;

@@ -164,6 +164,7 @@ void Replica::make_room(const StatePairs& pairs, Index at) {
                   "records that were {} up to entry {}",
                   group_.value(), last_resort ? "deleted or compacted" : "deleted", at.value()));
   log_->set_future_starts(*starts, at);
+  future_starts_time_ = last_resort && at >= read_index_ ? read_index_time_ : std::nullopt;
   housekeeper_.make_room(at);
 }
 
@@ -214,18 +215,27 @@ void Replica::execute(raft::Output& output) {
   if (output.persist) stage(std::move(*output.persist));
   if (!corruption_.empty()) return;
   for (const raft::Fetch& fetch : output.fetch) {
-    if (sender_.takes_over(fetch)) {
+    if (follower_space_.is_stuck(fetch.to) || sender_.takes_over(fetch)) {
       core_.on_fetch_failed(fetch);
     } else {
       catch_up_.fetch(fetch);
     }
   }
   for (const raft::SendSnapshot& each : output.send_snapshot) {
-    if (buggify(Buggify::kServerFreshSnapshotFile)) housekeeper_.checkpoint();
+    // A full follower needs the latest trims.
+    if (buggify(Buggify::kServerFreshSnapshotFile) || follower_space_.is_full(each.to))
+      housekeeper_.checkpoint();
     sender_.want(each);
   }
   for (raft::Message& message : output.send_now) send_or_defer(std::move(message));
-  for (const raft::ReadState& read : output.reads) reads_.on_read_ready(read, applied_.id.index);
+  for (const raft::ReadState& read : output.reads) {
+    // An index from during a transfer would only be newer than the snapshot.
+    if (read.index && !receiver_.receiving()) {
+      read_index_ = *read.index;
+      read_index_time_ = env_.now().monotonic;
+    }
+    reads_.on_read_ready(read, applied_.id.index);
+  }
 }
 
 void Replica::stage(raft::PersistOp operation) {

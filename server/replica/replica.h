@@ -333,8 +333,13 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] bool awaits_snapshot() const {
     return receiver_.receiving() || receiver_.installing();
   }
-  // See SnapshotReceiver::behind_offered_snapshot().
-  [[nodiscard]] bool behind_offered_snapshot() const { return receiver_.behind_offered_snapshot(); }
+  // When a ReadIndex last showed that the group can commit, even if this replica lags.
+  [[nodiscard]] std::optional<MonotonicTime> read_index_time() const { return read_index_time_; }
+  // For a follower that keeps lacking the space for a snapshot: the time up to which its log knows
+  // of all deletions, although it has not applied them. Otherwise nullopt.
+  [[nodiscard]] std::optional<MonotonicTime> future_starts_time() const {
+    return receiver_.keeps_lacking_space() ? future_starts_time_ : std::nullopt;
+  }
 
   // A checkpoint starts after this much log was applied since the last one. The guaranteed bound on
   // the log without a checkpoint is twice that (invariant D1), which leaves headroom for entries
@@ -467,6 +472,10 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   LogScrubber scrubber_;
   Waiters waiters_;
   ReadWaiters reads_;
+  // The result of the last ReadIndex.
+  Index read_index_;
+  std::optional<MonotonicTime> read_index_time_;
+  std::optional<MonotonicTime> future_starts_time_;
 
   // The newest term in which this replica led. Entries of that term are its own.
   std::optional<Term> led_;

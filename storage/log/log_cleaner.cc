@@ -643,11 +643,15 @@ Log::Usage LogCleaner::usage() const {
 
 LogCleaner::LiveBytes LogCleaner::classify(const Segment& segment,
                                            const EvictableUntil& evictable_until) const {
+  const auto dead_below = [&segment](const Starts& starts, ShardKey shard) -> std::uint64_t {
+    const auto start = starts.find(shard);
+    return start == starts.end() ? 0 : segment.bytes_below(shard, start->second).most;
+  };
   LiveBytes live;
   for (const auto& [shard, summary] : segment.shards()) {
-    std::uint64_t bytes = summary.bytes;
-    const auto start = starts_.find(shard);
-    if (start != starts_.end()) bytes -= segment.bytes_below(shard, start->second).most;
+    std::uint64_t dead = dead_below(starts_, shard);
+    if (future_starts_) dead = std::max(dead, dead_below(*future_starts_, shard));
+    const std::uint64_t bytes = summary.bytes - dead;
     if (bytes == 0) continue;
     const auto until = evictable_until(shard);
     if (!until) {

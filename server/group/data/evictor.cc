@@ -80,12 +80,13 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
       .compressible_bytes = replica.log().compressible_bytes(replica.applied().index),
       .disk_full = error && error->code() == Errc::kNoSpace,
       .job_error = std::string(deps_.maintenance.last_error(now.monotonic))};
-  // A follower with a full disk may be unable to catch up without an eviction. But if it needs a
-  // snapshot, much of its log may have been deleted long ago.
-  const bool counts_despite_lag = usage.disk_full && !replica.behind_offered_snapshot();
-  if (!report_usage(usage, now.monotonic)) {
+  const bool above_limit = report_usage(usage, now.monotonic);
+  const bool lags = above_limit && (!starts_known || may_lag(now.monotonic));
+  if (!lags || !starts_known || !usage.disk_full || full_since_ == MonotonicTime())
+    full_since_ = now.monotonic;
+  if (!above_limit) {
     next_forecast_ = MonotonicTime();
-  } else if (!starts_known || (!counts_despite_lag && may_lag(now.monotonic))) {
+  } else if (lags && !counts_despite_lag(now.monotonic)) {
     // Until the log knows of past trims, it would count deleted records as live.
     next_forecast_ = MonotonicTime();
     deps_.limit.report_lag(replica.group(), now.monotonic);
@@ -115,6 +116,18 @@ bool Evictor::may_lag(MonotonicTime now) {
                                }));
   }
   return now >= current_until_;
+}
+
+// Without an eviction, a replica with a full disk may never catch up.
+bool Evictor::counts_despite_lag(MonotonicTime now) const {
+  // The groups of a node learn their starts at different times, but must count together.
+  constexpr Duration kStartsValidity = 2 * kMinute;
+  constexpr Duration kStallMax = 30 * kSecond;
+  const auto learned = deps_.replica.future_starts_time();
+  if (learned && now < *learned + kStartsValidity) return true;
+  // A new leader answers no ReadIndex while full disks keep it from committing an entry.
+  const MonotonicTime answered = deps_.replica.read_index_time().value_or(full_since_);
+  return now >= std::max(full_since_, answered) + kStallMax;
 }
 
 void Evictor::update_forecast(const Now& now) {

@@ -120,6 +120,18 @@ class EvictionTest : public ::testing::Test {
       advance(kMillisecond);
     }
   }
+  // Leaves a follower no room for another segment, and returns its node.
+  std::size_t fill_follower(GroupId group = kGroup) {
+    advance(kRound);
+    const std::size_t node = (leader(group) + 1) % 3;
+    const auto& disk = cluster->cell(node).disk;
+    disk->set_capacity(disk->used_bytes() + store.free_bytes_min / 4);
+    return node;
+  }
+  bool caught_up(std::size_t node) {
+    return cluster->status_of(node, kGroup).log_last ==
+           cluster->status_of(leader(), kGroup).log_last;
+  }
   // Appends to the two streams in turn, so that they share every segment.
   void interleave(const std::string& name, int records, const std::string& other, int others) {
     for (int i = 0; i < 1200; i += records + others) {
@@ -549,10 +561,7 @@ TEST_F(EvictionTest, FullFollowerEvictsNothingBetweenTwoSnapshotAttempts) {
   const std::uint32_t shard = route("app").shards.at(0) == behind ? 1 : 0;
   append("orders", 250);
   append("app", 200, shard);
-  advance(kRound);
-  const std::size_t full = (leader(behind) + 1) % 3;
-  const auto& disk = cluster->cell(full).disk;
-  disk->set_capacity(disk->used_bytes() + store.free_bytes_min / 4);
+  const std::size_t full = fill_follower(behind);
   // The first transfer times out, and no later offer arrives.
   bool begun = false;
   cluster->on_deliver([&begun](const net::PeerMessage& message) {
@@ -570,6 +579,43 @@ TEST_F(EvictionTest, FullFollowerEvictsNothingBetweenTwoSnapshotAttempts) {
   EXPECT_GT(used(full), kLimit);
   EXPECT_EQ(start("app", shard), 0U);
   cluster->on_deliver(nullptr);
+}
+
+// The leader still has every entry that the follower lacks, and the trim is the last of them.
+TEST_F(EvictionTest, FullFollowerLearnsOfATrimThatItCannotStore) {
+  store.free_bytes_min = kSegment;
+  serve(3);
+  create("app", 0);
+  create("orders", kNever);
+  append("app", 100);
+  append("orders", 350);
+  append("app", 30);
+  const std::size_t full = fill_follower();
+  append("app", 100);
+  trim("orders", 350);
+  set_limit(kLimit, full);
+  advance(kSecond);
+  ASSERT_GT(used(full), kLimit);
+  ASSERT_FALSE(caught_up(full));
+  advance(kMinute);
+  EXPECT_TRUE(caught_up(full));
+  EXPECT_EQ(start("app"), 0U);
+}
+
+TEST_F(EvictionTest, FullFollowerWithTooManyLiveRecordsEvictsAndCatchesUp) {
+  store.free_bytes_min = kSegment;
+  serve(3);
+  create("app", 0);
+  append("app", 600);
+  const std::size_t full = fill_follower();
+  append("app", 100);
+  set_limit(kLimit, full);
+  advance(kRound);
+  ASSERT_FALSE(caught_up(full));
+  EXPECT_EQ(start("app"), 0U);
+  advance(5 * kMinute);
+  EXPECT_TRUE(caught_up(full));
+  expect_near_limit(full);
 }
 
 TEST_F(EvictionTest, LogThatAwaitsEntriesEvictsNothingFromOtherGroups) {
