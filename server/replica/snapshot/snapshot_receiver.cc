@@ -238,16 +238,25 @@ void SnapshotReceiver::on_snapshot_file(const net::SnapshotFileChunk& chunk) {
 
 bool SnapshotReceiver::retries(const Error& error) {
   if (error.code() == Errc::kOverloaded) return !staged_->log->broken();
-  // A write to the snapshot file may have been partial.
-  if (error.code() != Errc::kNoSpace || staged_->log->broken() || staged_->snapshot_file)
-    return false;
-  // Compressing the unfinished segment may free enough.
-  staged_->log->close_segment();
+  if (error.code() != Errc::kNoSpace) return false;
+  storage::StagedLog& stage = *staged_->log;
   // Version 1.0 would take the freed records for corruption, so this waits for the finalization.
-  if (room_ == Room::kEnough && deps_.feature_level() >= kColumnSnapshotsLevel &&
-      !deps_.log.shards().empty()) {
-    room_ = Room::kNeeded;
+  const bool can_make_room = room_ == Room::kEnough &&
+                             deps_.feature_level() >= kColumnSnapshotsLevel &&
+                             !deps_.log.shards().empty();
+  // The snapshot file that make_room() needs may fit once the staged log is gone.
+  const bool stage_in_the_way = room_ == Room::kNeeded && stage.position() != stage.after();
+  if (stage.broken() || staged_->snapshot_file || stage_in_the_way) {
+    // Unlike a refused reservation, a failed write may have been partial and cannot be repeated.
+    // The next offer would fail in the same way, so this one starts over with the snapshot file.
+    if (!can_make_room && !stage_in_the_way) return false;
+    positioned_ = false;
+    drop_all();
+  } else {
+    // Compressing the unfinished segment may free enough.
+    stage.close_segment();
   }
+  if (can_make_room) room_ = Room::kNeeded;
   return ++space_retries_ <= kSpaceRetriesMax;
 }
 

@@ -141,6 +141,11 @@ class SnapshotScenario {
     }
     return count;
   }
+  // Counts the lines with `text` that the node `away` has logged.
+  std::ptrdiff_t follower_reports(std::string_view text) {
+    return std::ranges::count_if(cluster.node(away).world.reports,
+                                 [&](const std::string& line) { return line.contains(text); });
+  }
   bool converged(GroupId group) {
     const auto leads = cluster.leader(group);
     if (!leads) return false;
@@ -467,6 +472,21 @@ TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
+// Under a quota, for example, a write can fail although its reservation was granted.
+TEST(SnapshotTest, FollowerMakesRoomAfterAFailedWrite) {
+  SnapshotScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.prepare());
+  ASSERT_TRUE(trial.cluster.start(trial.away));
+  jepsen::SimDisk& disk = *trial.cluster.cell(trial.away).disk;
+  disk.fail({.op = jepsen::DiskOp::kWrite,
+             .error = Errc::kNoSpace,
+             .span = jepsen::FaultSpan::kUntilCleared,
+             .path_part = ".plain"});
+  ASSERT_TRUE(trial.cluster.wait([&] { return trial.follower_reports("first freeing") > 0; }));
+  disk.clear_faults();
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
 TEST(SnapshotTest, LeaderFreesTrimmedRecordsDuringATransfer) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
@@ -778,11 +798,7 @@ TEST(SnapshotTest, DoesNotInstallInvalidSnapshot) {
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
     EXPECT_TRUE(struck);
     EXPECT_EQ(trial.sent(), 1U);
-    std::uint64_t refused = 0;
-    for (const std::string& each : trial.cluster.node(trial.away).world.reports) {
-      if (each.find("cannot receive a snapshot") != std::string::npos) ++refused;
-    }
-    EXPECT_EQ(refused, 1U);
+    EXPECT_EQ(trial.follower_reports("cannot receive a snapshot"), 1);
   }
 }
 
