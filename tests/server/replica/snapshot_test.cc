@@ -513,23 +513,26 @@ TEST(SnapshotTest, LeaderFreesTrimmedRecordsDuringATransfer) {
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
-// A follower needs a snapshot with a compacted stream, in which each record has its own key.
+// A follower needs a snapshot with a compacted stream of kKeys records.
 struct CompactionScenario : SnapshotScenario {
   static constexpr std::uint64_t kKeys = 40;
 
-  void prepare_table() {
-    ASSERT_NO_FATAL_FAILURE(prepare());
+  void create_table() {
     wire::Request create = create_request("table");
     create.mutable_create_stream()->set_shards(1);
     encode_config(ConfigChanges{{"cleanup.policy", "compact"}, {"segment.bytes", "20000"}},
                   *create.mutable_create_stream()->mutable_config());
     table = cluster.make_stream(create, kData).value_or(0);
     cluster.advance(5 * kSecond);
+  }
+  void prepare_table() {
+    ASSERT_NO_FATAL_FAILURE(prepare());
+    create_table();
     for (std::uint64_t key = 0; key < kKeys; ++key) ASSERT_TRUE(put(std::to_string(key)));
     advance_snapshot_file(*this);
   }
-  bool put(const std::string& key) {
-    const std::vector<std::byte> value(9000);
+  bool put(const std::string& key, std::size_t bytes = 9000) {
+    const std::vector<std::byte> value(bytes);
     BatchBuilder builder;
     EXPECT_TRUE(
         builder.add({.key = std::as_bytes(std::span(key)), .value = Bytes(value), .headers = {}}));
@@ -597,6 +600,35 @@ TEST(SnapshotTest, CompactionDuringATransferLosesNoKey) {
   cluster.advance(25 * kSecond);
   EXPECT_EQ(cluster.status_of(trial.leader, kData).usage.wasteful_segments, 0U);
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
+TEST(SnapshotTest, FollowerFreesCompactedRecordsOnlyAfterThreeFailedTransfers) {
+  CompactionScenario trial;
+  SimCluster& cluster = trial.cluster;
+  ASSERT_NO_FATAL_FAILURE(trial.serve());
+  trial.create_table();
+  // The originals take 20 segments, and their copy is a single record.
+  for (std::uint64_t i = 0; i < CompactionScenario::kKeys; ++i)
+    ASSERT_TRUE(trial.put("key", 25'000));
+  cluster.advance(kSecond);
+  const Index had = cluster.status_of(trial.away, kData).log_last;
+  ASSERT_TRUE(cluster.stop(trial.away));
+  ASSERT_NO_FATAL_FAILURE(trial.fill(20));
+  ASSERT_NO_FATAL_FAILURE(trial.trim(0, 18));
+  ASSERT_NO_FATAL_FAILURE(advance_snapshot_file(trial));
+  ASSERT_TRUE(trial.compact());
+  ASSERT_NO_FATAL_FAILURE(trial.let_clean(had));
+  // With the work space, the disk is six segments short of staging anything.
+  jepsen::SimDisk& disk = *cluster.cell(trial.away).disk;
+  disk.set_capacity(disk.used_bytes() + 2 * storage::SpaceOptions().free_bytes_min - 4 * kSegment);
+  ASSERT_TRUE(cluster.start(trial.away));
+  for (int failures = 1; failures <= 3; ++failures) {
+    ASSERT_TRUE(cluster.wait(
+        [&] { return trial.follower_reports("cannot receive a snapshot") == failures; }));
+    EXPECT_EQ(trial.originals(trial.away), CompactionScenario::kKeys);
+  }
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+  EXPECT_EQ(trial.follower_reports("deleted or compacted"), 1);
 }
 
 // A follower has missed many segments, which the others have compressed but not cleaned.
