@@ -382,7 +382,11 @@ void SnapshotReceiver::tick(Index commit) {
   if (!behind_offered_snapshot()) space_failures_ = 0;
   if (stopped_ || installing()) return;
   if (busy_) {
-    if (offer_ && ++idle_ticks_ % kRetryTicks == 0) pull_nothing();
+    // The leader keeps its log after the snapshot, and the originals of compactions, for as long as
+    // it gets pulls. A hung disk here must not fill the leader's, so they end after five minutes.
+    // The staged log is kept for a later offer.
+    constexpr std::uint32_t kBusyTicksMax = 6000;
+    if (offer_ && idle_ticks_ < kBusyTicksMax && ++idle_ticks_ % kRetryTicks == 0) pull_nothing();
     return;
   }
   if (!offer_) {

@@ -631,6 +631,23 @@ TEST(SnapshotTest, FollowerFreesCompactedRecordsOnlyAfterThreeFailedTransfers) {
   EXPECT_EQ(trial.follower_reports("deleted or compacted"), 1);
 }
 
+TEST(SnapshotTest, HungReceiverDoesNotPinTheLeadersLogForever) {
+  CompactionScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.prepare_table());
+  SimCluster& cluster = trial.cluster;
+  ASSERT_TRUE(cluster.start(trial.away));
+  testing::ManualWorld& world = cluster.node(trial.away).world;
+  world.slow(Pool::kBackground, kHour);
+  cluster.advance(5 * kSecond);
+  ASSERT_TRUE(trial.compact());
+  cluster.advance(kMinute);
+  EXPECT_EQ(trial.originals(trial.leader), CompactionScenario::kKeys);
+  cluster.advance(5 * kMinute);
+  EXPECT_LT(trial.originals(trial.leader), CompactionScenario::kKeys / 2);
+  world.slow(Pool::kBackground, Duration::zero());
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+}
+
 // A follower has missed many segments, which the others have compressed but not cleaned.
 struct ColumnScenario : SnapshotScenario {
   explicit ColumnScenario(FeatureLevel level = kColumnSnapshotsLevel) : SnapshotScenario(0, true) {
