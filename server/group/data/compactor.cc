@@ -55,6 +55,25 @@ std::optional<CompactionConfig> config_to_compact(const net::RoutingTable& table
   return compaction_config(*stream);
 }
 
+// Reports each moved shard of a compacted stream whose open section is in this group. The seal and
+// the change of the policy are committed by different groups, so the check before that change
+// cannot rule this state out. It loses no record, but only the operator can end the shard's growth.
+void report_moved_shards(const Compactor::Deps& deps) {
+  const auto table = deps.router.table();
+  if (table == nullptr) return;
+  for (const auto& [key, shard] : deps.state.shards()) {
+    if (net::is_compacted_log(key) || net::section_of(key) == 0 || shard.successor) continue;
+    const net::StreamRoute* const stream = table->find(key.stream);
+    if (stream == nullptr || !compaction_config(*stream)) continue;
+    ++deps.router.compactions().totals().failed;
+    deps.env.report(Severity::kWarn,
+                    fmt::format("cannot compact {}/{}: the shard has moved between groups, so it "
+                                "keeps all records. Copy the stream to a new compacted stream, and "
+                                "delete the old one",
+                                stream->name, net::shard_of(key).shard.value()));
+  }
+}
+
 const CompactedRange* range_in_progress(const Shard* shard) {
   if (shard == nullptr || !shard->compaction || !shard->compaction->next) return nullptr;
   return &*shard->compaction->next;
@@ -90,7 +109,10 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
   }
   if (now.monotonic >= next_tick_) {
     // The group's timer may come a little early.
-    next_tick_ = now.monotonic + kSecond * 9 / 10;
+    const MonotonicTime tick = std::exchange(next_tick_, now.monotonic + kSecond * 9 / 10);
+    const bool new_minute =
+        tick.time_since_epoch() / kMinute != next_tick_.time_since_epoch() / kMinute;
+    if (new_minute) report_moved_shards(deps_);
     if (!checking_) check_shards();
   }
   if (now.monotonic >= paused_until_) end_compactions();

@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
+#include "server/group/meta/meta_group.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
 #include "storage/format/compression.h"
@@ -103,6 +104,37 @@ TEST_F(CompactorTest, StreamCannotBecomeCompactedWhileAWithdrawnMoveCompletes) {
   ASSERT_TRUE(ask(move_request("table", 0, first)).response.shards().move().withdrawn());
   EXPECT_THAT(ask(compact_request()).response.failure().message(),
               ::testing::HasSubstr("shard 0 is moving"));
+}
+
+TEST_F(CompactorTest, MovedShardOfACompactedStreamKeepsItsRecordsAndIsReported) {
+  auto& router = cluster.node(0).host().router();
+  const GroupId first = router.table()->find("table")->shards.at(0);
+  update_for(2);
+  clients->loses = [](const wire::Request& request) { return request.group() == 0; };
+  ASSERT_EQ(code_of(ask(move_request("table", 0, GroupId(3 - first.value())))),
+            Errc::kUnknownOutcome);
+  ASSERT_TRUE(ask(move_request("table", 0, first)).response.shards().move().withdrawn());
+  // This is a change whose check for seals ended before the move began.
+  router.on_meta([deadline = router.now().monotonic + kSecond](MetaGroup& meta) {
+    meta.change_stream(
+        {.name = "table",
+         .retention_ms = std::nullopt,
+         .retention_bytes = std::nullopt,
+         .deadline = deadline,
+         .config = {{"cleanup.policy", "compact"}, {"max.compaction.lag.ms", "30000"}}},
+        [](const auto& changed) { EXPECT_TRUE(changed.has_value()); });
+  });
+  clients->advance(kSecond);
+  clients->loses = [](const wire::Request&) { return false; };
+  clients->advance(5 * kSecond);
+
+  EXPECT_EQ(update_for(70), 0U);
+  EXPECT_GE(ask(read_request(stream, 0, 0)).response.read().batches_size(), 2);
+  // The report is repeated only once a minute.
+  const std::uint64_t failed = router.compactions().totals().failed;
+  EXPECT_TRUE(failed == 1 || failed == 2) << failed;
+  EXPECT_THAT(cluster.node(0).world.reports,
+              ::testing::Contains(::testing::HasSubstr("table/0: the shard has moved")));
 }
 
 class ReplicatedCompactorTest : public CompactorTest {
