@@ -88,7 +88,8 @@ bool FollowerSpace::is_stuck(ReplicaId follower) const {
 }
 
 void FollowerSpace::count_idle_ticks() {
-  if (full_.empty()) return;
+  // Group 0 has no records that a snapshot could help to free.
+  if (full_.empty() || group_ == kMetaGroup) return;
   for (const raft::PeerStatus& peer : core_.peers()) {
     const auto found = full_.find(peer.replica);
     if (found == full_.end()) continue;

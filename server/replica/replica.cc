@@ -164,7 +164,9 @@ void Replica::make_room(const StatePairs& pairs, Index at) {
                   "records that were {} up to entry {}",
                   group_.value(), last_resort ? "deleted or compacted" : "deleted", at.value()));
   log_->set_future_starts(*starts, at);
-  future_starts_time_ = last_resort && at >= read_index_ ? read_index_time_ : std::nullopt;
+  future_starts_time_.reset();
+  if (last_resort && commit_sample_ && at >= commit_sample_->index)
+    future_starts_time_ = commit_sample_->at;
   housekeeper_.make_room(at);
 }
 
@@ -222,20 +224,25 @@ void Replica::execute(raft::Output& output) {
     }
   }
   for (const raft::SendSnapshot& each : output.send_snapshot) {
+    if (buggify(Buggify::kServerFreshSnapshotFile)) housekeeper_.checkpoint();
     // A full follower needs the latest trims.
-    if (buggify(Buggify::kServerFreshSnapshotFile) || follower_space_.is_full(each.to))
-      housekeeper_.checkpoint();
-    sender_.want(each);
+    sender_.want(each, follower_space_.is_full(each.to) ? applied_.id.index : Index());
   }
   for (raft::Message& message : output.send_now) send_or_defer(std::move(message));
   for (const raft::ReadState& read : output.reads) {
-    // An index from during a transfer would only be newer than the snapshot.
-    if (read.index && !receiver_.receiving()) {
-      read_index_ = *read.index;
-      read_index_time_ = env_.now().monotonic;
-    }
+    if (read.index) note_read_index(*read.index);
     reads_.on_read_ready(read, applied_.id.index);
   }
+}
+
+void Replica::note_read_index(Index index) {
+  // The sample is compared with a snapshot that is offered later. In a busy group, the very latest
+  // index would always be newer than that.
+  constexpr Duration kSampleInterval = 10 * kSecond;
+  const MonotonicTime now = env_.now().monotonic;
+  read_index_time_ = now;
+  if (!receiver_.receiving() && (!commit_sample_ || now >= commit_sample_->at + kSampleInterval))
+    commit_sample_ = {.index = index, .at = now};
 }
 
 void Replica::stage(raft::PersistOp operation) {

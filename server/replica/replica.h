@@ -338,7 +338,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // For a follower that keeps lacking the space for a snapshot: the time up to which its log knows
   // of all deletions, although it has not applied them. Otherwise nullopt.
   [[nodiscard]] std::optional<MonotonicTime> future_starts_time() const {
-    return receiver_.keeps_lacking_space() ? future_starts_time_ : std::nullopt;
+    return receiver_.keeps_lacking_space() && !receiver_.installing() ? future_starts_time_
+                                                                      : std::nullopt;
   }
 
   // A checkpoint starts after this much log was applied since the last one. The guaranteed bound on
@@ -405,6 +406,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void on_snapshot_ready(const net::SnapshotOffer& offer);
   // Frees the records that the committed state `pairs`, at index `at`, no longer has.
   void make_room(const StatePairs& pairs, Index at);
+  void note_read_index(Index index);
 
   void on_timer();
   // All groups of a node tick at the same moments, so that their messages to another node leave in
@@ -472,8 +474,12 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   LogScrubber scrubber_;
   Waiters waiters_;
   ReadWaiters reads_;
-  // The result of the last ReadIndex.
-  Index read_index_;
+  // The group's commit index at some time, according to a ReadIndex.
+  struct CommitSample {
+    Index index;
+    MonotonicTime at;
+  };
+  std::optional<CommitSample> commit_sample_;
   std::optional<MonotonicTime> read_index_time_;
   std::optional<MonotonicTime> future_starts_time_;
 

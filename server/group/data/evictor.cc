@@ -81,12 +81,11 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
       .disk_full = error && error->code() == Errc::kNoSpace,
       .job_error = std::string(deps_.maintenance.last_error(now.monotonic))};
   const bool above_limit = report_usage(usage, now.monotonic);
-  const bool lags = above_limit && (!starts_known || may_lag(now.monotonic));
-  if (!lags || !starts_known || !usage.disk_full || full_since_ == MonotonicTime())
-    full_since_ = now.monotonic;
+  const bool lags = above_limit && (may_lag(now.monotonic) || !starts_known);
+  if (!lags || !usage.disk_full || full_since_ == MonotonicTime()) full_since_ = now.monotonic;
   if (!above_limit) {
     next_forecast_ = MonotonicTime();
-  } else if (lags && !counts_despite_lag(now.monotonic)) {
+  } else if (lags && !counts_despite_lag(now.monotonic, starts_known)) {
     // Until the log knows of past trims, it would count deleted records as live.
     next_forecast_ = MonotonicTime();
     deps_.limit.report_lag(replica.group(), now.monotonic);
@@ -119,7 +118,7 @@ bool Evictor::may_lag(MonotonicTime now) {
 }
 
 // Without an eviction, a replica with a full disk may never catch up.
-bool Evictor::counts_despite_lag(MonotonicTime now) const {
+bool Evictor::counts_despite_lag(MonotonicTime now, bool starts_known) const {
   // The groups of a node learn their starts at different times, but must count together.
   constexpr Duration kStartsValidity = 2 * kMinute;
   constexpr Duration kStallMax = 30 * kSecond;
@@ -127,7 +126,7 @@ bool Evictor::counts_despite_lag(MonotonicTime now) const {
   if (learned && now < *learned + kStartsValidity) return true;
   // A new leader answers no ReadIndex while full disks keep it from committing an entry.
   const MonotonicTime answered = deps_.replica.read_index_time().value_or(full_since_);
-  return now >= std::max(full_since_, answered) + kStallMax;
+  return starts_known && now >= std::max(full_since_, answered) + kStallMax;
 }
 
 void Evictor::update_forecast(const Now& now) {

@@ -101,7 +101,7 @@ class Evictor {
   void continue_pass(MonotonicTime now);
   // True for a follower that has not recently been found to have applied all that is committed.
   [[nodiscard]] bool may_lag(MonotonicTime now);
-  [[nodiscard]] bool counts_despite_lag(MonotonicTime now) const;
+  [[nodiscard]] bool counts_despite_lag(MonotonicTime now, bool starts_known) const;
   // Trims the next shards of the pass. The routing table must be current.
   void trim_shards();
   void load_footer(storage::FooterSet footers);
@@ -126,7 +126,7 @@ class Evictor {
   MonotonicTime leader_seen_at_;
   MonotonicTime current_until_;
   bool confirming_ = false;
-  // Since when may_lag() has been true while the disk was full.
+  // Since when the replica has both lagged and had a full disk.
   MonotonicTime full_since_;
   // The last trim that this replica has proposed.
   LogId last_trim_;

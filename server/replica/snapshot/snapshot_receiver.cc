@@ -379,13 +379,13 @@ void SnapshotReceiver::drop_log() {
 
 void SnapshotReceiver::tick(Index commit) {
   commit_ = commit;
-  if (!behind_offered_snapshot()) space_failures_ = 0;
+  if (staged_for_ <= commit) space_failures_ = 0;
   if (stopped_ || installing()) return;
   if (busy_) {
     // The leader keeps its log after the snapshot, and the originals of compactions, for as long as
     // it gets pulls. A hung disk here must not fill the leader's, so they end after five minutes.
     // The staged log is kept for a later offer.
-    constexpr std::uint32_t kBusyTicksMax = 6000;
+    constexpr std::uint32_t kBusyTicksMax = 1500;
     if (offer_ && idle_ticks_ < kBusyTicksMax && ++idle_ticks_ % kRetryTicks == 0) pull_nothing();
     return;
   }

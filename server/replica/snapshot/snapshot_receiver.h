@@ -58,7 +58,7 @@ using StatePairs = std::vector<std::pair<std::string, std::string>>;
 // the replica can remove the records that were deleted while it was away (Deps::make_room).
 //
 // Owned by a replica; called on its reactor (event-loop thread). A failed write to the staged files
-// ends the transfer.
+// ends the transfer, unless making room may still help.
 class SnapshotReceiver {
  public:
   // A chunk that has not arrived after this many Raft ticks is requested again.
@@ -98,11 +98,8 @@ class SnapshotReceiver {
 
   // True while a snapshot that this replica needs is being received.
   [[nodiscard]] bool receiving() const { return offer_.has_value(); }
-  // True until the replica has reached the last snapshot that it was offered, even if that transfer
-  // has failed.
-  [[nodiscard]] bool behind_offered_snapshot() const { return staged_for_ > commit_; }
   // True once three transfers have failed for lack of space although Deps::make_room had run. That
-  // takes about a minute, in which the node's other groups have freed what they can.
+  // takes a few minutes, in which the node's other groups have freed what they can.
   [[nodiscard]] bool keeps_lacking_space() const { return space_failures_ >= 3; }
   // Returns the index of the last log entry received so far, or 0 if no snapshot is being received.
   [[nodiscard]] Index received() const { return offer_ && positioned_ ? received_ : Index(); }

@@ -106,7 +106,7 @@ bool SnapshotSender::takes_over(const raft::Fetch& fetch) {
   return false;
 }
 
-void SnapshotSender::want(const raft::SendSnapshot& request) {
+void SnapshotSender::want(const raft::SendSnapshot& request, Index desired) {
   // After takes_over(), each late acknowledgement of entries makes the core ask again.
   if (const auto begun = transfers_.find(request.to);
       begun != transfers_.end() && !begun->second.pulled && begun->second.idle_ticks == 0) {
@@ -116,9 +116,10 @@ void SnapshotSender::want(const raft::SendSnapshot& request) {
   // What follows the snapshot file has to be sent as entries. A file from an earlier term may also
   // be older than that of a transfer which the follower could resume. open() runs after this write.
   const Index newest = checkpoints_.newest_snapshot_file();
-  const bool outdated = feature_level_() >= kColumnSnapshotsLevel &&
-                        (log_.count_segments(newest, log_.last().index).compressed > 0 ||
-                         log_.id_at(newest).value_or(LogId()).term < log_.last().term);
+  const bool outdated =
+      feature_level_() >= kColumnSnapshotsLevel &&
+      (newest < desired || log_.count_segments(newest, log_.last().index).compressed > 0 ||
+       log_.id_at(newest).value_or(LogId()).term < log_.last().term);
   Transfer& transfer = transfers_[request.to];
   transfer = {.request = request, .number = ++last_number_};
   transfer.needs_newer_file = outdated && checkpoints_.busy();

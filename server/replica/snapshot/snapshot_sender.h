@@ -106,8 +106,9 @@ class SnapshotSender {
   // Returns true if a snapshot serves the follower faster than the entries of `fetch`, because it
   // sends column files as they are. If only a newer snapshot file would, requests one.
   [[nodiscard]] bool takes_over(const raft::Fetch& fetch);
-  // Starts the transfer that the Raft core has requested for a follower.
-  void want(const raft::SendSnapshot& request);
+  // Starts the transfer that the Raft core has requested for a follower. If the newest snapshot
+  // file ends before `desired`, tries to get a new one first.
+  void want(const raft::SendSnapshot& request, Index desired);
   // Handles a follower's request for the next chunk.
   void on_pull(net::SnapshotPull pull);
   // Called on every Raft tick, with this replica's core. Repeats offers, serves pulls that waited
