@@ -69,6 +69,10 @@ void Replica::receive(net::PeerMessage received) {
   } else if (auto* const pull = std::get_if<net::SnapshotPull>(&received.body)) {
     sender_.on_pull(std::move(*pull));
   } else {
+    // A leader from before a quorum recovery may have trims that the recovered group lacks. The
+    // core would reject its snapshot, but only after make_room() has freed those records.
+    const auto* const offer = std::get_if<net::SnapshotOffer>(&received.body);
+    if (offer != nullptr && offer->recovery < core_.recovery()) return;
     receiver_.receive(std::move(received), core_.term(), core_.commit());
   }
 }

@@ -16,6 +16,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/peer_message.h"
+#include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -322,6 +323,38 @@ TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {
   for (const std::size_t old : {1U, 2U}) {
     EXPECT_EQ(cluster.status_of(old, kData).role, raft::Role::kFollower);
   }
+}
+
+// A survivor keeps its term until it hears from the seed, so the term does not exclude the old
+// leader. On a full disk, a transfer would free the records that only the lost nodes have trimmed.
+TEST(LostQuorum, SurvivorIgnoresSnapshotOfferFromBeforeTheRecovery) {
+  LostQuorum trial(5);
+  SimCluster& cluster = trial.cluster;
+  ASSERT_NO_FATAL_FAILURE(trial.serve());
+  ASSERT_TRUE(trial.same_applied());
+  trial.kill_all();
+  const SurvivorsByGroup facts = trial.facts_of({0, 1});
+  const auto plan = raft::plan_recovery(facts.at(kData));
+  ASSERT_TRUE(plan) << plan.error().message();
+  const std::size_t other = plan->seed == cluster.cell(0).self ? 1 : 0;
+  ASSERT_TRUE(trial.recover_on(other, facts));
+  ASSERT_TRUE(cluster.start(other));
+
+  const auto replicas = cluster.node(other).host().replicas();
+  Replica& replica = **std::ranges::find(replicas, kData, &Replica::group);
+  const auto begins_transfer = [&](std::uint64_t recovery) {
+    net::SnapshotOffer offer;
+    offer.from = cluster.cell(4).self;
+    offer.to = cluster.cell(other).self;
+    offer.term = replica.core().term();
+    offer.session = 1;
+    offer.recovery = recovery;
+    offer.snapshot.id = offer.last.id = {.term = offer.term, .index = Index(1000)};
+    replica.receive({.group = kData, .incarnation = replica.incarnation(), .body = offer});
+    return replica.awaits_snapshot();
+  };
+  EXPECT_FALSE(begins_transfer(0));
+  EXPECT_TRUE(begins_transfer(1));
 }
 
 TEST(LostQuorum, RecoversWithTwoOfFiveReplicasUsingLongerLog) {
