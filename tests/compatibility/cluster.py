@@ -132,9 +132,9 @@ class Cluster(contextlib.ExitStack):
                 error.add_note(f"{node.directory.name}:\n{(node.directory / 'log').read_text()[-3000:]}")
             raise
 
-    def command(self, *words, login=None, programs=None):
+    def command(self, *words, login=None, programs=None, node=None):
         """Returns a logctl command that has the cluster's token, or the flags in `login`."""
-        endpoints = ",".join(node.endpoint for node in self.nodes)
+        endpoints = node.endpoint if node else ",".join(each.endpoint for each in self.nodes)
         return [(programs or self.programs) / "logctl", *(login or ["--token-file", self.token]),
                 "--endpoints", endpoints, "--timeout", "60s", *words]
 

@@ -162,6 +162,19 @@ class Upgrade(unittest.TestCase):
         self.load.restart_reader()
         self.load.wait_for_progress()
 
+    def rewrite_segments(self):
+        """Makes every node purge erased records from its segments. Returns the remaining lines."""
+        lines = [f"request {number} of {'ada' if number % 5000 else 'eve'} {'-' * 200}" for number in range(30_000)]
+        self.cluster.logctl("streams", "create", "rewritten", "--shards", "1")
+        self.cluster.logctl("append", "rewritten", "--raw", stdin="\n".join(lines) + "\n")
+        self.cluster.logctl("erase", "rewritten", "--text", "of eve", "--yes")
+        self.load.wait_for_progress()
+        for node in self.cluster.nodes:
+            wait_until(lambda node=node: not any(group["unpurged_segments"] or group["waiting_segments"]
+                                                 for group in self.cluster.json("stat", node=node)[0]["groups"]),
+                       "the segments are rewritten")
+        return [line for line in lines if "of eve" not in line]
+
     def status(self):
         return self.cluster.logctl("cluster", "status", programs=self.new)
 
@@ -209,7 +222,10 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(set(acknowledged) - set(positions(restored.json("read", "native"))), set())
 
     def test_06_rollback_of_all_nodes(self):
+        kept = self.rewrite_segments()
         self.replace(self.cluster.nodes, self.old)
+        self.assert_same(self.cluster.logctl("read", "rewritten", "-o", "raw").splitlines(), kept)
+        self.cluster.logctl("verify", "--cluster")
         self.assertEqual(self.levels(self.cluster), [(self.old_level, self.old_level)] * 3)
         self.assertNotIn("upgrade", self.status())
 
