@@ -649,9 +649,10 @@ TEST(SnapshotTest, HungReceiverDoesNotPinTheLeadersLogForever) {
   cluster.advance(5 * kSecond);
   ASSERT_TRUE(trial.compact());
   cluster.advance(kMinute);
-  EXPECT_EQ(trial.originals(trial.leader), CompactionScenario::kKeys);
+  // originals() would find the records in the cache of the leader.
+  EXPECT_GT(cluster.status_of(trial.leader, kData).usage.wasteful_segments, 0U);
   cluster.advance(5 * kMinute);
-  EXPECT_LT(trial.originals(trial.leader), CompactionScenario::kKeys / 2);
+  EXPECT_EQ(cluster.status_of(trial.leader, kData).usage.wasteful_segments, 0U);
   world.slow(Pool::kBackground, Duration::zero());
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
