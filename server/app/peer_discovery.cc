@@ -219,9 +219,7 @@ Result<std::optional<Joined>> discover_cluster(storage::Directory& root, const P
         how.logging.write(Severity::kInfo, "joined the cluster of " + step.address);
         return *std::move(joined);
       }
-      if (!joined.error().may_retry() && !joined.error().outcome_unknown()) {
-        return std::unexpected(joined.error());
-      }
+      if (!joined.error().may_retry()) return std::unexpected(joined.error());
       step.reason = fmt::format(
           "cannot join through {} ({}). If this persists, its cluster has no quorum; "
           "see docs/operating/cluster.md",

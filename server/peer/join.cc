@@ -69,7 +69,12 @@ Result<wire::Response> request_once(const JoinOptions& how, wire::Request reques
                           .connect_timeout = kConnectWithin,
                           .request_timeout = kReplyTimeout});
   TRY(client.start());
-  return client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
+  auto response = client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
+  if (response || !response.error().outcome_unknown()) return response;
+  // A retry is safe, because the same incarnation gets the same node id.
+  return fail(Errc::kUnavailable,
+              fmt::format("{} did not confirm the request, perhaps for lack of a quorum ({})",
+                          how.endpoint, response.error().message()));
 }
 
 Result<wire::Response> request_with_retries(const JoinOptions& how, const wire::Request& request) {

@@ -72,7 +72,7 @@ lignum_test(server_repair_tests
   LIBRARIES lignum_service lignum_sim lignum_peer LABELS server stress)
 lignum_test(server_app_tests
   SOURCES app/app_test.cc backup/backup_schedule_test.cc process/memory_plan_test.cc
-    app/node_storage_test.cc app/recover_command_test.cc
+    app/join_test.cc app/node_storage_test.cc app/recover_command_test.cc
   LIBRARIES lignum_app lignum_backup_runner lignum_client lignum_raw_client
   LABELS server threads)
 lignum_test(server_work_pool_tests
