@@ -113,6 +113,10 @@ void SnapshotSender::want(const raft::SendSnapshot& request, Index desired) {
     begun->second.request = request;
     return;
   }
+  // If the last transfer failed for lack of space, the next one must bring the latest trims.
+  const auto paused = paused_until_.find(request.to);
+  if (paused != paused_until_.end() && env_.now().monotonic < paused->second)
+    desired = log_.last().index;
   // What follows the snapshot file has to be sent as entries. A file from an earlier term may also
   // be older than that of a transfer which the follower could resume. open() runs after this write.
   const Index newest = checkpoints_.newest_snapshot_file();
