@@ -8,6 +8,7 @@ that need a new feature level are skipped if both versions support the same one.
 """
 
 import argparse
+import contextlib
 import http.client
 import itertools
 import json
@@ -162,18 +163,31 @@ class Upgrade(unittest.TestCase):
         self.load.restart_reader()
         self.load.wait_for_progress()
 
+    def erase_and_purge(self, text):
+        """Returns the names of each node's column files afterwards."""
+        def is_idle(node):
+            return not any(group["unpurged_segments"] or group["waiting_segments"]
+                           for group in self.cluster.json("stat", node=node)[0]["groups"])
+
+        def is_column_file(path):
+            with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+                return file.read(4) == b"LCOL"
+            return False
+
+        self.cluster.logctl("erase", "rewritten", "--text", text, "--yes")
+        self.load.wait_for_progress()
+        wait_until(lambda: all(map(is_idle, self.cluster.nodes)), "the segments are rewritten")
+        return [set(filter(is_column_file, node.data.glob("groups/*/*.seg"))) for node in self.cluster.nodes]
+
     def rewrite_segments(self):
-        """Makes every node purge erased records from its segments. Returns the remaining lines."""
-        lines = [f"request {number} of {'ada' if number % 5000 else 'eve'} {'-' * 200}" for number in range(30_000)]
+        """Makes every node rewrite column files. Returns the lines that remain in them."""
+        users = ["eve", "bob", *["ada"] * 5000] * 6
+        lines = [f"request {number} of {user} {'-' * 200}" for number, user in enumerate(users)]
         self.cluster.logctl("streams", "create", "rewritten", "--shards", "1")
         self.cluster.logctl("append", "rewritten", "--raw", stdin="\n".join(lines) + "\n")
-        self.cluster.logctl("erase", "rewritten", "--text", "of eve", "--yes")
-        self.load.wait_for_progress()
-        for node in self.cluster.nodes:
-            wait_until(lambda node=node: not any(group["unpurged_segments"] or group["waiting_segments"]
-                                                 for group in self.cluster.json("stat", node=node)[0]["groups"]),
-                       "the segments are rewritten")
-        return [line for line in lines if "of eve" not in line]
+        for before, after in zip(self.erase_and_purge("of eve"), self.erase_and_purge("of bob")):
+            self.assertTrue(after - before)
+        return [line for line in lines if "of ada" in line]
 
     def status(self):
         return self.cluster.logctl("cluster", "status", programs=self.new)

@@ -651,7 +651,8 @@ TEST(SnapshotTest, HungReceiverDoesNotPinTheLeadersLogForever) {
   cluster.advance(kMinute);
   // originals() would find the records in the cache of the leader.
   EXPECT_GT(cluster.status_of(trial.leader, kData).usage.wasteful_segments, 0U);
-  cluster.advance(5 * kMinute);
+  // Ticks are four times as fast as in logd, so the limit is 75 s.
+  cluster.advance(30 * kSecond);
   EXPECT_EQ(cluster.status_of(trial.leader, kData).usage.wasteful_segments, 0U);
   world.slow(Pool::kBackground, Duration::zero());
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
