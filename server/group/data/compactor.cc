@@ -79,6 +79,25 @@ const CompactedRange* range_in_progress(const Shard* shard) {
   return &*shard->compaction->next;
 }
 
+// Tells the operator what the end of a compaction will delete. Its copy must be complete.
+void report_copied(const Compactor::Deps& deps, ShardKey key) {
+  const auto table = deps.router.table();
+  const net::StreamRoute* const stream = table ? table->find(key) : nullptr;
+  const Shard* const shard = deps.state.find(key);
+  if (stream == nullptr || shard == nullptr || !shard->compaction || !shard->compaction->next)
+    return;
+  const CompactedRange& old = shard->compaction->current;
+  const CompactedRange& copy = *shard->compaction->next;
+  const std::uint64_t records = old.records + (copy.below - std::max(old.below, shard->start));
+  if (records <= copy.records) return;
+  deps.env.report(
+      Severity::kInfo,
+      fmt::format("the compaction of {}/{} deletes {} of the {} records below offset {}: "
+                  "cleanup.policy=compact keeps only the newest value of each key",
+                  stream->name, key.shard.value(), records - copy.records, records,
+                  copy.below.value()));
+}
+
 }  // namespace
 
 // One attempt to compact a shard. While a step runs on the read pool, only that step uses `job`.
@@ -333,6 +352,7 @@ void Compactor::step() {
   const CompactionJob& job = attempt_->job;
   if (job.at_end() && job.copying()) {
     ++queue.totals().completed;
+    report_copied(deps_, attempt_->key);
     queue.release(deps_.replica.group());
     copied_.insert(attempt_->key);
     attempt_.reset();

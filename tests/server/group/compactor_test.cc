@@ -95,6 +95,19 @@ TEST_F(CompactorTest, CompactionTakesAllDirtyRecordsIfOnlyAShortMaximumLagIsSet)
   EXPECT_GE(ask(read_request(stream, 0, 0)).response.read().compacted_below(), 29U);
 }
 
+TEST_F(CompactorTest, ReportsWhatEachCompactionDeletes) {
+  ASSERT_EQ(code_of(ask(compact_request({{"max.compaction.lag.ms", "30000"}}))), Errc{});
+  // The second compaction also deletes the record that the first one kept.
+  for (const char* report :
+       {"table/0 deletes 4 of the 5 records below offset 5: cleanup.policy",
+        "table/0 deletes 5 of the 6 records below offset 10: cleanup.policy"}) {
+    update_for(5);
+    clients->advance(40 * kSecond);
+    EXPECT_THAT(cluster.node(0).world.reports,
+                ::testing::Contains(::testing::HasSubstr(report)).Times(1));
+  }
+}
+
 TEST_F(CompactorTest, StreamCannotBecomeCompactedWhileAWithdrawnMoveCompletes) {
   const GroupId first = cluster.node(0).host().router().table()->find("table")->shards.at(0);
   // The metadata group does not learn of the new section.
