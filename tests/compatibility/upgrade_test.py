@@ -165,9 +165,13 @@ class Upgrade(unittest.TestCase):
 
     def erase_and_purge(self, text):
         """Returns the names of each node's column files afterwards."""
+        def groups_of(node):
+            return self.cluster.json("stat", node=node)[0]["groups"]
+
         def is_idle(node):
-            return not any(group["unpurged_segments"] or group["waiting_segments"]
-                           for group in self.cluster.json("stat", node=node)[0]["groups"])
+            # A follower that has yet to apply the erasure has nothing to purge either.
+            return not any(group["unpurged_segments"] or group["waiting_segments"] or group["applied_index"] < index
+                           for group, index in zip(groups_of(node), applied, strict=True))
 
         def is_column_file(path):
             with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
@@ -175,6 +179,8 @@ class Upgrade(unittest.TestCase):
             return False
 
         self.cluster.logctl("erase", "rewritten", "--text", text, "--yes")
+        applied = [max(replica["applied_index"] for replica in group)
+                   for group in zip(*map(groups_of, self.cluster.nodes), strict=True)]
         self.load.wait_for_progress()
         wait_until(lambda: all(map(is_idle, self.cluster.nodes)), "the segments are rewritten")
         return [set(filter(is_column_file, node.data.glob("groups/*/*.seg"))) for node in self.cluster.nodes]
@@ -186,7 +192,7 @@ class Upgrade(unittest.TestCase):
         self.cluster.logctl("streams", "create", "rewritten", "--shards", "1")
         self.cluster.logctl("append", "rewritten", "--raw", stdin="\n".join(lines) + "\n")
         for before, after in zip(self.erase_and_purge("of eve"), self.erase_and_purge("of bob")):
-            self.assertTrue(after - before)
+            self.assertTrue(after - before and before - after)
         return [line for line in lines if "of ada" in line]
 
     def status(self):
