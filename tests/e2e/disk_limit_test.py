@@ -86,7 +86,11 @@ class Limit(NodeCase):
         self.assertLessEqual(stat["disk_limit"]["used_bytes"], 16 << 20)
         self.assertNotIn("warning", stat["disk_limit"])
         self.assertTrue(4 << 20 < stat["disk_accounts"]["live_bytes"] <= 24 << 20, stat["disk_accounts"])
-        self.assertIn(" MiB live, 0 B waiting for compression, ", self.logctl("stat"))
+        self.assertRegex(self.logctl("stat"), r" MiB live, 0 B waiting for compression, .*B reclaimable, .*B temporary")
+        # This is what the console shows.
+        accounts = json.loads(self.node.request("/v1/cluster"))["nodes"][0]["disk_accounts"]
+        self.assertEqual(accounts.keys(), stat["disk_accounts"].keys())
+        self.assertTrue(4 << 20 < accounts["live_bytes"] <= 24 << 20, accounts)
         self.assertGreater(stat["evicted_records"], 0)
 
     def test_invalid_limits_are_refused(self):
