@@ -113,7 +113,7 @@ void SnapshotSender::want(const raft::SendSnapshot& request, Index desired) {
     begun->second.request = request;
     return;
   }
-  // If the last transfer failed for lack of space, the next one must bring the latest trims.
+  // The last transfer may have failed for lack of space, so the next one brings the latest trims.
   const auto paused = paused_until_.find(request.to);
   if (paused != paused_until_.end() && env_.now().monotonic < paused->second)
     desired = log_.last().index;
