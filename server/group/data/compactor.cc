@@ -88,14 +88,20 @@ void report_copied(const Compactor::Deps& deps, ShardKey key) {
     return;
   const CompactedRange& old = shard->compaction->current;
   const CompactedRange& copy = *shard->compaction->next;
-  const std::uint64_t records = old.records + (copy.below - std::max(old.below, shard->start));
+  std::uint64_t records = old.records + (copy.below - old.below);
+  // Erased records were gone before. The last record is copied even if it was erased.
+  if (copy.below > old.below.next())
+    records -= shard->erased.count_in({.from = old.below, .to = Offset(copy.below.value() - 1)});
   if (records <= copy.records) return;
-  deps.env.report(
-      Severity::kInfo,
-      fmt::format("the compaction of {}/{} deletes {} of the {} records below offset {}: "
-                  "cleanup.policy=compact keeps only the newest value of each key",
-                  stream->name, key.shard.value(), records - copy.records, records,
-                  copy.below.value()));
+  // With a short maximum lag, a shard is compacted every second.
+  const bool first_of_hour = shard->compaction->finished.time_since_epoch() / kHour !=
+                             deps.env.now().wall.time_since_epoch() / kHour;
+  deps.env.report(first_of_hour ? Severity::kInfo : Severity::kDebug,
+                  fmt::format("the compaction of {}/{} deletes {} of the {} records below offset "
+                              "{}: cleanup.policy=compact keeps only the newest record of each "
+                              "key, and a tombstone only for delete.retention.ms",
+                              stream->name, key.shard.value(), records - copy.records, records,
+                              copy.below.value()));
 }
 
 }  // namespace
