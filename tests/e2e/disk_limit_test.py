@@ -88,7 +88,7 @@ class Limit(NodeCase):
         self.assertTrue(4 << 20 < stat["disk_accounts"]["live_bytes"] <= 24 << 20, stat["disk_accounts"])
         self.assertRegex(self.logctl("stat"), r" MiB live, 0 B waiting for compression, .*B reclaimable, .*B temporary")
         # This is what the console shows.
-        accounts = json.loads(self.node.request("/v1/cluster"))["nodes"][0]["disk_accounts"]
+        accounts = json.loads(self.node.request("/v1/cluster?resources=true"))["nodes"][0]["disk_accounts"]
         self.assertEqual(accounts.keys(), stat["disk_accounts"].keys())
         self.assertTrue(4 << 20 < accounts["live_bytes"] <= 24 << 20, accounts)
         self.assertGreater(stat["evicted_records"], 0)
