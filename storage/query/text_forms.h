@@ -12,6 +12,8 @@ namespace lignum::query {
 
 // Calls `visit` for every form in which a condition compares the text: original, normalized and
 // case-folded, each with and without color sequences and JSON escapes. A form may be repeated.
+// If the text is not valid UTF-8, its normalized forms lack the runs of pure ASCII between invalid
+// bytes, which differ from the original at most in case.
 void each_form(std::string_view text, FunctionRef<void(std::string_view form)> visit);
 
 }  // namespace lignum::query

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <limits>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -26,7 +27,9 @@
 #include "storage/query/condition.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/matching.h"
+#include "storage/query/text_forms.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::query {
 namespace {
@@ -557,6 +560,37 @@ TEST(RegexParserBytes, CoversUnicodeClassesAndExpandedRepetitions) {
   EXPECT_GE(regex_parser_bytes("a{0,999}"), 128'000U);
   EXPECT_GE(regex_parser_bytes("a{999,}"), 8'300U);
   EXPECT_LT(regex_parser_bytes("a,999 b{1,99999999999999999999}"), 200'000U);
+}
+
+// The keys of a search index are taken from the runs of ASCII, in lowercase.
+void add_ascii_runs(std::string_view text, std::set<std::string>& runs) {
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    std::string run(text.substr(at, skip_ascii(text, at) - at));
+    at += run.size();
+    std::ranges::transform(run, run.begin(), ascii_lower);
+    if (!run.empty()) runs.insert(run);
+  }
+}
+
+TEST(TextForms, BinaryValueHasTheWordsOfItsWholeNormalizedForms) {
+  // Among these are a soft hyphen, an accent, a ligature, truncated characters and a surrogate.
+  constexpr auto kPieces = std::to_array<std::string_view>(
+      {"a", "E", "i", "7", " ", "\u00AD", "\u0301", "\u0307", "\uFB01", "ß", "\U0001D400", "\xFF",
+       "\x81", "\xC3", "\xE2\x82", "\xED\xA0\x80"});
+  Random random(1, "forms");
+  for (int i = 0; i < 5000; ++i) {
+    std::string text;
+    for (auto left = random.below(16); left > 0; --left)
+      text += kPieces.at(random.below(kPieces.size()));
+    std::set<std::string> expected;
+    for (const std::string& form :
+         {text, normalized(text, Case::kExact), normalized(text, Case::kFolded)}) {
+      add_ascii_runs(form, expected);
+    }
+    std::set<std::string> found;
+    each_form(text, [&](std::string_view form) { add_ascii_runs(form, found); });
+    ASSERT_EQ(found, expected) << testing::PrintToString(text);
+  }
 }
 
 }  // namespace
