@@ -90,6 +90,7 @@ constexpr int kCannotReport = 7;
 constexpr std::uint32_t kShards = 4;
 // After all faults have ended.
 constexpr milliseconds kRecovery{10000};
+constexpr milliseconds kLateRecovery{60000};
 
 bool uses(const LiveOptions& options, std::string_view feature) {
   return std::ranges::count(options.features, feature, &FeatureKind::name) > 0;
@@ -126,10 +127,16 @@ class Run {
     features.start();
     int code = break_cluster(work);
     if (code != 0) save_state(cluster_, options_.evidence);
-    if (code == 0) print_result("every shard takes appends again; the clients finish");
+    // A late recovery fails the run, but a lost record would be the more important finding.
+    const bool late = code != 0 && probe_shards(work, recorder_, kLateRecovery);
+    if (code == 0 || late) print_result("every shard takes appends again; the clients finish");
     workload.stop();
     features.stop();
-    if (code == 0) code = verify(work, features);
+    if (code == 0 || late) code = verify(work, features);
+    if (code == 0 && late) {
+      code = conclude(kNotRecovered,
+                      "appends resumed more than 10 s after the last fault; " + timeline_.verdict);
+    }
     timeline_.features = features.summaries();
     if (code != 0 || options_.keep) {
       save_run(cluster_, options_.plan, recorder_.history(), options_.evidence);
