@@ -38,6 +38,8 @@ namespace {
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
 constexpr std::size_t kInMemoryIndexesFew = 64;
 constexpr Duration kPauseAfterFailure = kSecond / 2;
+// While appends wait for compression, a log with nothing else to do purges one segment this often.
+constexpr Duration kPacedPurgeInterval = 30 * kSecond;
 // A shortage is reported once this many jobs in a row have failed.
 constexpr std::uint32_t kLastingShortage = 5;
 
@@ -255,8 +257,14 @@ std::uint64_t IdleJobs::compressible_bytes(Index applied) const {
 }
 
 std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied, MonotonicTime now) {
+  // The groups take turns, so seven that purge would leave an eighth of the thread to the one whose
+  // compression the appends wait for. Rewrites that free much space cannot wait, or the disk would
+  // fill.
+  const bool purge_yields = rewriting_ && !files_.options.ledger->admits_records() &&
+                            now < rewrites_.until + kPacedPurgeInterval &&
+                            cleaner_.usage().wasteful_segments == 0;
   for (const bool rewrite : {!rewriting_, rewriting_}) {
-    if (now < (rewrite ? rewrites_ : conversions_).until) continue;
+    if (now < (rewrite ? rewrites_ : conversions_).until || (rewrite && purge_yields)) continue;
     auto job = rewrite ? cleaner_.take_rewrite(now) : take_conversion(applied, now);
     if (job == nullptr) continue;
     rewriting_ = rewrite;
@@ -340,7 +348,7 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome, 
   Pause& pause = rewriting_ ? rewrites_ : conversions_;
   if (ok) {
     failures = {};
-    pause = {};
+    pause = {.until = now};
     // The shortage may be over. A segment must not stay behind all others because of it.
     for (const SegmentPtr& each : contents_.segments) {
       (rewriting_ ? each->extras().rewrite : each->extras().conversion).shortages = 0;

@@ -270,6 +270,27 @@ TEST(RewriteTest, TakesTurnsWithCompression) {
   EXPECT_EQ(fixture.log.usage().waiting_segments, before.waiting_segments - 2);
 }
 
+TEST(RewriteTest, PurgeYieldsWhileAppendsWaitForCompression) {
+  Sparse fixture({12, 12, 30, 30, 30});
+  fixture.log.purge_dead();
+  const auto rewrites_at = [&](Duration since_last) {
+    fixture.run_cleaning_jobs();
+    const auto job = fixture.log.take_idle(fixture.log.durable(), MonotonicTime(since_last));
+    return job && finish_idle(fixture.log, *job, job->run()) &&
+           fixture.log.has_rewrite_to_install();
+  };
+  fixture.world.options.ledger->set_credit(0);
+  ASSERT_EQ(fixture.log.usage().wasteful_segments, 2U);
+  EXPECT_TRUE(rewrites_at(kSecond));
+  EXPECT_TRUE(rewrites_at(kSecond));
+  // The other segments are mostly live.
+  EXPECT_FALSE(rewrites_at(kSecond));
+  EXPECT_TRUE(rewrites_at(kMinute));
+  EXPECT_FALSE(rewrites_at(kSecond));
+  fixture.world.options.ledger->set_credit(1);
+  EXPECT_TRUE(rewrites_at(kSecond));
+}
+
 TEST(RewriteTest, CopyOfADeletedSegmentIsDiscarded) {
   Sparse fixture({12});
   const auto job = fixture.log.take_idle(fixture.log.durable(), {});
