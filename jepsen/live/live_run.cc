@@ -129,6 +129,7 @@ class Run {
     if (code != 0) save_state(cluster_, options_.evidence);
     // A late recovery fails the run, but a lost record would be the more important finding.
     const bool late = code != 0 && probe_shards(work, recorder_, kLateRecovery);
+    if (late) timeline_.recovered_at = recorder_.seconds();
     if (code == 0 || late) print_result("every shard takes appends again; the clients finish");
     workload.stop();
     features.stop();
