@@ -174,7 +174,7 @@ std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& 
 }  // namespace
 
 std::uint32_t keys_version() {
-  // Increment when the definition of a key changes, or the forms of query::each_form().
+  // Increment when the definition of a key changes, or the words of query::each_form().
   constexpr std::uint32_t kRules = 1;
   return crc32c(bytes_of(utf8proc_unicode_version())) << 16U | kRules;
 }
