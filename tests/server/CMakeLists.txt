@@ -57,7 +57,7 @@ lignum_test(server_compaction_tests
   LIBRARIES lignum_group
   LABELS unit)
 lignum_test(server_eviction_tests
-  SOURCES group/eviction_test.cc
+  SOURCES group/disk_limit_test.cc group/eviction_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_balancer_tests
