@@ -112,11 +112,11 @@ TEST_F(Cli, UtcFlagAppliesToPrintedAndParsedTimes) {
     EXPECT_EQ(result.exit_code, 0) << result.err;
     return result.out;
   };
-  output({"append", "app"}, "2026-12-01T10:00:00Z INFO up\n");
-  EXPECT_THAT(in_india("read app"), StartsWith("Dec 01 15:30:00.000 app"));
-  EXPECT_THAT(in_india("read app --utc"), StartsWith("Dec 01 10:00:00.000 app"));
-  EXPECT_THAT(in_india("--utc read app --since '2026-12-01 10:00'"), HasSubstr("INFO up"));
-  EXPECT_THAT(in_india("--utc read app --until '2026-12-01 10:00'"), IsEmpty());
+  output({"append", "app"}, "2025-12-01T10:00:00Z INFO up\n");
+  EXPECT_THAT(in_india("read app"), StartsWith("Dec 01 2025 15:30:00.000 app"));
+  EXPECT_THAT(in_india("read app --utc"), StartsWith("Dec 01 2025 10:00:00.000 app"));
+  EXPECT_THAT(in_india("--utc read app --since '2025-12-01 10:00'"), HasSubstr("INFO up"));
+  EXPECT_THAT(in_india("--utc read app --until '2025-12-01 10:00'"), IsEmpty());
   EXPECT_NE(in_india("streams ls"), in_india("streams ls --utc"));
   EXPECT_NE(in_india("streams describe app"), in_india("streams describe app --utc"));
 }
