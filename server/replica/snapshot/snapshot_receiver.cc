@@ -386,7 +386,10 @@ void SnapshotReceiver::tick(Index commit) {
     // it gets pulls. A hung disk here must not fill the leader's, so they end after five minutes.
     // The staged log is kept for a later offer.
     constexpr std::uint32_t kBusyTicksMax = 1500;
-    if (offer_ && idle_ticks_ < kBusyTicksMax && ++idle_ticks_ % kRetryTicks == 0) pull_nothing();
+    if (offer_ && idle_ticks_ < kBusyTicksMax) {
+      ++idle_ticks_;
+      if (idle_ticks_ % kRetryTicks == 0) pull_nothing();
+    }
     return;
   }
   if (!offer_) {
