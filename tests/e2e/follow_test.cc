@@ -61,7 +61,12 @@ class Follow : public testing::Test {
       if (fs::exists(from)) fs::rename(from, log_ + "." + std::to_string(i + 1));
     }
   }
-  void rename() const {
+  void rename() {
+    // Missed files are ordered by their modification times, which are coarse. Without a later
+    // write, this file could have the same time as its copy.
+    if (fs::exists(log_ + ".1")) {
+      while (fs::last_write_time(log_) <= fs::last_write_time(log_ + ".1")) write(1);
+    }
     shift();
     fs::rename(log_, log_ + ".1");
   }
@@ -145,13 +150,7 @@ TEST_F(Follow, DeliversExactlyOnceAcrossKillsAndRotations) {
     agent->send_signal(SIGKILL);
     ASSERT_TRUE(agent->wait());
     // Rotates while no agent is running.
-    if (round % 3 == 0) {
-      // Missed files are ordered by their modification times, which are coarse. Without a later
-      // write, this file could have the same time as its copy.
-      const auto modified = fs::last_write_time(log_);
-      while (fs::last_write_time(log_) == modified) write(1);
-      rename();
-    }
+    if (round % 3 == 0) rename();
     write(10);
   }
   const auto agent = start_agent();
