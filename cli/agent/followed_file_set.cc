@@ -67,6 +67,19 @@ std::int64_t finished_ns(const FileStat& file_stat) {
   return std::max(file_stat.birth_ns, file_stat.written_ns);
 }
 
+// Returns the key by which rotated files are ordered, the oldest first.
+std::pair<std::int64_t, std::int64_t> rotation_order(const FileStat& file_stat) {
+  return {finished_ns(file_stat), file_stat.birth_ns};
+}
+
+// Returns true if `file` has left `path`, and the content of `other` was there after it.
+bool is_succeeded_by(const std::string& path, const LogFile& file, const FileStat& other) {
+  const auto at_path = stat_path(path);
+  const FileStat own = file.file_stat();
+  if (at_path && at_path->id == own.id) return false;
+  return other.birth_ns >= own.birth_ns && rotation_order(other) > rotation_order(own);
+}
+
 // Returns the trace of the first KiB only.
 FileTrace head_of(const FileTrace& trace) {
   if (trace.end <= FileTrace::kPartBytes || !trace.head) return trace;
@@ -222,8 +235,10 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
     FollowedFile& file = *at.files[i];
     if (file.begins()) {
       tell_if_foreign(file);
-      const std::size_t missed = add_missed_before(at, i, file.tracked().seen_ns);
-      if (missed > 0 || file.tracked().trace.end > 0) return {.busy = true, .added = true};
+      const Missed missed = add_missed_around(at, i, file.tracked().seen_ns);
+      if (missed.before + missed.after > 0 || file.tracked().trace.end > 0) {
+        return {.busy = true, .added = true};
+      }
     }
     // Only a listed file is closed before its end, so any other would rest forever.
     const bool rests = crowded_ && file.is_listed && file.age(now) > kTurn;
@@ -237,7 +252,7 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
     }
     if (was_empty && file.tracked().trace.end > 0) {
       // The content has arrived since begins(), and may have replaced other content.
-      add_missed_before(at, i, seen_ns);
+      add_missed_around(at, i, seen_ns);
       return {.busy = true, .added = true};
     }
     progress.busy = progress.busy || got == FollowedFile::Progress::kRead;
@@ -526,8 +541,9 @@ void FileSet::arrive(const std::string& path, LogFile file) {
   at.last = file_stat.id;
   TrackedFile tracked = track(path, file, skips ? file_stat.bytes : 0);
   const CurrentFile current{.file = file, .trace = tracked.trace, .is_new = true};
-  if (seen) add_missed(path, at.files.size(), *seen, &current);
-  add_new(at.files.size(), std::move(tracked), std::move(file));
+  std::size_t index = at.files.size();
+  if (seen) index += add_missed(path, index, *seen, &current).before;
+  add_new(index, std::move(tracked), std::move(file));
 }
 
 bool FileSet::continues_last(PathFiles& at, LogFile& file) {
@@ -585,12 +601,12 @@ void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecor
   }
   TrackedFile tracked = track(old.path, *again, 0);
   const CurrentFile current{.file = *again, .trace = tracked.trace};
-  index += add_missed(old.path, index, old.seen_ns, &current);
+  index += add_missed(old.path, index, old.seen_ns, &current).before;
   add_new(index, std::move(tracked), *std::move(again));
 }
 
-std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
-                                const CurrentFile* current) {
+FileSet::Missed FileSet::add_missed(const std::string& path, std::size_t index,
+                                    std::int64_t since_ns, const CurrentFile* current) {
   const FileStat now = current != nullptr ? current->file.file_stat() : FileStat();
   std::vector<DirectoryWatcher::Found> missed = open_rotated(path, [&](const FileStat& file_stat) {
     if (open_.contains(file_stat.id) || now.id == file_stat.id) return false;
@@ -617,17 +633,26 @@ std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std:
     return knows(other.file) || copies_current(other) || std::ranges::any_of(at.files, is_saved);
   });
   std::ranges::sort(missed, {}, [](const DirectoryWatcher::Found& other) {
-    return std::pair(finished_ns(other.file_stat), other.file_stat.birth_ns);
+    return rotation_order(other.file_stat);
   });
-  for (DirectoryWatcher::Found& other : missed) {
+  // The current file may have been rotated since it was opened, and so may its successors.
+  const auto successor = std::ranges::find_if(missed, [&](const DirectoryWatcher::Found& other) {
+    return current != nullptr && is_succeeded_by(path, current->file, other.file_stat);
+  });
+  const auto before = static_cast<std::size_t>(successor - missed.begin());
+  for (std::size_t i = 0; i < missed.size(); ++i) {
+    // Steps over the current file if it is in the list already.
+    if (i == before && open_.contains(now.id)) ++index;
+    DirectoryWatcher::Found& other = missed[i];
     TrackedFile tracked = track(path, other.file, 0);
     tracked.seen_ns = since_ns;
     add_new(index++, std::move(tracked), std::move(other.file));
   }
-  return missed.size();
+  return {.before = before, .after = missed.size() - before};
 }
 
-std::size_t FileSet::add_missed_before(PathFiles& at, std::size_t index, std::int64_t since_ns) {
+FileSet::Missed FileSet::add_missed_around(PathFiles& at, std::size_t index,
+                                           std::int64_t since_ns) {
   const FollowedFile& file = *at.files[index];
   const CurrentFile current{.file = file.file(), .trace = file.tracked().trace};
   return add_missed(file.tracked().path, index, since_ns, &current);

@@ -150,6 +150,12 @@ class FileSet {
     bool is_new = false;
   };
 
+  // The numbers of missed files that are read before and after the current file.
+  struct Missed {
+    std::size_t before = 0;
+    std::size_t after = 0;
+  };
+
   void load(std::vector<TrackedFile> tracked_files);
   // Returns the files that currently match the patterns.
   [[nodiscard]] std::vector<std::string> find_all();
@@ -189,13 +195,13 @@ class FileSet {
   // Handles the truncation of the file at `index`. Reading continues in a copy; without one,
   // `records` receives the last record. The path restarts as a new file.
   void restart(PathFiles& at, std::size_t index, std::deque<FollowedRecord>& records);
-  // Adds the files that were at this path after `since_ns` but were rotated before a scan saw them,
-  // and returns their number. `current` may be null. It is never added, even if it has been rotated
-  // by now, and neither is a copy of its content.
-  std::size_t add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
-                         const CurrentFile* current);
+  // Adds the files that were at this path after `since_ns` but were rotated before a scan saw them.
+  // `current` may be null. It is never added, even if it has been rotated by now, and neither is a
+  // copy of its content. Its place is then at `index + before`.
+  Missed add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
+                    const CurrentFile* current);
   // Calls add_missed() for the file at `index`, which was empty at `since_ns`.
-  std::size_t add_missed_before(PathFiles& at, std::size_t index, std::int64_t since_ns);
+  Missed add_missed_around(PathFiles& at, std::size_t index, std::int64_t since_ns);
   // Returns true if `other`, found at `path`, is a copy of a file that was or is about to be
   // truncated; restart() then finds it. A short file named like app.1.log may also be another
   // service's log with the same lines, so it counts as a copy only while a truncation is still

@@ -232,6 +232,8 @@ class Simulation {
     }
     return errors;
   }
+  // The numbers of the lines, in the order in which they were sent.
+  [[nodiscard]] const std::vector<int>& sent_lines() const { return sent_lines_; }
 
  private:
   [[nodiscard]] std::string rotated(int number) const { return fmt::format("{}.{}", log_, number); }
@@ -249,7 +251,10 @@ class Simulation {
       if (const auto sent = parse_file_position(field->value)) {
         sent_[std::string(sent->first)] = sent->second;
       }
-      --owed_[{reinterpret_cast<const char*>(record.value.data()), record.value.size()}];
+      const std::string line(reinterpret_cast<const char*>(record.value.data()),
+                             record.value.size());
+      --owed_[line];
+      if (line.starts_with("line ")) sent_lines_.push_back(std::stoi(line.substr(line.find(' '))));
     }
     return true;
   }
@@ -260,6 +265,7 @@ class Simulation {
   int lines_ = 0;
   int rotated_ = 0;
   std::map<std::string, int> owed_;
+  std::vector<int> sent_lines_;
 
   std::optional<FileSet> files_;
   FollowState state_;
@@ -312,6 +318,33 @@ INSTANTIATE_TEST_SUITE_P(
     testing::Combine(testing::Values(Rotation::kRename, Rotation::kCopyTruncate),
                      testing::Values(Backlog::kNewFile, Backlog::kNewFileAfterRestart,
                                      Backlog::kEmptyFile)));
+
+class DoubleRotation : public testing::TestWithParam<Backlog> {};
+
+// The search for the predecessors of a file may also find its successor.
+TEST_P(DoubleRotation, AtAnySystemCallKeepsTheOrderOfFiles) {
+  for (int call = 0;; ++call) {
+    Simulation simulation(Rotation::kRename);
+    simulation.plan_rotation();
+    if (GetParam() != Backlog::kEmptyFile) simulation.plan_start();
+    simulation.finish_steps();
+    int calls = 0;
+    simulation.directory.on_call = [&] {
+      if (calls++ != call) return;
+      if (GetParam() == Backlog::kEmptyFile) simulation.plan_start();
+      simulation.plan_new_file();
+      simulation.plan_new_file();
+      simulation.finish_steps();
+    };
+    simulation.settle();
+    if (calls <= call) break;
+    simulation.settle();
+    EXPECT_THAT(simulation.sent_lines(), testing::ElementsAre(0, 1, 2, 3)) << "at call " << call;
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(All, DoubleRotation,
+                         testing::Values(Backlog::kNewFile, Backlog::kEmptyFile));
 
 // Lets the service plan or take 1 to 8 steps. It rotates only while `rotations_left` is positive.
 void run_service_burst(Simulation& simulation, Random& random, int& rotations_left) {
