@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -41,6 +42,14 @@ std::vector<net::NodeRoute> members_of(GroupHost& host) {
 
 net::KnownAddress address_of_route(const net::NodeRoute& route) {
   return {.node = route.replica.node, .address = route.address, .start = route.start};
+}
+
+// Node IDs are assigned in ascending order. An ID above those of all members may belong to a node
+// that the local metadata does not list yet, but a lower one was removed or replaced.
+bool is_former_member(NodeId node, const std::vector<net::NodeRoute>& members) {
+  if (members.empty() || members.back().replica.node < node) return false;
+  return std::ranges::none_of(
+      members, [node](const net::NodeRoute& member) { return member.replica.node == node; });
 }
 
 }  // namespace
@@ -193,7 +202,10 @@ net::SessionFactory PeerTransport::sessions() const {
 // A node that has moved is greeted at its new address and sent the other addresses. All nodes that
 // are connected by any chain of known addresses therefore find each other.
 void PeerTransport::learn(const net::KnownAddress& reported) {
-  if (address_table_.learn(reported)) peers_.greet(reported.node);
+  // The address of a former member is stored too. Otherwise the hashes of the tables would differ,
+  // and every gossip message would contain all addresses.
+  if (!address_table_.learn(reported)) return;
+  if (!is_former_member(reported.node, members_of(host_))) peers_.greet(reported.node);
 }
 
 net::PeerMessage PeerTransport::gossip(NodeId to) {

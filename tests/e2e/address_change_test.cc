@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <memory>
 #include <string>
 #include <utility>
@@ -175,6 +176,24 @@ TEST_F(Addresses, NodeCanReuseAddressOfLostNode) {
   start(2, ports[1], {});
   EXPECT_TRUE(is_complete()) << errors();
   expect_appends();
+}
+
+TEST_F(Addresses, RestartedNodeDoesNotDialReplacedNode) {
+  const std::uint16_t replaced_port = nodes_[1]->port();
+  nodes_[1]->kill();
+  std::filesystem::remove_all(home_.path() / "1");
+  ASSERT_NO_FATAL_FAILURE(start(1, replaced_port, {join(0)}));
+  ASSERT_TRUE(is_complete()) << errors();
+  // The addresses file is updated once a second.
+  static_cast<void>(nodes_[2]->process().wait(std::chrono::milliseconds(3000)));
+
+  const std::uint16_t port = nodes_[2]->port();
+  EXPECT_TRUE(nodes_[2]->terminate());
+  ASSERT_NO_FATAL_FAILURE(start(2, port, {}));
+  // Node 1 still gossips the address of node 2 as soon as it has connected.
+  ASSERT_TRUE(is_complete()) << errors();
+  static_cast<void>(nodes_[2]->process().wait(std::chrono::milliseconds(1000)));
+  EXPECT_FALSE(nodes_[2]->errors().contains("node 2 cannot be reached")) << errors();
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 set_tests_properties(
   Addresses.FindsAllNodesFromOneKnownAddress Addresses.IsolatedNodeLogsHowToRejoin
   Addresses.NodeCanReuseAddressOfLostNode Addresses.RecoversWhenNodesSwapAddresses
+  Addresses.RestartedNodeDoesNotDialReplacedNode
   Cli.AppendPrintsSummaryAfterTwoImmediateSignals ColumnSearch.AgreesWithTheMatcherOnRandomQueries
   CompressedSegmentTest.PreservesBytesAndPositions Corruption.NoAckAfterFilesAreRemoved
   CorruptionRuns.LosesGroupsButStaysSafeBeyondFaultModel CorruptionRuns.RecoversWithinFaultModel
