@@ -104,8 +104,7 @@ SegmentImport::SegmentImport(Directory& directory, const SegmentedLogOptions& op
 
 Result<void> SegmentImport::add(Bytes bytes) {
   if (!scratch_) {
-    // The received file and its copy exist together for a moment.
-    TRY(space_.ensure(directory_, 2 * file_bytes_));
+    TRY(space_.ensure(directory_, file_bytes_));
     TRY_ASSIGN(file, directory_.open(scratch_file_name(id_), OpenMode::kCreate));
     scratch_ = std::move(file);
   }
@@ -117,6 +116,9 @@ Result<void> SegmentImport::add(Bytes bytes) {
 
 Result<SegmentPtr> SegmentImport::finish(const LogPosition& before) {
   CHECK(complete());
+  // The copy replaces the received file at once, so it may use the work space.
+  Reservation copy_space = options_.reservation(SpaceUse::kRewrite);
+  TRY(copy_space.ensure(directory_, file_bytes_));
   TRY_ASSIGN(source, open_intact_columns(std::move(scratch_)));
   const columns::Head& head = source->head();
   SegmentRecord record{.id = id_,
@@ -148,6 +150,7 @@ Result<SegmentPtr> SegmentImport::finish(const LogPosition& before) {
   TRY_ASSIGN(bytes, columns::copy_column_file(*source, owner, search_index_key(*segment), *out));
   source.reset();
   TRY(directory_.remove(scratch_file_name(id_)));
+  copy_space.settle(0);
   TRY(out->sync());
   // This mode bypasses the page cache, so the check sees what is on the disk.
   TRY_ASSIGN(stored, directory_.open(name, OpenMode::kWriteDirect));

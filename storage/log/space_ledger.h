@@ -39,10 +39,10 @@ struct SpaceOptions {
 // jobs that free space can still run when appends have stopped.
 enum class SpaceUse : std::uint8_t {
   kDeferrable,  // search indexes and staged logs, which must not take the last space for appends
-  kRecords,     // appends, which leave the work space free
+  kRecords,     // appends, and snapshots that fit in no other way; both leave the work space
   kReplicated,  // appends that a leader has accepted, which may take half of the margin
   kTrims,       // a segment for entries that delete records
-  kRewrite,     // a file that replaces another: compression, cleaning and repair
+  kRewrite,     // a file that replaces another: compression, cleaning, repair and import
 };
 
 // Adds up the reservations of a node, and paces its appends. Shared by all logs; thread-safe.

@@ -68,6 +68,8 @@ class StagedLog {
   // Makes the next add() start a new segment.
   void close_segment() { closed_ = true; }
   void assign_segment(SegmentId number) { number_ = number; }
+  // Lets the segments that begin from now on take the space that is otherwise left for appends.
+  void use_append_space() { deps_.use = SpaceUse::kRecords; }
 
   // Writes items that follow position(). Errors: kCorrupt if they do not continue it, kNoSpace,
   // kIo. The call may be repeated, unless the stage is broken().
@@ -110,7 +112,7 @@ class StagedLog {
   Result<void> import_part(const ColumnFilePart& part);
   void discard_import();
 
-  const Deps deps_;
+  Deps deps_;
   const LogPosition after_;
   LogPosition log_position_;
   // The finished segments, and their disk space.

@@ -1,6 +1,7 @@
 #include "server/replica/snapshot/snapshot_receiver.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -38,6 +39,13 @@ namespace {
 // Orders offers: a later one compares greater.
 auto age_of(const net::SnapshotOffer& offer) {
   return std::tuple(offer.term, offer.session, offer.last.id.index);
+}
+
+// The leader's log may have taken all the space for appends, and must still fit on an equal disk.
+// But a snapshot that is too large then keeps that space from the node's other groups, so only the
+// second, fourth, eighth and so on of the attempts may take it.
+bool attempt_uses_append_space(std::uint32_t failures) {
+  return failures > 0 && std::has_single_bit(failures + 1);
 }
 
 Index end_of(const storage::RetainedItem& item) {
@@ -210,6 +218,7 @@ void SnapshotReceiver::begin_at(const storage::LogPosition& after) {
     if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) return;
     drop_log();
     staged_->log = deps_.log.begin_stage(after);
+    if (attempt_uses_append_space(unfitting_transfers_)) staged_->log->use_append_space();
     commit_at_begin_ = commit_;
   }
   positioned_ = true;
@@ -269,7 +278,9 @@ void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
                   idle_ticks_ = 0;
                   if (stopped_) return drop_all();
                   if (outcome) {
-                    space_retries_ = 0;
+                    // A column file can still be refused after its last part.
+                    if (!staged_->log || staged_->log->column_file_request().from_byte == 0)
+                      space_retries_ = 0;
                     then();
                   } else if (!retries(outcome.error())) {
                     give_up(outcome.error());
@@ -347,6 +358,7 @@ void SnapshotReceiver::verified() {
 }
 
 void SnapshotReceiver::give_up(const Error& why) {
+  if (why.code() == Errc::kNoSpace) ++unfitting_transfers_;
   if (why.code() == Errc::kNoSpace && room_ == Room::kMade) ++space_failures_;
   deps_.env.report(Severity::kWarn, fmt::format("group {}: cannot receive a snapshot: {}",
                                                 deps_.group.value(), why.describe()));
@@ -379,7 +391,7 @@ void SnapshotReceiver::drop_log() {
 
 void SnapshotReceiver::tick(Index commit) {
   commit_ = commit;
-  if (staged_for_ <= commit) space_failures_ = 0;
+  if (staged_for_ <= commit) unfitting_transfers_ = space_failures_ = 0;
   if (stopped_ || installing()) return;
   if (busy_) {
     // The leader keeps its log after the snapshot, and the originals of compactions, for as long as
@@ -409,6 +421,8 @@ void SnapshotReceiver::tick(Index commit) {
     offer_.reset();
     positioned_ = false;
     drop_snapshot_file();
+    // The next offer may never come, and the node's other groups have no space until then.
+    if (space_retries_ > 0 && attempt_uses_append_space(unfitting_transfers_)) drop_log();
   } else if (idle_ticks_ % kRetryTicks == 0) {
     pull();
   }
@@ -454,7 +468,7 @@ Result<AppliedPosition> SnapshotReceiver::finish(StateMachine& machine) {
   machine.reset();
   for (const auto& [key, value] : done->pairs) TRY(machine.restore(key, value));
   ++installed_;
-  space_failures_ = 0;
+  unfitting_transfers_ = space_failures_ = 0;
   return done->position;
 }
 

@@ -190,6 +190,8 @@ class SnapshotReceiver {
   bool stopped_ = false;
   std::uint32_t idle_ticks_ = 0;
   std::uint32_t space_retries_ = 0;
+  // The transfers that have failed for lack of space, and those of them after Deps::make_room.
+  std::uint32_t unfitting_transfers_ = 0;
   std::uint32_t space_failures_ = 0;
   std::shared_ptr<Installing> installing_;
   std::uint64_t installed_ = 0;

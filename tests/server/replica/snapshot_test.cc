@@ -628,7 +628,7 @@ TEST(SnapshotTest, FollowerFreesCompactedRecordsOnlyAfterThreeFailedTransfers) {
   ASSERT_NO_FATAL_FAILURE(trial.let_clean(had));
   // With the work space, the disk is six segments short of staging anything.
   jepsen::SimDisk& disk = *cluster.cell(trial.away).disk;
-  disk.set_capacity(disk.used_bytes() + 2 * storage::SpaceOptions().free_bytes_min - 4 * kSegment);
+  disk.set_capacity(disk.used_bytes() + storage::SpaceOptions().free_bytes_min - 4 * kSegment);
   ASSERT_TRUE(cluster.start(trial.away));
   for (int failures = 1; failures <= 3; ++failures) {
     ASSERT_TRUE(cluster.wait(
@@ -637,6 +637,22 @@ TEST(SnapshotTest, FollowerFreesCompactedRecordsOnlyAfterThreeFailedTransfers) {
   }
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   EXPECT_EQ(trial.follower_reports("deleted or compacted"), 1);
+}
+
+TEST(SnapshotTest, SecondAttemptTakesTheSpaceForAppends) {
+  SnapshotScenario trial;
+  ASSERT_NO_FATAL_FAILURE(trial.serve());
+  const Index had = trial.cluster.status_of(trial.away, kData).log_last;
+  ASSERT_TRUE(trial.cluster.stop(trial.away));
+  ASSERT_NO_FATAL_FAILURE(trial.fill(120));
+  ASSERT_NO_FATAL_FAILURE(trial.trim(0, 100));
+  ASSERT_NO_FATAL_FAILURE(trial.let_clean(had));
+  jepsen::SimDisk& disk = *trial.cluster.cell(trial.away).disk;
+  disk.set_capacity(disk.used_bytes() + storage::SpaceOptions().free_bytes_min * 3 / 2);
+  ASSERT_TRUE(trial.cluster.start(trial.away));
+  ASSERT_TRUE(trial.cluster.wait([&] { return trial.follower_reports("cannot receive") > 0; }));
+  ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
+  EXPECT_EQ(trial.follower_reports("cannot receive"), 1);
 }
 
 TEST(SnapshotTest, HungReceiverDoesNotPinTheLeadersLogForever) {

@@ -168,6 +168,22 @@ TEST(SegmentTransferTest, TakesNoSegmentThatItCouldNotRewrite) {
   transfer.expect_copy();
 }
 
+TEST(SegmentTransferTest, FileNeedsNoMoreSpaceThanAppendsOfItsSize) {
+  FileTransfer transfer("0");
+  const LogChunk whole = *transfer.read(1 << 20);
+  ASSERT_TRUE(whole.file);
+  const SegmentedLogOptions& options = transfer.target.options;
+  const std::uint64_t needed = transfer.target_disk.used_bytes() + whole.file->file_bytes +
+                               options.free_bytes_min + 2 * options.segment_bytes();
+  transfer.target_disk.set_capacity(needed);
+  EXPECT_EQ(errc_of(transfer.add(whole)), Errc::kNoSpace);
+  transfer.stage->use_append_space();
+  transfer.target_disk.set_capacity(needed - 1);
+  EXPECT_EQ(errc_of(transfer.add(whole)), Errc::kNoSpace);
+  transfer.target_disk.set_capacity(needed);
+  EXPECT_TRUE(transfer.add(whole));
+}
+
 TEST(SegmentTransferTest, PowerFailureLeavesTheOldLogOrTheNewOne) {
   for (std::uint64_t call = 1; !HasFailure(); ++call) {
     FileTransfer transfer("b");
