@@ -421,8 +421,8 @@ void SnapshotReceiver::tick(Index commit) {
     offer_.reset();
     positioned_ = false;
     drop_snapshot_file();
-    // The next offer may never come, and the node's other groups have no space until then.
-    if (space_retries_ > 0 && attempt_uses_append_space(unfitting_transfers_)) drop_log();
+    // The next offer may never come, and the node's other groups may lack space until then.
+    if (attempt_uses_append_space(unfitting_transfers_)) drop_log();
   } else if (idle_ticks_ % kRetryTicks == 0) {
     pull();
   }
