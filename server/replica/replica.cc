@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -155,7 +156,16 @@ void Replica::on_snapshot_ready(const net::SnapshotOffer& offer) {
 
 // The trims in this state are committed. This replica cannot be elected without them, and applies
 // them before it serves as leader, so only a stale read can ask for the records again.
-void Replica::make_room(const StatePairs& pairs, Index at) {
+void Replica::make_room(const StatePairs& pairs, const net::SnapshotOffer& offer, LogId shared) {
+  // After a restart, the entries since the last checkpoint are not known to be committed, so they
+  // can be neither compressed nor freed. The leader has found `shared` within its snapshot, and
+  // could have sent this message. It ignores the reply, because no request has session 0.
+  step({.from = offer.from,
+        .to = core_.self(),
+        .recovery = offer.recovery,
+        .body = raft::AppendEntries{
+            .term = offer.term, .session = 0, .previous = shared, .commit = shared.index}});
+  const Index at = offer.last.id.index;
   // A compaction's copy is committed too, but without its originals this replica would be a worse
   // survivor of a lost quorum. They go only if the alternative is that it never catches up.
   const bool last_resort = receiver_.keeps_lacking_space();
@@ -539,7 +549,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                  .checkpoints = housekeeper_.checkpoints(),
                  .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); },
                  .feature_level = deps.feature_level,
-                 .make_room = [this](const StatePairs& pairs, Index at) { make_room(pairs, at); }}),
+                 .make_room = std::bind_front(&Replica::make_room, this)}),
       repair_source_({.group = group_,
                       .incarnation = incarnation_,
                       .env = env_,

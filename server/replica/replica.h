@@ -404,8 +404,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   void on_leave_request(const net::LeaveRequest& request);
   // The whole snapshot has been received and verified, but is not installed yet.
   void on_snapshot_ready(const net::SnapshotOffer& offer);
-  // Frees the records that the committed state `pairs`, at index `at`, no longer has.
-  void make_room(const StatePairs& pairs, Index at);
+  // Commits up to `shared`, and frees the records that the offered state `pairs` no longer has.
+  void make_room(const StatePairs& pairs, const net::SnapshotOffer& offer, LogId shared);
   void note_read_index(Index index);
 
   void on_timer();

@@ -297,10 +297,10 @@ void SnapshotReceiver::make_room() {
   auto pairs = std::make_shared<StatePairs>();
   run([this, staged = staged_, offer = *offer_,
        pairs] { return check_snapshot_file(*staged, deps_, offer, pairs.get()); },
-      [this, pairs, at = offer_->last.id.index] {
+      [this, pairs, offer = *offer_, shared = staged_->log->after().id] {
         room_ = Room::kMade;
         drop_snapshot_file();
-        deps_.make_room(*pairs, at);
+        deps_.make_room(*pairs, offer, shared);
         pull();
       });
 }

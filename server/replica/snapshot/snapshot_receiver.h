@@ -64,7 +64,7 @@ class SnapshotReceiver {
   // A chunk that has not arrived after this many Raft ticks is requested again.
   static constexpr std::uint32_t kRetryTicks = 10;
   // After this many Raft ticks without a message the transfer is abandoned. The staged part of the
-  // log is kept.
+  // log is kept, unless it was allowed to take the space for appends.
   static constexpr std::uint32_t kGiveUpTicks = 200;
   // How often in a row a chunk is requested again because there was no disk space for it.
   // Compression often frees some, but a snapshot that cannot fit must give its space back to the
@@ -84,8 +84,9 @@ class SnapshotReceiver {
     std::function<void(const net::SnapshotOffer&)> ready;
     // Returns the feature level that this node may write.
     std::function<FeatureLevel()> feature_level;
-    // Called with the snapshot's state and index, at most once for an offer, if the disk is full.
-    std::function<void(const StatePairs&, Index)> make_room;
+    // Called with the snapshot's state, at most once for an offer, if the disk is full. `shared` is
+    // the local entry that the staged log continues.
+    std::function<void(const StatePairs&, const net::SnapshotOffer&, LogId shared)> make_room;
   };
   explicit SnapshotReceiver(Deps deps);
 
