@@ -227,6 +227,9 @@ void ShardMoveWorkload::observe(SimNode& node) {
     const Index applied = data->replica().applied().index;
     if (std::exchange(looked_[{node.number(), group}], applied) == applied) continue;
     for (const auto& [stored, section] : data->state().shards()) note(group, stored, section);
+    if (const auto table = node.host()->router().table()) {
+      for (auto& [stored, seen] : seen_) seen.stream_deleted |= table->is_deleted(stored.stream);
+    }
   }
 }
 
@@ -244,7 +247,10 @@ void ShardMoveWorkload::note(GroupId group, ShardKey stored, const server::Shard
   if (section.next > section.first && section.last_append <= section.after) {
     return violation(stored, "has records from before its time");
   }
-  if (section.successor && section.next != section.successor->first) {
+  // A late message can open a dropped section again, without its records. A leader that has not
+  // learned of the deletion then seals it at its former end.
+  const bool reopened = seen.stream_deleted && section.next == section.first;
+  if (section.successor && section.successor->first != (reopened ? seen.next : section.next)) {
     return violation(stored, "does not end at its seal");
   }
   compare(stored);

@@ -97,6 +97,7 @@ class ShardMoveWorkload {
     Offset next{};
     WallTime last_append;
     bool sealed = false;
+    bool stream_deleted = false;
   };
 
   void act();
