@@ -178,7 +178,7 @@ bool ShardMover::step(ShardKey stored, const Shard& section) {
   }
   if (section.successor) return step_sealed(stored, section, *section.successor, *stream);
   if (number < listed.back().number) {
-    // Only a recovery from a lost quorum makes a group forget a seal.
+    // A group forgets a seal only in a recovery from a lost quorum, or if the stream is deleted.
     const auto next = std::ranges::upper_bound(listed, number, {}, &net::Section::number);
     seal(stored, encode_seal_shard(stored, *next));
     return true;

@@ -408,7 +408,7 @@ Result<std::pair<ShardKey, WallTime>> ShardState::check_take(Bytes payload) cons
 
 Result<void> ShardState::take(const schema::TakeShard& body) {
   const ShardKey key = key_of(body.open());
-  // A group keeps even its empty sections, so a late message cannot open one again.
+  // A group keeps even the empty sections of a live stream, so no late message reopens them.
   if (shards_.contains(key)) return {};
   TRY_ASSIGN(shard, taken(body));
   if (shard.last_append != WallTime())
