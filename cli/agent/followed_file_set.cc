@@ -605,8 +605,9 @@ void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecor
   add_new(index, std::move(tracked), *std::move(again));
 }
 
-FileSet::Missed FileSet::add_missed(const std::string& path, std::size_t index,
-                                    std::int64_t since_ns, const CurrentFile* current) {
+std::vector<DirectoryWatcher::Found> FileSet::find_missed(const std::string& path,
+                                                          std::int64_t since_ns,
+                                                          const CurrentFile* current) {
   const FileStat now = current != nullptr ? current->file.file_stat() : FileStat();
   std::vector<DirectoryWatcher::Found> missed = open_rotated(path, [&](const FileStat& file_stat) {
     if (open_.contains(file_stat.id) || now.id == file_stat.id) return false;
@@ -635,6 +636,12 @@ FileSet::Missed FileSet::add_missed(const std::string& path, std::size_t index,
   std::ranges::sort(missed, {}, [](const DirectoryWatcher::Found& other) {
     return rotation_order(other.file_stat);
   });
+  return missed;
+}
+
+FileSet::Missed FileSet::add_missed(const std::string& path, std::size_t index,
+                                    std::int64_t since_ns, const CurrentFile* current) {
+  std::vector<DirectoryWatcher::Found> missed = find_missed(path, since_ns, current);
   // The current file may have been rotated since it was opened, and so may its successors.
   const auto successor = std::ranges::find_if(missed, [&](const DirectoryWatcher::Found& other) {
     return current != nullptr && is_succeeded_by(path, current->file, other.file_stat);
@@ -642,7 +649,7 @@ FileSet::Missed FileSet::add_missed(const std::string& path, std::size_t index,
   const auto before = static_cast<std::size_t>(successor - missed.begin());
   for (std::size_t i = 0; i < missed.size(); ++i) {
     // Steps over the current file if it is in the list already.
-    if (i == before && open_.contains(now.id)) ++index;
+    if (i == before && current != nullptr && open_.contains(current->file.file_stat().id)) ++index;
     DirectoryWatcher::Found& other = missed[i];
     TrackedFile tracked = track(path, other.file, 0);
     tracked.seen_ns = since_ns;

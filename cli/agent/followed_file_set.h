@@ -200,6 +200,9 @@ class FileSet {
   // copy of its content. Its place is then at `index + before`.
   Missed add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
                     const CurrentFile* current);
+  // Returns the files that add_missed() adds, the oldest first.
+  std::vector<DirectoryWatcher::Found> find_missed(const std::string& path, std::int64_t since_ns,
+                                                   const CurrentFile* current);
   // Calls add_missed() for the file at `index`, which was empty at `since_ns`.
   Missed add_missed_around(PathFiles& at, std::size_t index, std::int64_t since_ns);
   // Returns true if `other`, found at `path`, is a copy of a file that was or is about to be
