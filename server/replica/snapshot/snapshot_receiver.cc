@@ -410,22 +410,22 @@ void SnapshotReceiver::tick(Index commit) {
     return;
   }
   ++idle_ticks_;
-  if (offer_->last.id.index <= commit || idle_ticks_ > kGiveUpTicks) {
-    if (offer_->last.id.index > commit) {
-      deps_.env.report(Severity::kWarn,
-                       fmt::format("group {}: timed out waiting for the next chunk of the snapshot "
-                                   "from node {}, at entry {} of {}; waiting for a new offer",
-                                   deps_.group.value(), offer_->from.node.value(),
-                                   received().value(), offer_->last.id.index.value()));
-    }
-    offer_.reset();
-    positioned_ = false;
-    drop_snapshot_file();
-    // The next offer may never come, and the node's other groups may lack space until then.
-    if (attempt_uses_append_space(unfitting_transfers_)) drop_log();
-  } else if (idle_ticks_ % kRetryTicks == 0) {
-    pull();
+  if (offer_->last.id.index > commit && idle_ticks_ <= kGiveUpTicks) {
+    if (idle_ticks_ % kRetryTicks == 0) pull();
+    return;
   }
+  if (offer_->last.id.index > commit) {
+    deps_.env.report(Severity::kWarn,
+                     fmt::format("group {}: timed out waiting for the next chunk of the snapshot "
+                                 "from node {}, at entry {} of {}; waiting for a new offer",
+                                 deps_.group.value(), offer_->from.node.value(), received().value(),
+                                 offer_->last.id.index.value()));
+  }
+  offer_.reset();
+  positioned_ = false;
+  drop_snapshot_file();
+  // The next offer may never come, and the node's other groups may lack space until then.
+  if (attempt_uses_append_space(unfitting_transfers_)) drop_log();
 }
 
 void SnapshotReceiver::offer_to_core(const net::SnapshotOffer& offer) {
