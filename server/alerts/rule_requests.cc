@@ -102,6 +102,7 @@ class RuleRequest {
         return change_receiver();
       case Action::TEST_RECEIVER:
         return test_receiver();
+      case Action::ERASE:
       case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MIN_SENTINEL_DO_NOT_USE_:
       case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MAX_SENTINEL_DO_NOT_USE_:
         break;
