@@ -20,7 +20,8 @@ bool changes_rules(const wire::AlertsRequest& request) {
   const Alerts::Action action = request.action();
   return action == Alerts::CREATE || action == Alerts::CHANGE || action == Alerts::REPLACE ||
          action == Alerts::REMOVE || action == Alerts::ADD_RECEIVER ||
-         action == Alerts::SET_RECEIVER || action == Alerts::REMOVE_RECEIVER;
+         action == Alerts::SET_RECEIVER || action == Alerts::REMOVE_RECEIVER ||
+         action == Alerts::RESTRICT_RECEIVER || action == Alerts::RESTRICT_OWNERS;
 }
 
 bool is_mutation(const wire::Request& request) {

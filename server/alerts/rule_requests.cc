@@ -103,6 +103,8 @@ class RuleRequest {
       case Action::TEST_RECEIVER:
         return test_receiver();
       case Action::ERASE:
+      case Action::RESTRICT_RECEIVER:
+      case Action::RESTRICT_OWNERS:
       case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MIN_SENTINEL_DO_NOT_USE_:
       case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MAX_SENTINEL_DO_NOT_USE_:
         break;

@@ -170,6 +170,8 @@ AuditedAction audited_action_of(const wire::AlertsRequest& alerts) {
   if (action == Alerts::ADD_RECEIVER) return change("add receiver");
   if (action == Alerts::SET_RECEIVER) return change("change receiver");
   if (action == Alerts::REMOVE_RECEIVER) return change("remove receiver");
+  if (action == Alerts::RESTRICT_RECEIVER) return change("restrict receiver");
+  if (action == Alerts::RESTRICT_OWNERS) return change("restrict alerts");
   return {.action = action == Alerts::TEST_RECEIVER ? "test receiver" : "list alerts",
           .name = alerts.name(),
           .changes = false};

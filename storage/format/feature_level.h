@@ -23,6 +23,8 @@ using FeatureLevel = Id<struct FeatureLevelTag, std::uint32_t>;
 inline constexpr FeatureLevel kFirstFeatureLevel{1};
 // Since version 1.1, a snapshot may send column files without expanding them.
 inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
+// Since version 1.1, the metadata can restrict who owns alert rules and who uses each receiver.
+inline constexpr FeatureLevel kAlertRestrictionsLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};

@@ -100,6 +100,8 @@ Result<void> RuleTable::apply(const schema::RuleCommand& command, WallTime now) 
       return put_receiver(command.set_receiver());
     case schema::RuleCommand::kRemoveReceiver:
       return remove_receiver(command.remove_receiver());
+    case schema::RuleCommand::kRestriction:
+      return put_restriction(command.restriction());
     case schema::RuleCommand::BODY_NOT_SET:
       break;
   }
@@ -134,7 +136,11 @@ Result<void> RuleTable::put_receiver(const schema::AlertReceiver& receiver) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("a receiver and its URL are limited to {} bytes", kRuleBytesMax));
   }
-  set_.receivers[receiver.name()] = std::make_shared<const schema::AlertReceiver>(receiver);
+  std::shared_ptr<const schema::AlertReceiver>& slot = set_.receivers[receiver.name()];
+  auto changed = std::make_shared<schema::AlertReceiver>(receiver);
+  // A new URL must not open the receiver to every user.
+  if (slot && slot->has_allowed()) *changed->mutable_allowed() = slot->allowed();
+  slot = std::move(changed);
   note_change(kReceiverPrefix, receiver.name());
   return {};
 }
@@ -150,6 +156,32 @@ Result<void> RuleTable::remove_receiver(const std::string& name) {
         fmt::format("rule '{}' notifies '{}'; change or delete that rule first", rule_name, name));
   }
   set_.receivers.erase(name);
+  note_change(kReceiverPrefix, name);
+  return {};
+}
+
+Result<void> RuleTable::put_restriction(const schema::AlertRestriction& restriction) {
+  if (restriction.allowed().ByteSizeLong() > kRuleBytesMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the allowed names are limited to {} bytes; allow a role instead",
+                            kRuleBytesMax));
+  }
+  const std::string& name = restriction.receiver();
+  if (name.empty()) {
+    set_.owners = restriction.has_allowed()
+                      ? std::make_shared<const schema::AlertAllowList>(restriction.allowed())
+                      : nullptr;
+    note_change(kRulePrefix, name);
+    return {};
+  }
+  const auto found = set_.receivers.find(name);
+  if (found == set_.receivers.end()) {
+    return fail(Errc::kNotFound, fmt::format("receiver '{}' does not exist", name));
+  }
+  auto changed = std::make_shared<schema::AlertReceiver>(*found->second);
+  changed->clear_allowed();
+  if (restriction.has_allowed()) *changed->mutable_allowed() = restriction.allowed();
+  found->second = std::move(changed);
   note_change(kReceiverPrefix, name);
   return {};
 }
@@ -180,6 +212,10 @@ std::shared_ptr<const RuleSet> RuleTable::table() const {
 void RuleTable::take_changes(std::vector<storage::StateWrite>& writes) {
   for (const std::string& key : std::exchange(changed_, {})) {
     const std::string_view name = std::string_view(key).substr(1);
+    if (name.empty() && set_.owners) {
+      writes.push_back({.key = key, .value = set_.owners->SerializeAsString()});
+      continue;
+    }
     writes.push_back({.key = key,
                       .value = key.starts_with(kRulePrefix) ? encoded_entry(set_.rules, name)
                                                             : encoded_entry(set_.receivers, name)});
@@ -187,6 +223,7 @@ void RuleTable::take_changes(std::vector<storage::StateWrite>& writes) {
 }
 
 void RuleTable::for_each_rule(const Visitor& visit) const {
+  if (set_.owners) visit(std::string(1, kRulePrefix), set_.owners->SerializeAsString());
   for (const auto& [name, rule] : set_.rules) visit(kRulePrefix + name, rule->SerializeAsString());
 }
 
@@ -198,6 +235,14 @@ void RuleTable::for_each_receiver(const Visitor& visit) const {
 
 Result<void> RuleTable::restore(std::string_view key, std::string_view value) {
   table_ = nullptr;
+  if (key == std::string(1, kRulePrefix)) {
+    auto owners = std::make_shared<schema::AlertAllowList>();
+    if (!owners->ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+      return fail(Errc::kCorrupt, "the record of who may own alert rules cannot be read");
+    }
+    set_.owners = std::move(owners);
+    return {};
+  }
   return key.starts_with(kRulePrefix)
              ? restore_entry<schema::AlertRule>(key.substr(1), value, set_.rules)
              : restore_entry<schema::AlertReceiver>(key.substr(1), value, set_.receivers);

@@ -20,7 +20,9 @@
 #include "storage/node/state_store.h"
 
 namespace lignum::schema {
+class AlertAllowList;
 class AlertReceiver;
+class AlertRestriction;
 class AlertRule;
 class RuleCommand;
 }  // namespace lignum::schema
@@ -30,13 +32,15 @@ namespace lignum::server {
 inline constexpr std::size_t kRulesMax = 1000;
 inline constexpr std::size_t kReceiversMax = 100;
 inline constexpr std::size_t kReceiversPerRuleMax = 8;
-// Limit for the encoding of a rule, without its times, and for that of a receiver.
+// Limit for the encoding of a rule, without its times, of a receiver, and of an allow list.
 inline constexpr std::size_t kRuleBytesMax = 4096;
 
 // An immutable snapshot of the table, by name. An unchanged rule keeps its pointer.
 struct RuleSet {
   std::map<std::string, std::shared_ptr<const schema::AlertRule>, std::less<>> rules;
   std::map<std::string, std::shared_ptr<const schema::AlertReceiver>, std::less<>> receivers;
+  // Who may own rules; null if that is not restricted.
+  std::shared_ptr<const schema::AlertAllowList> owners{};
 };
 
 // Checks the name and size of `rule`, that its receivers are in `set`, and that `set` has space for
@@ -46,6 +50,7 @@ struct RuleSet {
 class RuleTable {
  public:
   // The table is saved as key-value pairs whose key is one of these prefixes and a name.
+  // RuleSet::owners is saved under kRulePrefix alone.
   static constexpr char kRulePrefix = 'l';
   static constexpr char kReceiverPrefix = 'r';
   using Visitor = std::function<void(std::string_view key, std::string_view value)>;
@@ -71,6 +76,7 @@ class RuleTable {
   Result<void> put_rule(schema::AlertRule rule, WallTime now);
   Result<void> put_receiver(const schema::AlertReceiver& receiver);
   Result<void> remove_receiver(const std::string& name);
+  Result<void> put_restriction(const schema::AlertRestriction& restriction);
   void note_change(char prefix, const std::string& name);
 
   RuleSet set_;
