@@ -8,8 +8,10 @@
 // one needs a new entry in the log.
 
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -20,6 +22,7 @@
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/offset_set.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -40,7 +43,7 @@ class LogMaintenance {
   // The pause between the snapshot files that follow ordinary trims, and before a checkpoint or a
   // cleaning that has not helped is repeated.
   static constexpr Duration kCleanInterval = 5 * kSecond;
-  // A job that keeps failing is reported at most this often.
+  // A job that keeps failing is reported at most this often, and so is the end of a purge.
   static constexpr Duration kReportInterval = kMinute;
 
   // The references must outlive this object.
@@ -88,6 +91,8 @@ class LogMaintenance {
   void complete(const Result<void>& outcome);
   void begin_purge();
   void continue_purge(MonotonicTime now);
+  // Records in the audit log that the erased records have left this replica's log.
+  void audit_purge(MonotonicTime now);
   void reclaim_space(MonotonicTime now);
   // Has the leader commit an entry without content.
   void request_entry();
@@ -109,6 +114,12 @@ class LogMaintenance {
   MonotonicTime next_step_;
   MonotonicTime next_clean_;
   MonotonicTime next_snapshot_file_;
+  // The erased offsets of each shard at its last command, which tell an erasure from other
+  // commands.
+  std::map<ShardKey, OffsetSet> erased_;
+  // The shards with an erasure whose purge has no audit event yet.
+  std::set<ShardKey> unaudited_;
+  MonotonicTime next_audit_;
   std::string last_error_;
   MonotonicTime next_report_;
   Lifetime lifetime_;
