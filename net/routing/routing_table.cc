@@ -84,6 +84,11 @@ RoutingTable::RoutingTable(Epoch epoch, std::vector<GroupId> groups,
   }
 }
 
+bool RoutingTable::is_former_member(NodeId node) const {
+  const auto is_it = [node](const NodeRoute& member) { return member.replica.node == node; };
+  return node < next_node_ && !nodes().empty() && std::ranges::none_of(nodes(), is_it);
+}
+
 const GroupRoutes& RoutingTable::group_routes() const {
   static const GroupRoutes kNone;
   return group_routes_ ? *group_routes_ : kNone;

@@ -138,6 +138,7 @@ class RoutingTable {
   // These setters must also be called before the table is shared.
   void set_founders(std::vector<std::string> founders) { founders_ = std::move(founders); }
   void set_feature_level(FeatureLevel level) { feature_level_ = level; }
+  void set_next_node(NodeId next) { next_node_ = next; }
   void set_nodes(std::vector<NodeRoute> nodes) {
     nodes_ = std::make_shared<const std::vector<NodeRoute>>(std::move(nodes));
   }
@@ -159,6 +160,9 @@ class RoutingTable {
   [[nodiscard]] std::span<const NodeRoute> nodes() const {
     return nodes_ ? std::span(*nodes_) : std::span<const NodeRoute>();
   }
+  // True if `node` was a member, and has been removed or replaced. This is final, because IDs are
+  // not reused. False for a node that has joined after this table was made.
+  [[nodiscard]] bool is_former_member(NodeId node) const;
   // True if the cluster was created with --peers and serves no clients yet, because not all of the
   // founders(), the host:port addresses in that list, have joined.
   [[nodiscard]] bool is_forming() const { return !founders_.empty(); }
@@ -193,6 +197,8 @@ class RoutingTable {
   FeatureLevel feature_level_ = kFirstFeatureLevel;
   // The default makes too_old_for() false for every id.
   StreamId next_stream_{UINT64_MAX};
+  // The lowest node ID that has not been assigned.
+  NodeId next_node_{0};
   std::vector<GroupId> groups_;
   std::vector<std::string> founders_;
   std::shared_ptr<const std::vector<NodeRoute>> nodes_;

@@ -73,27 +73,38 @@ std::optional<MonotonicTime> Waiters::earliest_deadline() const {
   return earliest_;
 }
 
-void ReadWaiters::add(std::uint64_t id, MonotonicTime deadline, Callback callback) {
+void ReadWaiters::add(MonotonicTime deadline, Callback callback) {
   CHECK(!full());
   earliest_ = std::min(earliest_, deadline);
-  const bool fresh =
-      unconfirmed_.emplace(id, Waiter{.deadline = deadline, .callback = std::move(callback)})
-          .second;
-  CHECK(fresh);
+  unrequested_.emplace(std::uint64_t{0},
+                       Waiter{.deadline = deadline, .callback = std::move(callback)});
+}
+
+void ReadWaiters::on_requested(const Result<std::uint64_t>& id) {
+  if (id) ++requests_;
+  auto reads = std::exchange(unrequested_, {});
+  for (auto& [unused, waiter] : reads) {
+    if (id) {
+      unconfirmed_.emplace(*id, std::move(waiter));
+    } else {
+      waiter.callback(std::unexpected(id.error()));
+    }
+  }
 }
 
 void ReadWaiters::on_read_ready(const raft::ReadState& read, Index applied) {
-  const auto found = unconfirmed_.find(read.id);
-  // The read may have expired.
-  if (found == unconfirmed_.end()) return;
-  Waiter waiter = std::move(found->second);
-  unconfirmed_.erase(found);
-  if (!read.index) {
-    waiter.callback(fail(Errc::kNotLeader, "leadership of the group changed"));
-  } else if (*read.index <= applied) {
-    waiter.callback({});
-  } else {
-    ready_.emplace(*read.index, std::move(waiter));
+  CHECK(requests_ > 0);
+  --requests_;
+  // A callback may add or end other reads, so each one is looked up anew.
+  while (unconfirmed_.contains(read.id)) {
+    Waiter waiter = std::move(unconfirmed_.extract(unconfirmed_.lower_bound(read.id)).mapped());
+    if (!read.index) {
+      waiter.callback(fail(Errc::kNotLeader, "leadership of the group changed"));
+    } else if (*read.index <= applied) {
+      waiter.callback({});
+    } else {
+      ready_.emplace(*read.index, std::move(waiter));
+    }
   }
 }
 
@@ -121,6 +132,7 @@ void ReadWaiters::expire(MonotonicTime monotonic) {
       }
     }
   };
+  take_expired(unrequested_);
   take_expired(unconfirmed_);
   take_expired(ready_);
   for (Waiter& waiter : late) {
@@ -130,13 +142,14 @@ void ReadWaiters::expire(MonotonicTime monotonic) {
 
 void ReadWaiters::fail_all(const Error& error) {
   auto unconfirmed = std::exchange(unconfirmed_, {});
+  unconfirmed.merge(unrequested_);
   auto ready = std::exchange(ready_, {});
   for (auto& [id, waiter] : unconfirmed) waiter.callback(std::unexpected(error));
   for (auto& [index, waiter] : ready) waiter.callback(std::unexpected(error));
 }
 
 std::optional<MonotonicTime> ReadWaiters::earliest_deadline() const {
-  if (unconfirmed_.empty() && ready_.empty()) return std::nullopt;
+  if (size() == 0) return std::nullopt;
   return earliest_;
 }
 

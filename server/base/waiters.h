@@ -77,21 +77,34 @@ class Waiters {
 // that this replica still leads (Raft thesis 6.4), and then until the state is applied up to the
 // confirmed index.
 //
-// Owned by a replica; called on its reactor. Holds at most kReadWaitersMax reads;
-// raft::Options::reads_max limits the unconfirmed ones. Each callback is called exactly once: with
-// success if the read may be served from the applied state, otherwise with kNotLeader (leadership
-// changed; retry), kTimeout or the error of fail_all().
+// The leader keeps only raft::Options::reads_max read index requests for the whole group. So that
+// one client cannot occupy them all, a replica has at most kRequestsMax of them in flight. Further
+// reads share the next request, which is correct because it begins after they have arrived.
+//
+// Owned by a replica; called on its reactor. Holds at most kReadWaitersMax reads. Each callback is
+// called exactly once: with success if the read may be served from the applied state, otherwise
+// with kNotLeader (leadership changed; retry), kTimeout, or the error that was passed to
+// on_requested() or fail_all().
 class ReadWaiters {
  public:
   using Callback = std::move_only_function<void(Result<void>)>;
   static constexpr std::size_t kReadWaitersMax = std::size_t{1} << 16;
+  static constexpr std::size_t kRequestsMax = 64;
 
   [[nodiscard]] bool full() const { return size() >= kReadWaitersMax; }
-  [[nodiscard]] std::size_t size() const { return unconfirmed_.size() + ready_.size(); }
+  [[nodiscard]] std::size_t size() const {
+    return unrequested_.size() + unconfirmed_.size() + ready_.size();
+  }
 
-  // Adds a read. `id` identifies the caller's read index request to Raft, and comes back in
-  // raft::ReadState. Precondition: !full(), and `id` is not in use.
-  void add(std::uint64_t id, MonotonicTime deadline, Callback callback);
+  // Adds a read, which waits for the next read index request. Precondition: !full().
+  void add(MonotonicTime deadline, Callback callback);
+  // True if the owner should now request a read index from Raft, and call on_requested().
+  [[nodiscard]] bool needs_request() const {
+    return !unrequested_.empty() && requests_ < kRequestsMax;
+  }
+  // Assigns the request `id`, which comes back in raft::ReadState, to all reads that have none. If
+  // Raft has refused the request, they end with its error.
+  void on_requested(const Result<std::uint64_t>& id);
   // Called when Raft has confirmed the leadership for a read, or has reported that the leadership
   // is lost. `applied` is the last applied index.
   void on_read_ready(const raft::ReadState& read, Index applied);
@@ -109,7 +122,11 @@ class ReadWaiters {
     MonotonicTime deadline{};
     Callback callback;
   };
-  std::map<std::uint64_t, Waiter> unconfirmed_;
+  // The key is 0 until on_requested() moves a read to unconfirmed_.
+  std::multimap<std::uint64_t, Waiter> unrequested_;
+  std::multimap<std::uint64_t, Waiter> unconfirmed_;
+  // The requests that Raft has not answered, including those whose reads have expired.
+  std::size_t requests_ = 0;
   std::multimap<Index, Waiter> ready_;
   // A lower bound, recomputed by expire().
   MonotonicTime earliest_ = MonotonicTime::max();

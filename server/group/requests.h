@@ -185,6 +185,9 @@ struct ReadRequest {
   std::shared_ptr<net::Grant> memory = {};
   // The name of the account whose share of the waiting reads and of the read threads is used.
   std::string account{};
+  // Once the caller sets this flag, the read fails if it is still queued for a read thread. May be
+  // null.
+  std::shared_ptr<const std::atomic<bool>> abandoned = {};
 };
 
 struct ReadOutcome {

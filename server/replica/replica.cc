@@ -139,9 +139,12 @@ void Replica::confirm_read(MonotonicTime deadline, ReadWaiters::Callback callbac
   if (reads_.full() || buggify(Buggify::kServerReadsFull)) {
     return callback(fail(Errc::kOverloaded, "too many pending reads; retry"));
   }
-  const auto id = core_.read_index();
-  if (!id) return callback(std::unexpected(id.error()));
-  reads_.add(*id, deadline, std::move(callback));
+  reads_.add(deadline, std::move(callback));
+  if (reads_.needs_request()) {
+    const auto id = core_.read_index();
+    reads_.on_requested(id);
+    if (!id) return;
+  }
   wake_by(deadline);
   schedule_pump();
 }
@@ -247,6 +250,8 @@ void Replica::execute(raft::Output& output) {
     if (read.index) note_read_index(*read.index);
     reads_.on_read_ready(read, applied_.id.index);
   }
+  // The loop in drain() sends this request.
+  if (reads_.needs_request()) reads_.on_requested(core_.read_index());
 }
 
 void Replica::note_read_index(Index index) {

@@ -495,6 +495,7 @@ std::shared_ptr<const net::RoutingTable> MetaState::table() const {
     std::vector<net::NodeRoute> nodes = map_.nodes();
     std::ranges::sort(nodes, {}, &net::NodeRoute::replica);
     next->set_nodes(std::move(nodes));
+    next->set_next_node(map_.next_node());
     next->set_group_routes(map_.groups());
     next->set_founders(founders_);
     next->set_feature_level(feature_level_);
