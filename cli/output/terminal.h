@@ -46,13 +46,17 @@ class Terminal {
   [[nodiscard]] bool data_is_tty() const { return data_is_tty_; }
   [[nodiscard]] bool status_is_tty() const { return status_is_tty_; }
   void set_quiet() { quiet_ = true; }
+  // Makes data() pass all bytes unchanged, even to a terminal, for `-o raw`.
+  void set_raw() { raw_ = true; }
   // Treats a closed pipe as an error from now on. A command calls this if its exit code 0 promises
   // that its work is complete, so that it must not exit with 0 when the reader leaves early.
   void require_reader() { reader_required_ = true; }
   // `act` is called before the program ends because output cannot be written. May be null.
   void set_exit_hook(std::function<void()> act) { exit_hook_ = std::move(act); }
 
-  // Adds `text` to the buffer for stdout.
+  // Adds `text` to the buffer for stdout. On a terminal, DEL, the C1 control characters and invalid
+  // UTF-8, which JSON serializers leave alone, are replaced by JSON's escapes. The caller must
+  // escape the C0 characters that it does not intend, with visible() or by serializing JSON.
   void data(std::string_view text);
   // Writes all buffered data.
   void flush();
@@ -80,6 +84,7 @@ class Terminal {
   bool data_is_pipe_ = false;
   bool status_is_tty_ = false;
   bool quiet_ = false;
+  bool raw_ = false;
   bool reader_required_ = false;
   // The last line on the terminal is from progress().
   bool in_progress_ = false;

@@ -3,8 +3,10 @@
 // The handler's view of one HTTP request and its reply, independent of the server's event loop.
 
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -55,6 +57,8 @@ class Exchange {
     bool loopback = true;
     // Null for plaintext. Outlives the exchange.
     net::TlsEngine* tls = nullptr;
+    // See HttpServerOptions::hsts.
+    std::optional<std::chrono::milliseconds> hsts = std::nullopt;
     // Who sent the request.
     Caller caller = {};
   };

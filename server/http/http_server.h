@@ -29,6 +29,8 @@ struct HttpServerOptions {
   const net::TlsServer* tls = nullptr;
   // Whether plaintext connections are accepted too.
   bool plain_text = true;
+  // The max-age in the header Strict-Transport-Security, or nullopt to omit it.
+  std::optional<std::chrono::milliseconds> hsts = std::nullopt;
   // The setting http_public_url. Pages of its origin may send requests, whatever their Host header.
   std::string public_url{};
 };

@@ -471,10 +471,10 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
   // Validate the name first, because it is written to the metadata log.
   const auto valid = check_stream_name(call.request.delete_stream().name());
   if (!valid) return respond(failure(valid.error()));
-  router.on_meta(call.audit, [name = call.request.delete_stream().name(), deadline = call.deadline,
+  router.on_meta(call.audit, [params = call.request.delete_stream(), deadline = call.deadline,
                               respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.delete_stream(
-        name, deadline,
+        params.name(), StreamId(params.id()), deadline,
         [respond = std::move(respond)](const std::expected<StreamId, Refusal>& outcome) mutable {
           if (!outcome) return respond(failure(outcome.error()));
           ServiceReply result;

@@ -80,6 +80,8 @@ struct Options {
   std::string tls_key_file;
   // Additional names and addresses for the cluster-signed certificate, separated by commas.
   std::string tls_names;
+  // The max-age in the HTTP header Strict-Transport-Security. If unset, the header is not sent.
+  std::optional<std::chrono::milliseconds> tls_hsts = std::chrono::days(365);
   // Number of data groups (Raft groups that store shards, which are Kafka's partitions) in a new
   // data directory; an existing one keeps its number.
   std::uint32_t groups = 8;

@@ -594,11 +594,15 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
       entry_use_of(request, *state_->table()));
 }
 
-void MetaGroup::delete_stream(const std::string& name, MonotonicTime deadline,
+void MetaGroup::delete_stream(const std::string& name, StreamId id, MonotonicTime deadline,
                               Reply<StreamId> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  if (id != StreamId()) {
+    const auto allowed = router_.require_feature_level(kDeleteByIdLevel, "deletion by ID");
+    if (!allowed) return reply(refuse(allowed.error()));
+  }
   propose(
-      encode_delete_stream(name), deadline,
+      encode_delete_stream(name, id), deadline,
       [this, deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));

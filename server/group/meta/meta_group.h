@@ -203,7 +203,9 @@ class MetaGroup final : public Group {
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Deletes a stream and replies with its id. Fails with kNotFound if there is no such stream.
-  void delete_stream(const std::string& name, MonotonicTime deadline, Reply<StreamId> reply);
+  // Unless `id` is 0, the stream must also have that ID, and the cluster kDeleteByIdLevel.
+  void delete_stream(const std::string& name, StreamId id, MonotonicTime deadline,
+                     Reply<StreamId> reply);
   // Adds a node without data to the cluster. A repeated request with the same `incarnation` gets
   // the same node id. If a member with the same address does not respond, the new node replaces it.
   // Groups use the node once its address is known. Fails with kUnsupported if the node does not

@@ -166,9 +166,10 @@ Payload encode_change_stream(const ChangeStreamCommand& command) {
   return payload_of(out);
 }
 
-Payload encode_delete_stream(std::string_view name) {
+Payload encode_delete_stream(std::string_view name, StreamId id) {
   schema::MetaCommand out;
   out.mutable_delete_stream()->set_name(name.data(), name.size());
+  out.mutable_delete_stream()->set_id(id.value());
   return payload_of(out);
 }
 

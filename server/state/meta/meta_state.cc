@@ -182,7 +182,7 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kNoteGrowth:
       return apply_growth(command.note_growth(), *this);
     case schema::MetaCommand::kDeleteStream:
-      return delete_stream(command.delete_stream().name());
+      return delete_stream(command.delete_stream().name(), StreamId(command.delete_stream().id()));
     case schema::MetaCommand::kAllocateProducers:
       return allocate_producers(command.allocate_producers().count());
     case schema::MetaCommand::kAddNode:
@@ -361,12 +361,17 @@ void MetaState::replace_stream(net::StreamRoute stream) {
   old = std::move(stream);
 }
 
-MetaOutcome MetaState::delete_stream(const std::string& name) {
+MetaOutcome MetaState::delete_stream(const std::string& name, StreamId required_id) {
   const net::StreamRoute* stream = find(name);
   if (stream == nullptr) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
   }
   const StreamId id = stream->id;
+  if (required_id != StreamId() && required_id != id) {
+    return Error(Errc::kNotFound,
+                 fmt::format("stream '{}' has another ID than {}, and was not deleted", name,
+                             required_id.value()));
+  }
   std::uint64_t& held = shards_by_creator_.at(stream->creator);
   held -= stream->target_shards();
   if (held == 0) shards_by_creator_.erase(stream->creator);

@@ -133,7 +133,8 @@ struct ChangeStreamCommand {
 [[nodiscard]] Payload encode_complete_bootstrap();
 [[nodiscard]] Payload encode_create_stream(const CreateStreamCommand& command);
 [[nodiscard]] Payload encode_change_stream(const ChangeStreamCommand& command);
-[[nodiscard]] Payload encode_delete_stream(std::string_view name);
+// Unless `id` is 0, the command deletes the stream only if it has that ID.
+[[nodiscard]] Payload encode_delete_stream(std::string_view name, StreamId id = StreamId());
 // Reserves producer ids for `count` producers; see ProducersAllocated.
 [[nodiscard]] Payload encode_allocate_producers(std::uint32_t count);
 // Adds the node whose data directory is identified by `incarnation`, and assigns it a NodeId.
@@ -252,7 +253,7 @@ class MetaState final : public StateMachine {
   [[nodiscard]] Result<net::StreamRoute> with_shards(net::StreamRoute stream,
                                                      std::uint32_t shards) const;
   void replace_stream(net::StreamRoute stream);
-  [[nodiscard]] MetaOutcome delete_stream(const std::string& name);
+  [[nodiscard]] MetaOutcome delete_stream(const std::string& name, StreamId required_id);
   [[nodiscard]] MetaOutcome allocate_producers(std::uint32_t count);
   [[nodiscard]] MetaOutcome add_node(const schema::AddNode& command);
   [[nodiscard]] MetaOutcome set_replicas(const schema::SetReplicas& command);

@@ -39,6 +39,8 @@ struct Column {
   Type type = Type::kText;
   // The cells are too long for an aligned table, and are shown only in other formats.
   bool is_detail = false;
+  // An aligned table may shorten the fractions of these numbers: averages and percentiles.
+  bool may_round = false;
 
   [[nodiscard]] bool is_time() const { return type == Type::kTime || type == Type::kSeconds; }
 };
