@@ -4,6 +4,7 @@
 // key is the random secret with which a user logs in, like an API key.
 
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -34,6 +35,9 @@ struct Login {
   std::string external_user{};
   // The expiry of that JWT. If it is set, `user` and `key` are unused.
   std::optional<WallTime> jwt_expires{};
+  // Shared by the logins whose JWTs one key has signed. It is WallTime::max() until the node stops
+  // trusting that key, and the JWTs then count as expired. May be null.
+  std::shared_ptr<const std::atomic<WallTime>> jwt_trusted_until{};
 };
 
 // The JSON Web Token in a client's hello. The node sets `login` before it accepts the client.

@@ -9,6 +9,7 @@
 
 #include <compare>
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -41,6 +42,12 @@ struct Provider {
   std::string display_name{};
   // The lifetime of the key that a login creates.
   Duration session = kDefaultSession;
+  // How a client's secret is sent: "basic" (in the header) or "post" (in the form). Empty: as the
+  // provider's configuration suggests.
+  std::string client_auth{};
+  // If the ID is not empty, the device flow uses these instead of `client_id` and `client_secret`.
+  std::string device_client_id{};
+  std::string device_client_secret{};
   friend bool operator==(const Provider&, const Provider&) = default;
 };
 
@@ -62,12 +69,13 @@ struct RoleMatch {
   // The name of a provider or a proxy.
   std::string provider;
   std::string claim;
-  // A value, or a prefix followed by '*'.
+  // A value, a prefix followed by '*', or "*@" followed by a domain.
   std::string pattern;
 
   // Fails with kInvalidArgument if `text` is malformed.
   [[nodiscard]] static Result<RoleMatch> parse(std::string_view text);
   [[nodiscard]] std::string text() const;
+  [[nodiscard]] bool is_domain() const { return pattern.starts_with("*@"); }
   friend bool operator==(const RoleMatch&, const RoleMatch&) = default;
 };
 
@@ -81,6 +89,9 @@ struct ExternalIdentity {
   std::string display_name;
   // Sorted.
   std::vector<Claim> claims;
+  // When the provider issued the claims, or the epoch if that is unknown. Nullopt in what was
+  // stored below kSsoExtensionsLevel.
+  std::optional<WallTime> issued{};
 
   // Returns the first claim that satisfies `match`, or null.
   [[nodiscard]] const Claim* find_claim(const RoleMatch& match) const;

@@ -27,6 +27,9 @@ inline constexpr FeatureLevel kDeleteByIdLevel{2};
 inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
 // Since version 1.1, the metadata can restrict who owns alert rules and who uses each receiver.
 inline constexpr FeatureLevel kAlertRestrictionsLevel{2};
+// Since version 1.1, single sign-on stores when claims were issued, matches of domains, and a
+// provider's authentication method and device client.
+inline constexpr FeatureLevel kSsoExtensionsLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};

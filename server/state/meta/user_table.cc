@@ -340,12 +340,13 @@ bool has_expired_state(const User& user, WallTime now) {
          });
 }
 
-Error no_role_error(const ExternalIdentity& identity) {
-  return {
-      Errc::kPermissionDenied,
-      fmt::format("'{}' (subject '{}') has no role in this cluster; an administrator can grant one "
-                  "with: logctl roles set ROLE --match '{}:CLAIM=VALUE'",
-                  identity.display_name, identity.subject, identity.provider)};
+Error no_role_error(const ExternalIdentity& identity, std::string_view reason) {
+  // The logs truncate long messages, so the reason precedes the advice.
+  return {Errc::kPermissionDenied,
+          fmt::format("'{}' (subject '{}') has no role in this cluster{}{}; an administrator can "
+                      "grant one with: logctl roles set ROLE --match '{}:CLAIM=VALUE'",
+                      identity.display_name, identity.subject, reason.empty() ? "" : ": ", reason,
+                      identity.provider)};
 }
 
 Result<void> UserTable::apply(const schema::MetaCommand& command, WallTime now) {

@@ -90,8 +90,14 @@ inline constexpr Duration kLastLoginStep = kDay;
 // True if encode_remove_expired() would remove the user or one of its keys.
 [[nodiscard]] bool has_expired_state(const User& user, WallTime now);
 
-// The error of a login that matches no role.
-[[nodiscard]] Error no_role_error(const ExternalIdentity& identity);
+// The error of a login that matches no role. `reason` describes the claims, and may be empty.
+[[nodiscard]] Error no_role_error(const ExternalIdentity& identity, std::string_view reason = {});
+
+// Returns true if the user of a JWT has claims that were issued later than `identity`, and must
+// therefore keep them. Fails with kUnauthenticated if those claims grant no role, or one that
+// `identity` does not match.
+[[nodiscard]] Result<bool> check_superseded(const AccessTable& users,
+                                            const ExternalIdentity& identity);
 
 class UserTable {
  public:
