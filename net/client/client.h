@@ -327,6 +327,11 @@ struct TailOptions {
   // query may take a search of all records. Meanwhile it calls this at least ten times a second, on
   // the caller's thread, and fails if this does.
   std::function<Result<void>()> while_opening = {};
+  // A tail with TailStart::kTime begins at the oldest record that a shard still has. While it
+  // opens, it calls this for each shard from which records at or after that time may have been
+  // trimmed. `newest` is the append time of the last trimmed record, or only an upper bound if the
+  // nodes do not know it. Runs under the same rules as `on_memory`.
+  std::function<void(std::string_view stream, WallTime newest, bool is_exact)> on_trimmed = {};
 };
 
 // A merged reader over several streams. Records are ordered by (append time, stream, shard,

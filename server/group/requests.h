@@ -66,6 +66,8 @@ struct ShardBounds {
   OffsetSet erased{};
   // The records that are read from the shard's compacted log. Set once a compaction has begun.
   std::optional<CompactedRange> compacted = std::nullopt;
+  // Append time of the record before `start`; 0 if there is none, or it is unknown.
+  WallTime last_trimmed{};
 
   // The first offset that is not compacted.
   [[nodiscard]] Offset dirty_from() const { return compacted ? compacted->below : start; }

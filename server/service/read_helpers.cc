@@ -112,6 +112,7 @@ void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsRe
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
   reply.set_stream_shards(outcome.bounds.stream_shards);
+  reply.set_last_trimmed_us(to_micros(outcome.bounds.last_trimmed));
   reply.set_event_lead_us(to_micros(outcome.bounds.event_time_lead));
   for (const SearchSplit& split : outcome.splits) {
     wire::OffsetsReply::Split& encoded = *reply.add_splits();

@@ -258,6 +258,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
     all.set_bytes(all.bytes() + older.bytes());
     if (older.start_offset() < older.watermark() && !std::exchange(has_start_, true)) {
       all.set_start_offset(older.start_offset());
+      all.set_last_trimmed_us(older.last_trimmed_us());
     }
     if (!older.has_offset() || std::exchange(has_offset_, true)) return;
     all.set_offset(older.offset());

@@ -30,6 +30,11 @@ inline constexpr FeatureLevel kAlertRestrictionsLevel{2};
 // Since version 1.1, single sign-on stores when claims were issued, matches of domains, and a
 // provider's authentication method and device client.
 inline constexpr FeatureLevel kSsoExtensionsLevel{2};
+// Since version 1.1, a trim stores the append time of the last record that it deletes.
+inline constexpr FeatureLevel kTrimTimesLevel{2};
+// Since version 1.1, the series of a metric can expire, and the state of a rule stores what the
+// rule has missed.
+inline constexpr FeatureLevel kRuleCoverageLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};

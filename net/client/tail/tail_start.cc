@@ -446,6 +446,18 @@ void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply
             .stream_shards = reply.stream_shards()};
   if (reply.has_watermark_after_us()) bounds.last_append = wall_time(reply.watermark_after_us());
   if (reply.has_offset_time_us()) bounds.at_time = wall_time(reply.offset_time_us());
+  const TailStart& start = options_.tail.start;
+  if (options_.tail.on_trimmed && start.kind == TailStart::Kind::kTime &&
+      bounds.at == bounds.start && bounds.start != Offset(0)) {
+    const bool is_stored = reply.last_trimmed_us() != 0;
+    const WallTime newest = is_stored
+                                ? wall_time(reply.last_trimmed_us())
+                                : bounds.at_time.value_or(wall_time(reply.watermark_after_us()));
+    if (newest >= start.time) {
+      options_.tail.on_trimmed(shards_[shard].stream(), newest,
+                               is_stored || bounds.start == bounds.watermark);
+    }
+  }
   splits_.erase(shard);
   for (const wire::OffsetsReply::Split& split : reply.splits()) {
     splits_[shard].push_back(

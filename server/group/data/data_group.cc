@@ -32,6 +32,7 @@
 #include "server/group/data/compacted_log_reader.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/group.h"
 #include "server/group/requests.h"
@@ -651,7 +652,7 @@ std::expected<Done, Refusal> DataGroup::pause_compaction(Duration duration) {
 }
 
 void DataGroup::trim(ShardKey key, Offset before, TrimCause cause, MonotonicTime deadline,
-                     Reply<TrimOutcome> reply) {
+                     Reply<TrimOutcome> reply, storage::FooterSet footers) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const Shard* shard = state_->find(key);
   if (shard == nullptr) return reply(refuse(not_open(key)));
@@ -661,17 +662,17 @@ void DataGroup::trim(ShardKey key, Offset before, TrimCause cause, MonotonicTime
       return reply(refuse(Errc::kUnavailable, "the shard has moved; retry"));
     before = std::min(before, shard->next);
   }
-  // Probably a mistake by the caller. Clamping the offset would delete everything.
-  if (before > shard->next) {
-    return reply(std::unexpected(Refusal{
-        .error =
-            Error(Errc::kOffsetOutOfRange,
-                  fmt::format("offset {} is beyond the end of the shard ({}); nothing was trimmed",
-                              before.value(), shard->next.value())),
-        .bounds = bounds_of(*shard)}));
+  if (const Result<void> valid = check_trim_offset(*shard, before); !valid) {
+    return reply(std::unexpected(Refusal{.error = valid.error(), .bounds = bounds_of(*shard)}));
   }
   if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
-  const auto id = trimmer_.trim(key, before, std::move(cause));
+  const auto last_trimmed = replica_.log().append_time_at(key, Offset(before.value() - 1), footers);
+  if (footers.incomplete()) {
+    return footer_loader_.retry(
+        std::move(footers), std::move(reply),
+        std::bind_front(&DataGroup::trim, this, key, before, std::move(cause), deadline));
+  }
+  const auto id = trimmer_.trim(key, before, std::move(cause), last_trimmed);
   if (!id) return reply(refuse(id.error()));
   const auto waits = replica_.wait_for(
       *id, deadline, [before, reply = std::move(reply)](ProposalOutcome outcome) mutable {

@@ -155,7 +155,7 @@ class DataGroup final : public Group {
   // Deletes the records below `before`. Fails with kOffsetOutOfRange if `before` is above the
   // watermark, the first uncommitted offset.
   void trim(ShardKey shard, Offset before, TrimCause cause, MonotonicTime deadline,
-            Reply<TrimOutcome> reply);
+            Reply<TrimOutcome> reply, storage::FooterSet footers = {});
   // Erases records, and replies once this replica hides them. The errors are kOffsetOutOfRange if
   // an offset is not below the watermark, kOtherHistory if the last record is not the one that the
   // client has read, and kTooLarge at ShardState::kErasedRangesMax or if EraseAdmission refuses.

@@ -239,10 +239,14 @@ bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeI
     trim_older_sections(key, shard);
     return true;
   }
+  const auto last_trimmed =
+      deps_.replica.log().append_time_at(key, Offset(start.value() - 1), footers);
+  if (footers.incomplete()) return false;
   const auto id = deps_.trimmer.trim(
       key, start,
       {.kind = TrimCause::Kind::kDiskLimit,
-       .evidence = fmt::format("node {} exceeded limits.disk", requester.value())});
+       .evidence = fmt::format("node {} exceeded limits.disk", requester.value())},
+      last_trimmed);
   if (!id) return false;
   last_trim_ = *id;
   return true;

@@ -215,7 +215,8 @@ std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(
   return DueTrim{.key = key,
                  .start = *start,
                  .kind = for_age ? TrimCause::Kind::kAge : TrimCause::Kind::kSize,
-                 .limit = for_age ? shard.retention_ms : shard.retention_bytes};
+                 .limit = for_age ? shard.retention_ms : shard.retention_bytes,
+                 .last_trimmed = log.append_time_at(key, Offset(start->value() - 1), footers)};
 }
 
 void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
@@ -237,7 +238,8 @@ void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
     // The reconciler is about to give the shard the new setting, and retention resumes with that.
     if (limit < 0 || limit > trim.limit) continue;
     // A trim that cannot be proposed now is found again by a later tick.
-    const auto id = trimmer_.trim(trim.key, trim.start, retention_cause(trim.kind, limit));
+    const auto id =
+        trimmer_.trim(trim.key, trim.start, retention_cause(trim.kind, limit), trim.last_trimmed);
     if (!id) return;
     last_trim_ = *id;
   }

@@ -108,6 +108,7 @@ class RetentionManager {
     TrimCause::Kind kind = TrimCause::Kind::kAge;
     // The setting that was exceeded, in milliseconds or bytes.
     std::int64_t limit = 0;
+    std::optional<WallTime> last_trimmed = std::nullopt;
   };
 
   void check_shards();

@@ -131,6 +131,7 @@ ShardBounds bounds_of(const Shard& shard) {
   if (shard.before_first != WallTime() && shard.start == shard.first) {
     bounds.before_start = shard.before_first;
   }
+  bounds.last_trimmed = bounds.before_start.value_or(shard.last_trimmed);
   return bounds;
 }
 

@@ -3,27 +3,41 @@
 #include <fmt/format.h>
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/trim_cause.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/feature_level.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
 
+Result<void> check_trim_offset(const Shard& shard, Offset before) {
+  if (before <= shard.next) return {};
+  // Probably a mistake by the caller. Clamping the offset would delete everything.
+  return fail(Errc::kOffsetOutOfRange,
+              fmt::format("offset {} is beyond the end of the shard ({}); nothing was trimmed",
+                          before.value(), shard.next.value()));
+}
+
 Trimmer::Trimmer(Deps deps) : deps_(std::move(deps)) {}
 
-Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause) {
+Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
+                            std::optional<WallTime> last_trimmed) {
   const Shard* const shard = deps_.state.find(key);
   CHECK(shard != nullptr);
   const Offset from = shard->start;
-  TRY_ASSIGN(id, deps_.propose(encode_trim_shard(key, start)));
+  if (start == shard->next) last_trimmed = shard->last_append;
+  if (deps_.router.feature_level() < kTrimTimesLevel) last_trimmed.reset();
+  TRY_ASSIGN(id, deps_.propose(encode_trim_shard(key, start, last_trimmed.value_or(WallTime()))));
   // This replaces a proposal of an earlier term, whose entry was truncated.
   proposals_.insert_or_assign(
       id.index, Proposal{.id = id, .key = key, .from = from, .cause = std::move(cause)});

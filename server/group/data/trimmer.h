@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "raft/base/error.h"
@@ -19,6 +20,9 @@
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::server {
+
+// Fails with kOffsetOutOfRange if a client's trim would end beyond the shard.
+[[nodiscard]] Result<void> check_trim_offset(const Shard& shard, Offset before);
 
 // Proposes the trims of a data group, and tells the operator what they have deleted.
 //
@@ -48,8 +52,9 @@ class Trimmer {
   explicit Trimmer(Deps deps);
 
   // Proposes to delete the records below `start` from a section that is open in this group. Fails
-  // like Deps::propose.
-  [[nodiscard]] Result<LogId> trim(ShardKey key, Offset start, TrimCause cause);
+  // like Deps::propose. `last_trimmed` is the append time of the last of them, if it is known.
+  [[nodiscard]] Result<LogId> trim(ShardKey key, Offset start, TrimCause cause,
+                                   std::optional<WallTime> last_trimmed = std::nullopt);
   // Call this after every applied entry.
   void on_applied(LogId id);
   // Writes the reports that are due.

@@ -160,6 +160,9 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       // It was proposed before the stream became compacted, or recovered metadata has forgotten
       // that.
       if (shard.compaction || net::is_compacted_log(found->first)) return {};
+      if (Offset(command.trim().start()) > shard.start) {
+        shard.last_trimmed = wall_time(command.trim().last_trimmed_us());
+      }
       shard.start = std::max(shard.start, std::min(Offset(command.trim().start()), shard.next));
       changed_shards_.insert(found->first);
       return {};

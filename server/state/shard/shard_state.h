@@ -97,6 +97,8 @@ struct Shard {
   OffsetSet erased{};
   // Set from the first BeginCompaction on. `start` and `erased` then no longer change.
   std::optional<CompactionState> compaction{};
+  // Append time of the last record that a trim has deleted from this section; 0 if it is unknown.
+  WallTime last_trimmed{};
 
   // The first offset that the log stores under this shard's own key. The earlier ones are in its
   // compacted log.
@@ -116,8 +118,9 @@ struct Shard {
 [[nodiscard]] Payload encode_open_shard(const ShardSettings& settings);
 // Deletes the shard from this group.
 [[nodiscard]] Payload encode_drop_shard(ShardKey shard);
-// Trims the shard, which deletes its records below `start`.
-[[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start);
+// Trims the shard, which deletes its records below `start`. `last_trimmed` is the append time of
+// the last of them, and needs kTrimTimesLevel.
+[[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start, WallTime last_trimmed = {});
 // Erases the shard's records with these offsets, unless that exceeds ShardState::kErasedRangesMax.
 [[nodiscard]] Payload encode_erase_records(ShardKey shard, const OffsetSet& offsets);
 // Begins a compaction that copies `range` and removes the tombstones below `tombstones_below`.

@@ -80,9 +80,10 @@ Payload encode_drop_shard(ShardKey shard) {
   return encode(command);
 }
 
-Payload encode_trim_shard(ShardKey shard, Offset start) {
+Payload encode_trim_shard(ShardKey shard, Offset start, WallTime last_trimmed) {
   schema::ShardCommand command;
   name(shard, *command.mutable_trim()).set_start(start.value());
+  command.mutable_trim()->set_last_trimmed_us(to_micros(last_trimmed));
   return encode(command);
 }
 
@@ -221,6 +222,7 @@ std::string encode_shard_record(const Shard& shard) {
   if (evicted) record.set_evicted_producer(evicted->value());
   record.set_first(shard.first.value());
   record.set_after_us(to_micros(shard.after));
+  record.set_last_trimmed_us(to_micros(shard.last_trimmed));
   record.set_before_first_us(to_micros(shard.before_first));
   record.set_event_lead_us(to_micros(shard.event_time_lead));
   if (!shard.announced.groups.empty())
@@ -259,6 +261,7 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   shard.first = Offset(record.first());
   shard.after = wall_time(record.after_us());
   shard.event_time_lead = Duration(record.event_lead_us());
+  shard.last_trimmed = wall_time(record.last_trimmed_us());
   shard.before_first = wall_time(record.before_first_us());
   shard.announced = decode_announced(record.announced());
   if (record.has_successor()) shard.successor = decode_section(record.successor());
