@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <expected>
 #include <future>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -110,13 +111,23 @@ Result<std::optional<std::int64_t>> backtest_time(const Request& request, std::s
   return fail(Errc::kInvalidArgument, std::string(name) + ": " + time.error().message());
 }
 
+// Prometheus reserves the names that begin with "__", and rejects a whole scrape for __name__.
+// Names that look like the result get the prefix too, so that no two labels end up with the same
+// name.
+std::string exported_label(std::string_view name) {
+  constexpr std::string_view kPrefix = "exported";
+  std::string_view rest = name;
+  while (rest.starts_with(kPrefix)) rest.remove_prefix(kPrefix.size());
+  return std::string(rest.starts_with("__") ? kPrefix : "").append(name);
+}
+
 void add_log_metric(const std::string& name, const boost::json::value& status, MetricsWriter& out) {
   out.begin(MetricType::kCounter, "log_" + name + "_total", "A metric from logs");
   for (const boost::json::value& series : status.at("series").as_array()) {
     std::vector<MetricLabel> labels;
     for (const auto& label : series.at("labels").as_object()) {
-      labels.push_back(
-          {.name = std::string(label.key()), .value = std::string(label.value().as_string())});
+      labels.push_back({.name = exported_label(std::string(label.key())),
+                        .value = std::string(label.value().as_string())});
     }
     out.add(series.at("value").to_number<double>(), labels);
   }
@@ -191,6 +202,9 @@ HandlerResult list_receivers(const HandlerContext& backend, Exchange& exchange) 
 
 HandlerResult serve_log_metrics(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
+  // The scraper pays for the text, so one owner must not be able to exhaust its memory.
+  constexpr std::size_t kOwnerBytesMax = std::size_t{8} << 20;
+  std::map<std::string, std::size_t> bytes_by_owner;
   MetricsWriter out;
   std::vector<std::pair<std::string, bool>> working;
   for (bool more = true; more;) {
@@ -203,11 +217,20 @@ HandlerResult serve_log_metrics(const HandlerContext& backend, Exchange& exchang
     more = page.as_object().contains("more");
     for (const boost::json::value& rule : page.at("rules").as_array()) {
       const boost::json::value& status = rule.at("status");
-      working.emplace_back(rule.at("name").as_string(), status.at("error").is_null());
-      add_log_metric(working.back().first, status, out);
+      const auto* const owner = rule.at("owner").if_string();
+      std::size_t& bytes = bytes_by_owner[owner == nullptr ? "" : std::string(*owner)];
+      const bool fits = owner == nullptr || bytes < kOwnerBytesMax;
+      working.emplace_back(rule.at("name").as_string(), fits && status.at("state") == "ok");
+      const std::size_t before = out.text().size();
+      if (fits) add_log_metric(working.back().first, status, out);
+      bytes += out.text().size() - before;
+      TRY(backend.memory.add(2 * (out.text().size() - before)));
     }
+    // As charged by json_in(), which has added a newline.
+    backend.memory.remove(2 * (body.size() - 1));
   }
-  out.begin(MetricType::kGauge, "log_metric_up", "0 if the metric from logs cannot be computed");
+  out.begin(MetricType::kGauge, "log_metric_up",
+            "0 if the metric from logs is not counting, or has missed records");
   for (const auto& [name, works] : working) {
     out.add(works ? 1 : 0, {{.name = "metric", .value = name}});
   }
