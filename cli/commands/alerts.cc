@@ -240,8 +240,8 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
   const auto add = [&settings](std::string_view name, const std::string& text) {
     if (text != "-") settings.add({std::string(name), text});
   };
-  for (const char* name : {"streams", "query", "logql", "for", "every", "max_delay", "notify",
-                           "labels", "annotations", "owner"}) {
+  for (const char* name : {"streams", "query", "logql", "for", "every", "max_delay", "expire",
+                           "notify", "labels", "annotations", "owner"}) {
     add(name, cell_in(rule, name));
   }
   for (const char* name : {"last_evaluation", "muted_until"})
@@ -569,7 +569,7 @@ struct RuleFlag {
 };
 
 // NOLINTBEGIN(modernize-use-designated-initializers): a table
-constexpr std::array<RuleFlag, 13> kRuleFlags = {{
+constexpr std::array<RuleFlag, 14> kRuleFlags = {{
     {"--streams", "streams", RuleFlag::Type::kNames, true,
      "Names and patterns of streams, separated by commas"},
     {"--query", "query", RuleFlag::Type::kText, true, "A query, which may end with '| stats ...'"},
@@ -582,6 +582,8 @@ constexpr std::array<RuleFlag, 13> kRuleFlags = {{
     {"--every", "every", RuleFlag::Type::kText, true, "The time between evaluations [1m]"},
     {"--max-delay", "max_delay", RuleFlag::Type::kText, true,
      "Ignore records that arrive later than this after their event time, or 'forever'"},
+    {"--expire", "expire", RuleFlag::Type::kText, true,
+     "Drop a series that has been idle for this long [only if its place is needed]"},
     {"--notify", "notify", RuleFlag::Type::kNames, true, "Receivers, separated by commas"},
     {"--label", "labels", RuleFlag::Type::kPairs, false,
      "Add NAME=VALUE to each alert; repeatable"},
@@ -665,6 +667,7 @@ void add_rule_flags(CLI::App& command) {
   for (const RuleFlag& flag : kRuleFlags) {
     if (metric && !flag.is_for_metrics) continue;
     std::string names = flag.flag;
+    if (!metric && names == "--expire") continue;
     if (command.get_name() == "add" && names == "--streams") names += ",STREAMS";
     if (command.get_name() == "add" && names == "--query") names += ",QUERY";
     add_text_flag(command, names, flag.help);

@@ -382,7 +382,11 @@ The flags of a rule:
 *--every* _DURATION_
 	The time between evaluations. The default is 1m.
 *--max-delay* _DURATION_|_forever_
-	Ignore records that are appended later than this after their event time.
+	Ignore records that are appended later than this after their event time. The rule
+	is failing while they would change its result.
+*--expire* _DURATION_
+	Only for metrics: drop a series that has not grown for this long. By default, an idle
+	series is dropped only if a new one needs its place.
 *--owner* _USER_
 	The user or role whose permissions apply. Only administrators can name another.
 

@@ -11,6 +11,7 @@
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <thread>
@@ -24,6 +25,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "server/access/access_table.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/cluster_store.h"
 #include "server/alerts/delivery_planner.h"
@@ -34,6 +36,7 @@
 #include "server/alerts/rule_state.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/scan_queue.h"
+#include "server/alerts/state_log.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/group/requests.h"
@@ -57,6 +60,9 @@ class AlertService::Impl {
  private:
   // True if this node leads, and there are rules, or states of deleted ones.
   [[nodiscard]] bool should_evaluate() const;
+  [[nodiscard]] bool is_admin(const std::string& name) const;
+  // Writes the names of rules that have begun to fail to the node's log.
+  void log_failures(const RuleStates& states);
   void run_evaluator() EXCLUDES(mutex_);
   // Waits for results or a call of wake(), but no longer than `timeout` if there is one.
   [[nodiscard]] Evaluator::Inputs wait_for_inputs(std::optional<Duration> timeout) EXCLUDES(mutex_);
@@ -79,12 +85,16 @@ class AlertService::Impl {
   std::atomic<std::uint64_t> generation_ = 0;
   std::atomic<std::uint64_t> deliveries_ = 0;
   std::atomic<std::uint64_t> failed_deliveries_ = 0;
+  // Used by the evaluator's thread.
+  std::set<std::string> logged_failures_;
+  MonotonicTime log_failures_at_;
 
   mutable Mutex mutex_;
   ConditionVariable changed_;
   bool woken_ GUARDED_BY(mutex_) = false;
   Evaluator::Inputs results_ GUARDED_BY(mutex_);
   EvaluatorStatus status_ GUARDED_BY(mutex_);
+  MonotonicTime published_at_ GUARDED_BY(mutex_);
   std::thread thread_ GUARDED_BY(mutex_);
 
   ScanQueue scan_queue_;
@@ -104,6 +114,33 @@ bool AlertService::Impl::should_evaluate() const {
   const auto rules = deps_.node.router.rules();
   return rules &&
          (!rules->rules.empty() || deps_.node.router.table()->find(kAlertsStream) != nullptr);
+}
+
+bool AlertService::Impl::is_admin(const std::string& name) const {
+  const auto users = deps_.node.router.users();
+  const auto user = users->find(name);
+  return user != users->end() && user->second.may(Permission::kAdmin, {});
+}
+
+void AlertService::Impl::log_failures(const RuleStates& states) {
+  // Any user can make rules fail, and must not be able to flood the log.
+  constexpr Duration kLogEvery = 10 * kSecond;
+  if (now().monotonic < log_failures_at_) return;
+  const std::set<std::string> before = std::exchange(logged_failures_, {});
+  std::vector<std::string> names;
+  for (const auto& [name, state] : states) {
+    if (!state->failure_notified()) continue;
+    logged_failures_.insert(name);
+    if (!before.contains(name)) names.push_back(name);
+  }
+  if (names.empty()) return;
+  log_failures_at_ = now().monotonic + kLogEvery;
+  // An error may quote a record, which could not be erased from this log.
+  deps_.logging.write(
+      Severity::kWarn,
+      fmt::format(
+          "alerts: rule '{}' is failing{}; 'logctl alerts ls' or 'logctl metrics ls' shows why",
+          names.front(), names.size() == 1 ? "" : fmt::format(", like {} more", names.size() - 1)));
 }
 
 void AlertService::Impl::wake() {
@@ -150,7 +187,8 @@ void AlertService::Impl::run_evaluator() {
       evaluator.emplace(Evaluator::Deps{
           .store = store_,
           .cluster = deps_.node.info.cluster_id,
-          .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); }});
+          .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
+          .is_admin = [this](const std::string& owner) { return is_admin(owner); }});
     }
     inputs.now = now();
     Evaluator::Outputs outputs = evaluator->step(std::move(inputs));
@@ -247,6 +285,7 @@ void AlertService::Impl::post(std::uint64_t generation, Evaluator::Inputs result
 
 void AlertService::Impl::publish(EvaluatorStatus status) {
   const EvaluatorStatus before = published();
+  if (status.states) log_failures(*status.states);
   if (!status.store_error.empty() && before.store_error.empty()) {
     deps_.logging.write(Severity::kWarn, "alerts: " + status.store_error);
   }
@@ -260,11 +299,12 @@ void AlertService::Impl::publish(EvaluatorStatus status) {
   }
   const MutexLock lock(mutex_);
   status_ = std::move(status);
+  published_at_ = now().monotonic;
 }
 
 EvaluatorStatus AlertService::Impl::published() const {
   const MutexLock lock(mutex_);
-  return status_;
+  return status_.after(now().monotonic - published_at_);
 }
 
 AlertingStatus AlertService::Impl::status() const {

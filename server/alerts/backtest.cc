@@ -35,6 +35,13 @@ class BacktestRecorder {
     *entry_.mutable_state()->mutable_rule()->mutable_query() = plan.query();
   }
 
+  // Makes the test begin after `time`, unless it has begun already.
+  bool skip(WallTime time) {
+    if (time != result_.from || time == result_.to) return false;
+    result_.from += plan_.every();
+    return true;
+  }
+
   Result<void> add(WallTime time, const Evaluation& evaluated, std::uint64_t late) {
     result_.late += late;
     entry_.clear_events();
@@ -151,8 +158,11 @@ Result<Backtest> run_backtest(
       TRY_ASSIGN(buckets, scan(window.end(), last));
       TRY(window.extend(last, std::move(buckets)));
     }
+    // The default week is longer than the retention of many streams.
+    if (window.has_lost(plan, evaluation) && recorder.skip(plan.time_of(evaluation))) continue;
     TRY_ASSIGN(evaluated,
                window.evaluate(plan, evaluation, options.evaluation_memory, options.check));
+    if (evaluated.lacks_records) evaluated.error = Error(Errc::kNotFound, evaluated.doubt);
     TRY(recorder.add(plan.time_of(evaluation), evaluated, window.late_in(evaluation)));
   }
   return recorder.finish();

@@ -6,13 +6,16 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <future>
 #include <limits>
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -51,6 +54,40 @@ struct ScanTailMemory {
   net::Grant grant;
   net::MemoryMeter meter{grant, {}};
   net::MemoryCharge charge{meter};
+};
+
+// The newest record that a tail has missed because it was trimmed. Thread-safe.
+class TrimmedRecords {
+ public:
+  TrimmedRecords(std::shared_ptr<const net::RoutingTable> table, WallTime now)
+      : table_(std::move(table)), now_(now) {}
+
+  void note(std::string_view name, WallTime newest, bool is_exact) EXCLUDES(mutex_) {
+    if (!is_exact) {
+      // The bound is the oldest remaining record, which in a quiet stream may be weeks younger than
+      // the last deleted one. Only the retention time is evidence of a loss then.
+      const net::StreamRoute* const stream = table_->find(name);
+      if (stream == nullptr || stream->retention_ms < 0 || stream->retention_ms > to_millis(now_))
+        return;
+      newest = std::min(newest, now_ - stream->retention_ms * kMillisecond);
+    }
+    const MutexLock lock(mutex_);
+    if (newest <= newest_) return;
+    newest_ = newest;
+    stream_ = name;
+  }
+
+  void report(WallTime from, RuleScanner& scanner) EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    if (newest_ >= from) scanner.note_trimmed(stream_, newest_);
+  }
+
+ private:
+  const std::shared_ptr<const net::RoutingTable> table_;
+  const WallTime now_;
+  Mutex mutex_;
+  WallTime newest_ GUARDED_BY(mutex_) = WallTime::min();
+  std::string stream_ GUARDED_BY(mutex_);
 };
 
 std::string user_for(const std::string& owner) { return owner.empty() ? Caller::kNode : owner; }
@@ -102,16 +139,53 @@ Result<std::vector<std::string>> ClusterRecords::Owner::readable_streams() {
                             "another with --owner",
                             name_));
   }
-  const auto table = node_.router.table();
+  table_ = node_.router.table();
+  if (!name_.empty()) user_ = std::shared_ptr<const User>(users, &user->second);
+  return names_readable_by(user_.get());
+}
+
+Result<std::vector<std::string>> ClusterRecords::Owner::names_readable_by(const User* user) {
   std::vector<std::string> names;
   // This visits the streams in the order of their names, which the caller needs.
-  table->visit_after({}, [&](const net::StreamRoute& stream) {
-    if (name_.empty() || user->second.may(Permission::kRead, stream.name)) {
+  table_->visit_after({}, [&](const net::StreamRoute& stream) {
+    if (user == nullptr || user->may(Permission::kRead, stream.name)) {
       names.push_back(stream.name);
     }
     return true;
   });
   return names;
+}
+
+std::string ClusterRecords::Owner::permissions() {
+  // Only a person with dozens of large roles has more, and a state must fit into a record.
+  constexpr std::size_t kBytesMax = std::size_t{32} << 10;
+  std::string text;
+  if (!user_) return text;
+  for (const Rule& rule : user_->rules) {
+    if (text.size() >= kBytesMax) break;
+    if (rule.permission == Permission::kAdmin) return "*\n";
+    if (rule.allows(Permission::kRead, rule.names)) text += rule.names + "\n";
+  }
+  return text;
+}
+
+Result<std::vector<std::string>> ClusterRecords::Owner::streams_allowed_by(
+    const std::string& permissions) {
+  User former;
+  for (const auto part : std::views::split(permissions, '\n')) {
+    const std::string_view line(part.begin(), part.end());
+    if (line.empty()) continue;
+    former.rules.push_back({.permission = Permission::kRead, .names = std::string(line)});
+  }
+  return names_readable_by(&former);
+}
+
+bool ClusterRecords::Owner::may_read(const std::string& stream) {
+  return !user_ || user_->may(Permission::kRead, stream);
+}
+
+StreamId ClusterRecords::Owner::id_of(const std::string& stream) {
+  return table_->find(stream)->id;
 }
 
 net::Grant ClusterRecords::memory_of(const std::string& owner) const {
@@ -144,6 +218,8 @@ Result<void> ClusterRecords::Owner::read_records(const SharedRead& shared, RuleS
   const auto tail_memory = std::make_shared<ScanTailMemory>(memory());
   // The filter and the buffer only make the read faster, so they shrink as the pool fills.
   const std::size_t optional_bytes = free_memory() / 16;
+  const auto trimmed =
+      std::make_shared<TrimmedRecords>(node_.router.table(), node_.router.now().wall);
   TailOptions options{
       .streams = shared.streams,
       .start = {.kind = TailStart::Kind::kTime, .time = shared.from},
@@ -153,10 +229,12 @@ Result<void> ClusterRecords::Owner::read_records(const SharedRead& shared, RuleS
       .skip_deleted = true,
       .buffer_bytes_max = std::min(kBufferBytes, std::max(kBufferBytesMin, optional_bytes)),
       .on_memory = [tail_memory](std::size_t bytes) { return tail_memory->charge.set(bytes); },
-      .while_opening = [&] { return check(wanted); }};
+      .while_opening = [&] { return check(wanted); },
+      .on_trimmed = std::bind_front(&TrimmedRecords::note, trimmed)};
   // The tail must not outlive the client.
   TRY_ASSIGN(client, records_.clients_.now());
   TRY_ASSIGN(tail, client->tail_for(user, std::move(options), user));
+  trimmed->report(shared.from, scanner);
   while (true) {
     TRY_ASSIGN(item, tail->next(kCheckScanEvery));
     const auto* const record = std::get_if<ReadRecord>(&item);

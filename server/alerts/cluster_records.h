@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <future>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
@@ -18,9 +19,11 @@
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/scan.h"
+#include "server/group/router.h"
 #include "server/service/dispatch.h"
 
 namespace lignum::server {
@@ -79,11 +82,16 @@ class ClusterRecords::Owner final : public OwnerAccess {
   Result<void> pace(const Check& wanted) override;
   // Fails with kNotFound if there is no such user.
   Result<std::vector<std::string>> readable_streams() override;
+  std::string permissions() override;
+  Result<std::vector<std::string>> streams_allowed_by(const std::string& permissions) override;
+  bool may_read(const std::string& stream) override;
+  StreamId id_of(const std::string& stream) override;
   Result<std::vector<Buckets>> read(SharedRead shared, const Check& wanted) override;
 
  private:
   // Charges the CPU time since the last call. Returns how long the owner has to wait.
   Duration charge_cpu();
+  [[nodiscard]] Result<std::vector<std::string>> names_readable_by(const User* user);
   // Like pace(), without the quota.
   [[nodiscard]] Result<void> check(const Check& wanted) const;
   [[nodiscard]] Result<void> read_records(const SharedRead& shared, RuleScanner& scanner,
@@ -94,6 +102,9 @@ class ClusterRecords::Owner final : public OwnerAccess {
   const std::string name_;
   const Check check_;
   Duration cpu_time_;
+  // What readable_streams() has seen. The user is null for rules without an owner.
+  Router::TablePtr table_;
+  std::shared_ptr<const User> user_;
 };
 
 }  // namespace lignum::server::alerts

@@ -23,6 +23,7 @@
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
 #include "server/state/meta/rule_table.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 class AsioClient;
@@ -43,6 +44,7 @@ class ClusterStore final : public AlertStore {
       : node_(node), clients_(clients) {}
 
   Result<Bounds> open() override;
+  FeatureLevel feature_level() override { return node_.router.feature_level(); }
   std::shared_ptr<const RuleSet> rules() override { return node_.router.rules(); }
   Result<void> read(Bounds bounds, FunctionRef<void(std::string_view)> visit) override;
   Result<void> append(Offset expected, std::vector<Record> records) override;

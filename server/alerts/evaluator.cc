@@ -25,6 +25,7 @@
 #include "server/alerts/rule_window.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/state_log.h"
+#include "server/alerts/stream_coverage.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/text/units.h"
 
@@ -39,14 +40,21 @@ constexpr int kOverloadedScansMax = 5;
 // How long an error may last before the receivers learn of it.
 Duration grace_for(const schema::AlertQuery& query) {
   constexpr std::int64_t kEvaluations = 5;
-  const Duration every = query.every_ms() == 0 ? kMinute : query.every_ms() * kMillisecond;
-  return std::clamp(kEvaluations * every, 15 * kSecond, 5 * kMinute);
+  return std::clamp(kEvaluations * interval_of(query), 15 * kSecond, 5 * kMinute);
 }
 
 // True if the alerts of `before` continue under `after`.
 bool continues_alerts(const schema::AlertRule& before, const schema::AlertRule& after) {
   return before.started_us() == after.started_us() && before.paused() == after.paused() &&
          decode_labels(before.labels()) == decode_labels(after.labels());
+}
+
+void note_gap(std::string_view message, WallTime time, schema::AlertLogEntry& entry) {
+  add_event(schema::AlertEvent::GAP, time, message, entry);
+  // Whether the condition of a pending series has held meanwhile is unknown.
+  for (schema::AlertSeries& series : *entry.mutable_state()->mutable_series()) {
+    if (series.pending_us() != 0 && series.firing_us() == 0) series.set_pending_us(to_micros(time));
+  }
 }
 
 // True if the change from `before` to the state of `entry` must survive a change of leader.
@@ -61,6 +69,18 @@ bool needs_entry(const schema::AlertRuleState& before, const schema::AlertLogEnt
 
 }  // namespace
 
+EvaluatorStatus EvaluatorStatus::after(Duration age) const {
+  // Longer than the timeouts of the store, whose errors say more.
+  constexpr Duration kStepMax = 30 * kSecond;
+  EvaluatorStatus status = *this;
+  if (states && store_error.empty() && age >= kStepMax) {
+    status.store_error =
+        "no rule is evaluated, because the evaluator has stalled; check the log of the metadata "
+        "leader";
+  }
+  return status;
+}
+
 Evaluator::Evaluator(Deps deps) : deps_(std::move(deps)), log_(deps_.store, deps_.cluster) {}
 
 Evaluator::Outputs Evaluator::step(Inputs inputs) {
@@ -68,6 +88,8 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
   Result<void> stored;
   if (!log_.is_loaded()) {
     reconciled_ = nullptr;
+    // A delay that the store has caused is reported for the cluster, and not again for each rule.
+    for (auto& [name, runner] : runners_) runner.busy_since.reset();
     stored = log_.load(now_.monotonic);
   }
   const std::shared_ptr<const RuleSet> rules = deps_.store.rules();
@@ -112,6 +134,7 @@ void Evaluator::take_scan(ScanResult result) {
   Runner& runner = found->second;
   runner.scanning = false;
   if (result.streams_hash) runner.streams_hash = result.streams_hash;
+  take_coverage(result, runner);
   runner.error = std::move(result.error);
   if (runner.error && runner.error->code() == Errc::kOverloaded) {
     runner.overloaded_scans = std::min(runner.overloaded_scans + 1, kOverloadedScansMax);
@@ -133,6 +156,23 @@ void Evaluator::take_scan(ScanResult result) {
   runner.ready = std::move(result.evaluations);
   runner.ready_memory = std::move(result.memory);
   runner.arrival = ++results_;
+}
+
+void Evaluator::take_coverage(const ScanResult& result, Runner& runner) {
+  if (!result.coverage) return;
+  // The summaries do not tell their streams apart, so all of them are read again.
+  if (result.coverage->revoked() != result.scan.state->coverage().revoked()) runner.window.reset();
+  // If the change is not stored now, the next scan finds it again.
+  if (!log_.is_loaded()) return;
+  const auto state = log_.states().find(runner.rule->name());
+  if (state == log_.states().end() ||
+      state->second->rule().changed_us() != result.scan.rule->changed_us() ||
+      state->second->coverage().SerializeAsString() == result.coverage->SerializeAsString()) {
+    return;
+  }
+  schema::AlertLogEntry entry = log_.edit(runner.rule->name());
+  *entry.mutable_state()->mutable_coverage() = *result.coverage;
+  log_.stage(std::move(entry));
 }
 
 void Evaluator::take_delivery(const DeliveryResult& result) {
@@ -167,18 +207,32 @@ void Evaluator::reconcile(const RuleSet& rules) {
 
 void Evaluator::update_state(const schema::AlertRule& rule) {
   const auto known = log_.states().find(rule.name());
+  bool starts_over = false;
   if (known != log_.states().end()) {
     const schema::AlertRule& before = known->second->rule();
     if (before.changed_us() == rule.changed_us()) return;
-    if (!continues_alerts(before, rule)) {
+    starts_over = resets_coverage(*known->second, rule);
+    // Series outlast a change of the streams, so only an administrator is sure to have access to
+    // all that they were made from.
+    const bool hides =
+        before.owner() != rule.owner() && !rule.owner().empty() && !deps_.is_admin(rule.owner());
+    if (hides || !continues_alerts(before, rule)) {
       // A separate entry, so that these events remain those of the previous rule and its owner.
       schema::AlertLogEntry entry = log_.edit(rule.name());
       retire(now_.wall, entry);
+      if (hides && !rule.query().metric() && entry.state().evaluated_us() != 0) {
+        // This repeats the last evaluation, or the rule would seem calm until the next one.
+        entry.mutable_state()->set_evaluated_us(entry.state().evaluated_us() - 1);
+      }
       log_.stage(std::move(entry));
     }
   }
   schema::AlertLogEntry entry = log_.edit(rule.name());
   adopt_rule(rule, now_.wall, entry);
+  if (starts_over) {
+    entry.mutable_state()->clear_coverage();
+    runners_.erase(rule.name());
+  }
   log_.stage(std::move(entry));
 }
 
@@ -215,7 +269,24 @@ std::int64_t Evaluator::next_evaluation(const Runner& runner) const {
                   schedule.due_at(now_.wall) - catch_up / schedule.every);
 }
 
+void Evaluator::check_progress(Runner& runner) {
+  const WallTime next =
+      runner.schedule ? runner.schedule->time_of(next_evaluation(runner)) : WallTime();
+  if (next > now_.wall) return runner.busy_since.reset();
+  if (!runner.busy_since) runner.busy_since = now_.monotonic;
+  const Duration grace = grace_for(runner.rule->query());
+  // After a change of leader or a jump of the clock, the rule gets that time to catch up.
+  if (runner.error || now_.wall - next < grace || now_.monotonic - *runner.busy_since < grace)
+    return;
+  record_failure(*runner.rule,
+                 Error(Errc::kTimeout,
+                       "the rule's evaluations are overdue; narrow its streams or its query, "
+                       "evaluate it less often, or raise the quotas of its owner"),
+                 Duration::zero());
+}
+
 void Evaluator::run(Runner& runner, Outputs& outputs) {
+  check_progress(runner);
   const schema::AlertRule& rule = *runner.rule;
   if (runner.schedule) {
     const WallTime next = runner.schedule->time_of(next_evaluation(runner));
@@ -251,6 +322,7 @@ void Evaluator::start_scan(Runner& runner, Outputs& outputs) const {
         std::make_shared<RuleWindow>(schedule, scan.first, deps_.memory_of(runner.rule->owner()));
   }
   scan.window = runner.window;
+  scan.now = now_.wall;
   scan.is_last_try = runner.overloaded_scans == kOverloadedScansMax;
   scan.streams_hash = runner.streams_hash;
   scan.state = log_.states().at(runner.rule->name());
@@ -298,7 +370,7 @@ std::size_t Evaluator::apply_next(Runner& runner) {
   return bytes;
 }
 
-void Evaluator::apply(const Runner& runner, const EvaluationResult& result) {
+void Evaluator::apply(Runner& runner, const EvaluationResult& result) {
   CHECK(runner.schedule.has_value());
   const RuleSchedule& schedule = *runner.schedule;
   const bool is_metric = runner.rule->query().metric();
@@ -307,11 +379,11 @@ void Evaluator::apply(const Runner& runner, const EvaluationResult& result) {
   const std::shared_ptr<const schema::AlertRuleState> before =
       log_.states().at(runner.rule->name());
   schema::AlertLogEntry entry = log_.edit(runner.rule->name());
+  std::string doubt = result.doubt;
   if (const std::int64_t expected = expected_evaluation(runner); evaluation > expected) {
-    add_event(schema::AlertEvent::GAP, time,
-              fmt::format("skipped {} evaluations from {} on", evaluation - expected,
-                          rfc3339(schedule.time_of(expected), Zone::kUtc)),
-              entry);
+    doubt = fmt::format("skipped {} evaluations from {} on", evaluation - expected,
+                        rfc3339(schedule.time_of(expected), Zone::kUtc));
+    note_gap(doubt, time, entry);
   }
   schema::AlertRuleState& state = *entry.mutable_state();
   state.set_evaluated_us(to_micros(time));
@@ -320,26 +392,39 @@ void Evaluator::apply(const Runner& runner, const EvaluationResult& result) {
   // No records arrive while the cluster is down, so a past absence is not worth a notification.
   const bool is_past_absence = schedule.is_absence && evaluation < runner.due_at_scan;
   const Result<Samples>& series = result.series;
-  const bool has_counted =
-      series && is_metric && std::ranges::any_of(*series, [&](const auto& sample) {
-        return sample.second != 0 || before->series().empty();
-      });
-  if (has_counted) add_to_totals(*series, entry);
+  const bool has_counted = series && is_metric && changes_totals(*series, time, state);
+  if (has_counted) add_to_totals(*series, {.evaluation = time, .now = now_.wall}, entry, doubt);
   Result<void> applied = series ? Result<void>() : std::unexpected(series.error());
   if (series && !is_metric) {
-    applied = advance_series(time, *series, is_past_absence ? Report::kLater : report, entry);
+    applied = advance_series(
+        time, result.lacks_records ? keep_firing(*series, schedule.is_absence, state) : *series,
+        is_past_absence ? Report::kLater : report, entry);
   }
-  if (applied) {
-    note_recovery(now_.wall, entry);
-  } else {
-    // The records will not change, so neither a retry nor a grace period could help.
-    note_failure(applied.error(), now_.wall, report, entry);
-  }
+  note_outcome(runner, applied ? doubt : applied.error().message(), entry);
   if (has_counted || needs_entry(*before, entry)) {
     log_.stage(std::move(entry));
   } else {
     log_.stage_progress(std::move(entry));
   }
+}
+
+void Evaluator::note_outcome(Runner& runner, const std::string& doubt,
+                             schema::AlertLogEntry& entry) const {
+  CHECK(runner.schedule.has_value());
+  const schema::AlertRuleState& state = entry.state();
+  if (!doubt.empty()) {
+    if (runner.rule->query().metric()) runner.failing_until = now_.monotonic + kScrapeIntervalMax;
+    // The records will not change, so neither a retry nor a grace period could help.
+    return note_failure(Error(Errc::kUnavailable, doubt), now_.wall,
+                        report_of(state, Duration::zero()), entry);
+  }
+  // A rule is not watching again until it has caught up.
+  const Duration lag = now_.wall - wall_time(state.evaluated_us()) - runner.schedule->every;
+  if (state.error().empty() || lag >= grace_for(runner.rule->query()) ||
+      now_.monotonic < runner.failing_until)
+    return;
+  runner.busy_since.reset();
+  note_recovery(now_.wall, entry);
 }
 
 Report Evaluator::report_of(const schema::AlertRuleState& state, Duration grace) const {

@@ -41,6 +41,9 @@ struct EvaluatorStatus {
   std::map<std::string, std::string, std::less<>> delivery_errors;
   // The time of the earliest evaluation that has not happened yet.
   WallTime next_evaluation = WallTime::max();
+
+  // Returns what to show if the evaluator has not completed another step for this long.
+  [[nodiscard]] EvaluatorStatus after(Duration age) const;
 };
 
 // Used by one thread. A node that stops leading destroys it.
@@ -60,6 +63,10 @@ class Evaluator {
     std::string cluster;
     // Returns an empty grant that is charged to the owner of a rule.
     std::function<net::Grant(const std::string& owner)> memory_of;
+    // True if the user or role is an administrator.
+    std::function<bool(const std::string& owner)> is_admin = [](const std::string&) {
+      return false;
+    };
   };
   struct Inputs {
     Now now;
@@ -108,9 +115,14 @@ class Evaluator {
     MonotonicTime retry_at{};
     // The scans that have failed for lack of memory since an evaluation last succeeded.
     int overloaded_scans = 0;
+    // Since when this evaluator has had due evaluations of the rule without a break.
+    std::optional<MonotonicTime> busy_since = std::nullopt;
+    // A metric that has missed records keeps failing until then, so that a scrape sees it.
+    MonotonicTime failing_until{};
   };
 
   void take_scan(ScanResult result);
+  void take_coverage(const ScanResult& result, Runner& runner);
   void take_delivery(const DeliveryResult& result);
   // Brings the states and the runners in line with the rules.
   void reconcile(const RuleSet& rules);
@@ -120,7 +132,11 @@ class Evaluator {
   void apply_ready();
   // Applies or drops the first one. Returns the bytes that it has handled.
   std::size_t apply_next(Runner& runner);
-  void apply(const Runner& runner, const EvaluationResult& result);
+  void apply(Runner& runner, const EvaluationResult& result);
+  // Records in `entry` why the evaluation is not reliable, or if `doubt` is empty, that it is.
+  void note_outcome(Runner& runner, const std::string& doubt, schema::AlertLogEntry& entry) const;
+  // Reports a rule that falls behind although none of its scans fails.
+  void check_progress(Runner& runner);
   void run(Runner& runner, Outputs& outputs);
   void start_scan(Runner& runner, Outputs& outputs) const;
   // The first evaluation that the rule has not had.

@@ -149,6 +149,13 @@ Result<void> read_duration(std::string_view member, const json::value& value, Qu
   return {};
 }
 
+Result<void> read_expiry(const json::value& value, schema::AlertRule& rule) {
+  if (!rule.query().metric()) return fail(Errc::kInvalidArgument, "an alert has no such setting");
+  TRY_ASSIGN(milliseconds, milliseconds_in(value, "expire"));
+  rule.set_expire_ms(milliseconds);
+  return {};
+}
+
 Result<void> read_text_member(std::string_view member, const json::value& value,
                               schema::AlertRule& rule) {
   if (member != "query" && member != "logql" && member != "owner" && member != "name") {
@@ -175,6 +182,7 @@ Result<void> read_member(std::string_view member, const json::value& value, Wall
   if (member == "window" || member == "for" || member == "every" || member == "max_delay") {
     return read_duration(member, value, query);
   }
+  if (member == "expire") return read_expiry(value, rule);
   if (member == "mute") {
     TRY_ASSIGN(milliseconds, milliseconds_in(value, member));
     rule.set_muted_until_us(milliseconds == 0 ? 0 : to_micros(now + milliseconds * kMillisecond));
@@ -273,13 +281,14 @@ json::array series_json(const schema::AlertRuleState& state, std::size_t series_
   return all;
 }
 
-// Returns an empty state if the evaluator has none for this run of the rule.
+// Returns an empty state if the evaluator has none for this run and this owner of the rule.
 const schema::AlertRuleState& state_of(const schema::AlertRule& rule,
                                        const EvaluatorStatus& status) {
   if (!status.states) return schema::AlertRuleState::default_instance();
   const auto found = status.states->find(rule.name());
-  const bool is_current =
-      found != status.states->end() && found->second->rule().started_us() == rule.started_us();
+  const bool is_current = found != status.states->end() &&
+                          found->second->rule().started_us() == rule.started_us() &&
+                          found->second->rule().owner() == rule.owner();
   return is_current ? *found->second : schema::AlertRuleState::default_instance();
 }
 
@@ -293,7 +302,9 @@ json::object status_json(const schema::AlertRule& rule, const EvaluatorStatus& s
   const auto pending = count([](const auto& each) { return each.pending_us() != 0; }) - firing;
   const std::string& error = status.store_error.empty() ? state.error() : status.store_error;
   const char* name = firing > 0 ? "firing" : pending > 0 ? "pending" : "ok";
-  if (state.evaluated_us() == 0) name = "unknown";
+  // The last evaluation may be from before a pause.
+  const WallTime next = wall_time(state.evaluated_us()) + interval_of(rule.query());
+  if (state.evaluated_us() == 0 || next <= wall_time(rule.started_us())) name = "unknown";
   if (!error.empty()) name = "failing";
   if (rule.paused()) name = "paused";
   const auto delivery = status.delivery_errors.find(rule.name());
@@ -366,6 +377,7 @@ json::object settings_json(const schema::AlertRule& rule) {
   if (!query.metric()) add_alert_settings(rule, out);
   out["every"] = duration_json(query.every_ms());
   out["max_delay"] = duration_json(query.max_delay_ms());
+  if (query.metric()) out["expire"] = duration_json(rule.expire_ms());
   out["notify"] = texts_json(rule.receivers());
   out["owner"] = text_or_null(rule.owner());
   out["paused"] = rule.paused();

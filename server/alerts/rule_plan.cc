@@ -35,6 +35,7 @@
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
+#include "storage/format/checksums.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/loki_field_names.h"
@@ -93,12 +94,28 @@ bool matches_stream(const std::string& pattern, const std::string& name) {
          ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
 }
 
+// Different names and different values must stay different, or two incidents would be one series.
 void add_label(std::string_view name, std::string_view value, Labels& labels) {
   std::string valid = query::label_name(name);
-  const bool is_taken = std::ranges::count(labels, valid, &Labels::value_type::first) > 0;
-  if (value.empty() || is_taken) return;
-  labels.emplace_back(std::move(valid),
-                      visible(value.substr(0, utf8_boundary(value, kLabelValueBytesMax))));
+  while (std::ranges::count(labels, valid, &Labels::value_type::first) > 0) valid += '_';
+  std::string text = visible(value.substr(0, utf8_boundary(value, kLabelValueBytesMax)));
+  if (value.size() > kLabelValueBytesMax) {
+    text += fmt::format("~{:08x}", crc32c(std::as_bytes(std::span(value))));
+  }
+  labels.emplace_back(std::move(valid), std::move(text));
+}
+
+void finish_labels(Labels& labels) {
+  std::erase_if(labels, [](const auto& label) { return label.second.empty(); });
+  std::ranges::sort(labels);
+}
+
+// Returns the comparison with its operands exchanged.
+Comparison mirrored(Comparison op) {
+  if (op == Comparison::kLess) return Comparison::kGreater;
+  if (op == Comparison::kGreater) return Comparison::kLess;
+  if (op == Comparison::kLessOrEqual) return Comparison::kGreaterOrEqual;
+  return op == Comparison::kGreaterOrEqual ? Comparison::kLessOrEqual : op;
 }
 
 class PipelineSummary final : public Summary {
@@ -209,6 +226,11 @@ Result<RulePlan::Source> resolve_lines(http::LokiQuery lines,
       .streams = std::move(streams), .filter = std::move(filter), .lines = std::move(lines)};
 }
 
+bool has_non_numbers(const query::PipelineReport& report) {
+  return std::ranges::any_of(
+      report.hints, [](const std::string& hint) { return hint.contains("are not numbers"); });
+}
+
 struct RowSample {
   Labels labels;
   std::optional<double> value;
@@ -225,7 +247,7 @@ RowSample sample_of(const ReadRecord& row, const query::Columns& columns) {
       add_label(column.name, cell, sample.labels);
     }
   }
-  std::ranges::sort(sample.labels);
+  finish_labels(sample.labels);
   return sample;
 }
 
@@ -236,6 +258,10 @@ Result<RulePlan::Source> resolve_named(const schema::AlertQuery& query, const qu
 }
 
 }  // namespace
+
+void keep_latest(std::optional<Omission>& known, std::optional<Omission> other) {
+  if (other && (!known || known->last <= other->last)) known = std::move(other);
+}
 
 std::size_t sample_bytes(const Labels& labels) {
   constexpr std::size_t kNodeBytes = 96;
@@ -282,6 +308,7 @@ Result<void> RulePlan::parse_pipeline() {
     // Only one copy is charged, so the first is freed before the second is compiled.
     parsed = query::Pipeline::parse("");
     parsed = query::Pipeline::parse(query_.text() + " | stats count()");
+    only_counts_ = !query_.metric();
   }
   if (!parsed) return invalid_rule("query: " + parsed.error().message());
   pipeline_ = std::make_unique<const query::Pipeline>(*std::move(parsed));
@@ -352,8 +379,14 @@ Result<void> RulePlan::parse_logql() {
       comparison_ = *operation;
       threshold_ = *number;
       expression_ = &logql_->operands.front();
+    } else if (const std::optional<double> left = logql_->operands.front().scalar()) {
+      comparison_ = {.op = mirrored(operation->op)};
+      threshold_ = *left;
+      expression_ = &logql_->operands.back();
     }
   }
+  const auto* const whole = std::get_if<http::RangeAggregation>(&logql_->node);
+  only_counts_ = whole != nullptr && whole->function == http::RangeAggregation::Function::kAbsent;
   is_absence_ =
       alerts_below() || (comparison_ && comparison_->op == Comparison::kEqual && holds(0));
   add_selectors(*expression_);
@@ -446,6 +479,14 @@ bool RulePlan::alerts_below() const {
          (comparison_->op == Comparison::kLess || comparison_->op == Comparison::kLessOrEqual);
 }
 
+bool RulePlan::is_settled(const Samples& active) const {
+  return only_counts_ && active.empty() == is_absence_;
+}
+
+bool RulePlan::has_patterns() const {
+  return query_.logql() || std::ranges::any_of(query_.streams(), is_stream_pattern);
+}
+
 Result<std::vector<RulePlan::Source>> RulePlan::resolve(std::span<const std::string> readable,
                                                         net::Grant& memory,
                                                         const Check& check) const {
@@ -475,11 +516,13 @@ std::unique_ptr<Summary> RulePlan::summary(std::size_t selector, std::int64_t in
 }
 
 Result<Samples> RulePlan::values(std::int64_t evaluation, WindowReader read,
-                                 net::MemoryMeter& memory) const {
-  return pipeline_ ? pipeline_values(read, memory) : logql_values(evaluation, read, memory);
+                                 net::MemoryMeter& memory, bool& lacks_numbers) const {
+  return pipeline_ ? pipeline_values(read, memory, lacks_numbers)
+                   : logql_values(evaluation, read, memory);
 }
 
-Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& memory) const {
+Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& memory,
+                                          bool& lacks_numbers) const {
   net::MemoryCharge charge(memory);
   PipelineSummary window(*pipeline_, [&charge](std::size_t bytes) -> Result<void> {
     if (bytes <= kEvaluationBytesMax) return charge.set(bytes);
@@ -489,18 +532,22 @@ Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& m
   TRY(window.executor().finish());
   const query::Columns columns = pipeline_->columns();
   Samples samples;
+  bool has_rows = false;
   while (true) {
     TRY_ASSIGN(row, window.executor().next());
     if (!row) break;
+    has_rows = true;
     auto [labels, value] = sample_of(*row, columns);
     if (!value) continue;
     TRY(memory.add(sample_bytes(labels)));
-    // Rows can have the same labels, for example after their values were cut.
+    // Rows can have the same labels, for example after 'fields' has dropped a column.
     const auto [sample, is_new] = samples.try_emplace(std::move(labels), *value);
     if (!is_new && query_.metric()) sample->second += *value;
     if (!is_new && !query_.metric() && !holds(sample->second)) sample->second = *value;
   }
-  for (const std::string& warning : window.executor().report().warnings) {
+  const query::PipelineReport report = window.executor().report();
+  lacks_numbers = has_rows && samples.empty() && has_non_numbers(report);
+  for (const std::string& warning : report.warnings) {
     // Without a memory limit, only the last digits of large numbers are approximate.
     if (!warning.starts_with("approximate")) return fail(Errc::kTooLarge, warning);
   }
@@ -521,7 +568,7 @@ Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader rea
     const double value = series.points.back().value;
     Labels labels;
     for (const Field& label : series.labels) add_label(label.name, label.value, labels);
-    std::ranges::sort(labels);
+    finish_labels(labels);
     if (comparison_ && std::isnan(value) && !holds(value)) continue;
     TRY(memory.add(sample_bytes(labels)));
     const auto [sample, is_new] = samples.try_emplace(std::move(labels), value);

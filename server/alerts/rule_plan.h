@@ -58,6 +58,16 @@ struct RuleSchedule {
   [[nodiscard]] std::int64_t due_at(WallTime time) const { return time.time_since_epoch() / every; }
 };
 
+// Records that a rule has not counted, in some intervals up to `last`.
+struct Omission {
+  // For the rule's owner. It contains no text of records.
+  std::string reason;
+  std::int64_t last = 0;
+};
+
+// Replaces `known` unless that reaches further.
+void keep_latest(std::optional<Omission>& known, std::optional<Omission> other);
+
 // The estimated memory of one entry of Samples.
 [[nodiscard]] std::size_t sample_bytes(const Labels& labels);
 
@@ -128,6 +138,10 @@ class RulePlan {
   [[nodiscard]] std::optional<double> threshold() const;
   // True if small values meet the condition.
   [[nodiscard]] bool alerts_below() const;
+  // True if further records could not change that the condition holds for exactly these series.
+  [[nodiscard]] bool is_settled(const Samples& active) const;
+  // False if the rule names each of its streams.
+  [[nodiscard]] bool has_patterns() const;
 
   // Returns one source for each selector. `readable` has the sorted names of the streams that the
   // rule may read; patterns select no internal ones. Fails with kNotFound if a named stream is not
@@ -140,9 +154,10 @@ class RulePlan {
   [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector, std::int64_t interval,
                                                  const http::LokiQuery* lines) const;
   // Computes the series of one evaluation, whether or not the condition holds for them. The
-  // result stays charged to `memory`.
+  // result stays charged to `memory`. Sets `lacks_numbers` if there is no series because none of
+  // the values to aggregate is a number.
   [[nodiscard]] Result<Samples> values(std::int64_t evaluation, WindowReader read,
-                                       net::MemoryMeter& memory) const;
+                                       net::MemoryMeter& memory, bool& lacks_numbers) const;
 
  private:
   // Limit for the estimated memory of a parsed query.
@@ -156,7 +171,8 @@ class RulePlan {
   void add_selectors(const http::MetricExpression& expression);
   [[nodiscard]] Result<void> choose_intervals();
   [[nodiscard]] Result<void> choose_delay();
-  [[nodiscard]] Result<Samples> pipeline_values(WindowReader read, net::MemoryMeter& memory) const;
+  [[nodiscard]] Result<Samples> pipeline_values(WindowReader read, net::MemoryMeter& memory,
+                                                bool& lacks_numbers) const;
   [[nodiscard]] Result<Samples> logql_values(std::int64_t evaluation, WindowReader read,
                                              net::MemoryMeter& memory) const;
 
@@ -175,6 +191,8 @@ class RulePlan {
   std::optional<http::BinaryOperation> comparison_;
   double threshold_ = 0;
   bool is_absence_ = false;
+  // The condition depends only on the number of matching records.
+  bool only_counts_ = false;
   std::vector<Selector> selectors_;
   Duration every_ = kMinute;
   std::int64_t reach_ = 1;

@@ -35,6 +35,7 @@
 #include "server/process/outbound_http.h"
 #include "server/service/call.h"
 #include "server/state/meta/rule_table.h"
+#include "storage/format/feature_level.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/text/units.h"
 
@@ -226,6 +227,9 @@ class RuleRequest {
     if (request_.metric() && query::label_name(name_) != name_) {
       return fail(Errc::kInvalidArgument,
                   "the name of a metric has only letters, digits and '_', and no digit first");
+    }
+    if (rule.expire_ms() != 0) {
+      TRY(deps_.node.router.require_feature_level(kRuleCoverageLevel, "the expiry of series"));
     }
     TRY(check_rule(rule, *rules_));
     if (before == nullptr ||

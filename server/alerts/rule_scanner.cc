@@ -16,6 +16,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/alerts/rule_plan.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/query.h"
@@ -28,6 +29,7 @@ namespace {
 
 // The memory of a summary without groups.
 constexpr std::size_t kEmptySummaryBytes = 2048;
+constexpr std::size_t kLateSummaryBytesMax = std::size_t{256} << 10;
 
 }  // namespace
 
@@ -96,8 +98,8 @@ void RuleScanner::add_to(Target& target, const ReadRecord& record) {
   target.interval = interval;
   const std::optional<std::int64_t> lag = rule.plan->lag_of(record);
   if (!lag) ++result.late[interval];
-  if (!lag || result.errors.contains(interval)) return;
-  std::unique_ptr<Summary>& summary = target.open[*lag];
+  if ((!lag && result.late_unknown == interval) || result.errors.contains(interval)) return;
+  std::unique_ptr<Summary>& summary = target.open[lag.value_or(Bucket::kTooLate)];
   if (!summary) {
     summary = rule.plan->summary(target.selector, interval, &rule.sources[target.selector].lines);
     bytes_ += kEmptySummaryBytes + summary->bytes();
@@ -105,7 +107,13 @@ void RuleScanner::add_to(Target& target, const ReadRecord& record) {
   bytes_ -= summary->bytes();
   const Result<void> added = summary->add(record);
   bytes_ += summary->bytes();
-  if (!added) {
+  if (!lag) {
+    // A backlog must not keep the rule from evaluating the records that are on time.
+    if (added && summary->bytes() <= kLateSummaryBytesMax) return;
+    result.late_unknown = interval;
+    bytes_ -= kEmptySummaryBytes + summary->bytes();
+    target.open.erase(Bucket::kTooLate);
+  } else if (!added) {
     result.errors.emplace(interval, added.error());
   } else if (summary->bytes() > kSummaryBytesMax) {
     result.errors.emplace(
@@ -125,6 +133,17 @@ void RuleScanner::close_interval(Target& target) {
                                 .lag = lag,
                                 .state = summary->encode()});
     bytes_ += sizeof(Bucket) + result.summaries.back().state.size();
+  }
+}
+
+void RuleScanner::note_trimmed(std::string_view stream, WallTime newest) {
+  const std::string reason = fmt::format(
+      "records of '{}' that the rule needs were deleted by retention, eviction or a trim; keep "
+      "records for longer than the rule's window and interval",
+      stream);
+  for (std::size_t rule = 0; rule < rules_.size(); ++rule) {
+    keep_latest(results_[rule].lost,
+                Omission{.reason = reason, .last = rules_[rule].plan->due_at(newest) + 1});
   }
 }
 

@@ -9,10 +9,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/alerts/query_set.h"
 #include "server/alerts/rule_plan.h"
 #include "storage/format/decoded_record.h"
@@ -21,6 +23,9 @@ namespace lignum::server::alerts {
 
 // The summary of the records of one selector, interval and lag (RulePlan::lag_of()).
 struct Bucket {
+  // The lag of the records that are too late. They only show whether ignoring them matters.
+  static constexpr std::int64_t kTooLate = -1;
+
   std::int64_t interval = 0;
   std::size_t selector = 0;
   std::int64_t lag = 0;
@@ -34,6 +39,10 @@ struct Buckets {
   std::map<std::int64_t, std::uint64_t> late;
   // The intervals whose records cannot be summarized, however often they are read.
   std::map<std::int64_t, Error> errors;
+  // The last interval whose late records cannot be summarized; 0 if there is none.
+  std::int64_t late_unknown = 0;
+  // Set by the reader if records were deleted, or may not be read.
+  std::optional<Omission> lost = std::nullopt;
 };
 
 // Used by one thread.
@@ -59,6 +68,8 @@ class RuleScanner {
 
   // Records should be added in append order. Fails if `memory` refuses a charge.
   [[nodiscard]] Result<void> add(const ReadRecord& record);
+  // Notes that `stream` has lost records with append times up to `newest`.
+  void note_trimmed(std::string_view stream, WallTime newest);
   // Returns one result for each rule. Call it once.
   [[nodiscard]] std::vector<Buckets> finish();
 

@@ -54,6 +54,81 @@ SeriesByLabels take_series(schema::AlertRuleState& state) {
   return all;
 }
 
+bool can_add(double total, double value) { return value >= 0 && std::isfinite(total + value); }
+
+bool is_expired(const schema::AlertSeries& total, const schema::AlertRule& rule, WallTime time) {
+  return rule.expire_ms() > 0 && !total.labels().empty() &&
+         time - wall_time(total.updated_us()) >= rule.expire_ms() * kMillisecond;
+}
+
+// The series of a metric, while the values of one interval are added.
+class Totals {
+ public:
+  // Takes the series of `state` that have not expired.
+  Totals(schema::AlertRuleState& state, const Samples& values, const CountTimes& times)
+      : times_(times) {
+    // A series that only pauses for an interval or two keeps its place.
+    const Duration idle_min = 3 * interval_of(state.rule().query());
+    for (auto& [labels, total] : take_series(state)) {
+      if (total.updated_us() == 0) total.set_updated_us(to_micros(times.now));
+      const auto value = values.find(labels);
+      const bool grows = value != values.end() && value->second > 0;
+      if (!grows && is_expired(total, state.rule(), times.evaluation)) continue;
+      const WallTime updated = wall_time(total.updated_us());
+      const auto added = series_.emplace(labels, std::move(total)).first;
+      if (labels == overflow_) continue;
+      bytes_ += label_bytes(labels);
+      if (value == values.end() && times.evaluation - updated >= idle_min)
+        idle_.emplace(updated, added);
+    }
+  }
+
+  // Returns the series for the overflow if there is no room.
+  schema::AlertSeries& find_or_add(const Labels& labels, std::string& doubt) {
+    const bool fits = labels == overflow_ || series_.contains(labels) || reserve(labels, doubt);
+    const auto [total, is_new] = series_.try_emplace(fits ? labels : overflow_);
+    if (is_new) {
+      encode_labels(total->first, *total->second.mutable_labels());
+      total->second.set_updated_us(to_micros(times_.now));
+    }
+    return total->second;
+  }
+
+  void move_to(schema::AlertRuleState& state) {
+    for (auto& [labels, total] : series_) state.add_series()->Swap(&total);
+  }
+
+ private:
+  bool reserve(const Labels& labels, std::string& doubt) {
+    while (series_.size() - series_.count(overflow_) >= kSeriesMax ||
+           bytes_ + label_bytes(labels) > kSeriesLabelBytesMax) {
+      if (idle_.empty()) {
+        doubt =
+            "the metric has too many series, and adds new ones to overflow=\"true\"; group by "
+            "fewer fields";
+        return false;
+      }
+      const auto oldest = idle_.extract(idle_.begin());
+      if (times_.evaluation - oldest.key() < kScrapeIntervalMax) {
+        doubt =
+            "the metric has too many series, and has dropped idle ones that may not have been "
+            "scraped yet; group by fewer fields, or set --expire";
+      }
+      bytes_ -= label_bytes(oldest.mapped()->first);
+      series_.erase(oldest.mapped());
+    }
+    bytes_ += label_bytes(labels);
+    return true;
+  }
+
+  const CountTimes times_;
+  const Labels overflow_ = overflow_labels();
+  SeriesByLabels series_;
+  std::size_t bytes_ = 0;
+  // The series that may be dropped, by the time at which they have last grown.
+  std::multimap<WallTime, SeriesByLabels::iterator> idle_;
+};
+
 void add_series_event(Event::Kind kind, WallTime time, const schema::AlertSeries& series,
                       schema::AlertLogEntry& entry) {
   add_event(kind, time, {}, entry);
@@ -205,27 +280,46 @@ Result<void> advance_series(WallTime time, const Samples& active, Report report,
   return {};
 }
 
-void add_to_totals(const Samples& values, schema::AlertLogEntry& entry) {
-  const Labels overflow = overflow_labels();
-  SeriesByLabels totals = take_series(*entry.mutable_state());
-  std::size_t bytes = 0;
-  for (const auto& [labels, series] : totals) bytes += label_bytes(labels);
-  for (const auto& [labels, value] : values) {
-    const bool is_known = totals.contains(labels);
-    const bool fits =
-        totals.size() < kSeriesMax && bytes + label_bytes(labels) <= kSeriesLabelBytesMax;
-    if (!is_known && fits) bytes += label_bytes(labels);
-    const Labels& key = is_known || fits ? labels : overflow;
-    schema::AlertSeries& total = totals[key];
-    encode_labels(key, *total.mutable_labels());
-    if (std::isfinite(total.value() + value)) total.set_value(total.value() + value);
+Samples keep_firing(Samples active, bool is_absence, const schema::AlertRuleState& state) {
+  if (is_absence) active.clear();
+  for (const schema::AlertSeries& series : state.series()) {
+    if (series.firing_us() != 0) active.try_emplace(decode_labels(series.labels()), series.value());
   }
-  for (auto& [labels, series] : totals) entry.mutable_state()->add_series()->Swap(&series);
+  return active;
 }
 
-Samples merge_overflow(Samples values, schema::AlertLogEntry& entry) {
+Duration interval_of(const schema::AlertQuery& query) {
+  return query.every_ms() == 0 ? kMinute : query.every_ms() * kMillisecond;
+}
+
+void add_to_totals(const Samples& values, const CountTimes& times, schema::AlertLogEntry& entry,
+                   std::string& doubt) {
+  Totals totals(*entry.mutable_state(), values, times);
+  for (const auto& [labels, value] : values) {
+    schema::AlertSeries& total = totals.find_or_add(labels, doubt);
+    if (!can_add(total.value(), value)) {
+      doubt =
+          "the sum of an interval was negative or too large, and was ignored because a counter "
+          "only grows; exclude such values in the query";
+    } else if (value > 0) {
+      total.set_value(total.value() + value);
+      total.set_updated_us(to_micros(times.now));
+    }
+  }
+  totals.move_to(*entry.mutable_state());
+}
+
+bool changes_totals(const Samples& values, WallTime evaluation,
+                    const schema::AlertRuleState& state) {
+  const auto counts = [&](const auto& each) { return each.second != 0 || state.series().empty(); };
+  const auto expires = [&](const auto& each) { return is_expired(each, state.rule(), evaluation); };
+  return std::ranges::any_of(values, counts) || std::ranges::any_of(state.series(), expires);
+}
+
+Samples merge_overflow(Samples values, const CountTimes& times, schema::AlertLogEntry& entry,
+                       std::string& doubt) {
   if (values.empty()) return values;
-  add_to_totals(values, entry);
+  add_to_totals(values, times, entry, doubt);
   Samples merged;
   for (const schema::AlertSeries& total : entry.state().series()) {
     merged.insert(values.extract(decode_labels(total.labels())));
@@ -233,7 +327,7 @@ Samples merge_overflow(Samples values, schema::AlertLogEntry& entry) {
   if (values.empty()) return merged;
   double& overflow = merged[overflow_labels()];
   for (const auto& [labels, value] : values) {
-    if (std::isfinite(overflow + value)) overflow += value;
+    if (can_add(overflow, value)) overflow += value;
   }
   return merged;
 }

@@ -45,11 +45,32 @@ enum class Report : std::uint8_t { kNow, kLater };
 // like check_series(), and changes nothing then.
 [[nodiscard]] Result<void> advance_series(WallTime time, const Samples& active, Report report,
                                           schema::AlertLogEntry& entry);
-// Adds the values of one interval to the totals of a metric.
-void add_to_totals(const Samples& values, schema::AlertLogEntry& entry);
+// Returns what to pass to advance_series() if records are missing from `active`. No alert ends for
+// a lack of records then, and none begins for that reason.
+[[nodiscard]] Samples keep_firing(Samples active, bool is_absence,
+                                  const schema::AlertRuleState& state);
+
+// The time between the evaluations of a metric, and at least that of an alert.
+[[nodiscard]] Duration interval_of(const schema::AlertQuery& query);
+// Prometheus is assumed to see what a metric shows for this long.
+inline constexpr Duration kScrapeIntervalMax = 5 * kMinute;
+// A total is idle from the `now` at which it has grown until a later `evaluation`. A metric that
+// catches up therefore drops no series before it could be scraped.
+struct CountTimes {
+  WallTime evaluation;
+  WallTime now;
+};
+// Adds the values of one interval to the totals of a metric, and drops idle series that have
+// expired or whose place is needed. Sets `doubt` if a scraper may not get the exact sums.
+void add_to_totals(const Samples& values, const CountTimes& times, schema::AlertLogEntry& entry,
+                   std::string& doubt);
+// False if add_to_totals() has nothing to do.
+[[nodiscard]] bool changes_totals(const Samples& values, WallTime evaluation,
+                                  const schema::AlertRuleState& state);
 // Like add_to_totals(). Returns `values` with the series that got no total of their own merged into
 // one, so that the result is within the limits above.
-[[nodiscard]] Samples merge_overflow(Samples values, schema::AlertLogEntry& entry);
+[[nodiscard]] Samples merge_overflow(Samples values, const CountTimes& times,
+                                     schema::AlertLogEntry& entry, std::string& doubt);
 // Ends the series and the failure, because the rule stops or its alerts get other labels.
 void retire(WallTime now, schema::AlertLogEntry& entry);
 // Replaces the rule of the state. Receivers that it gains are told about the current alerts.

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <utility>
 
@@ -64,6 +65,8 @@ Result<void> RuleWindow::extend(std::int64_t until, Buckets buckets) {
   }
   late_.merge(buckets.late);
   errors_.merge(buckets.errors);
+  keep_latest(lost_, std::move(buckets.lost));
+  late_unknown_ = std::max(late_unknown_, buckets.late_unknown);
   end_ = until;
   return {};
 }
@@ -91,13 +94,19 @@ std::uint64_t RuleWindow::late_in(std::int64_t interval) const {
   return found == late_.end() ? 0 : found->second;
 }
 
+bool RuleWindow::has_lost(const RulePlan& plan, std::int64_t evaluation) const {
+  return lost_ && lost_->last > evaluation - plan.reach();
+}
+
 Result<Evaluation> RuleWindow::evaluate(const RulePlan& plan, std::int64_t evaluation,
                                         net::Grant& memory, const Check& check) {
   CHECK(leads_to(evaluation) && evaluation <= end_);
   // The guard would not call it in a series of small evaluations.
   TRY(check());
   query::MatchGuard guard([&check] { return check(); });
-  Result<Evaluation> result = compute({.plan = plan, .evaluation = evaluation, .memory = memory});
+  bool lacks_numbers = false;
+  Result<Evaluation> result = compute(
+      {.plan = plan, .evaluation = evaluation, .memory = memory, .lacks_numbers = lacks_numbers});
   if (const Result<void>& status = guard.status(); !status) {
     // A regular expression that is too expensive for these records will remain so.
     if (status.error().code() == Errc::kInvalidArgument) return Evaluation{.error = status.error()};
@@ -115,13 +124,48 @@ Result<Evaluation> RuleWindow::compute(const Work& work) {
   }
   TRY_ASSIGN(by_append_time, values(work, std::nullopt, 0));
   Evaluation result{.values = std::move(by_append_time)};
-  if (plan.query().metric()) return result;
+  if (work.lacks_numbers) {
+    result.doubt =
+        "none of the values that the rule aggregates is a number; check the format of the field";
+  }
   // A series for which the condition holds is copied once.
   std::size_t held = 0;
   for (const auto& [labels, value] : result.values) {
-    held += (plan.holds(value) ? 2 : 1) * sample_bytes(labels);
+    held += (!plan.query().metric() && plan.holds(value) ? 2 : 1) * sample_bytes(labels);
   }
   TRY(work.memory.grow(held - std::min(held, work.memory.units())));
+  if (!plan.query().metric()) TRY(find_active(work, held, result));
+  if (plan.is_settled(result.active)) return result;
+  if (lost_ && has_lost(plan, work.evaluation)) {
+    result.doubt = lost_->reason;
+    result.lacks_records = true;
+    return result;
+  }
+  if (late_records_matter(work, held, result.values)) {
+    result.doubt =
+        "the rule ignores records that arrived too late and may change its result; check "
+        "the clock and the time zone of their source, or raise --max-delay";
+  }
+  return result;
+}
+
+bool RuleWindow::late_records_matter(Work work, std::size_t held, const Samples& on_time) {
+  const RulePlan& plan = work.plan;
+  const auto late = late_.upper_bound(work.evaluation - plan.reach());
+  if (late == late_.end() || late->first > work.evaluation) return false;
+  if (late_unknown_ >= late->first) return true;
+  work.counts_late = true;
+  const Result<Samples> all = values(work, std::nullopt, held);
+  if (!all) return true;
+  if (plan.query().metric()) return *all != on_time;
+  const auto holding =
+      std::views::filter([&plan](const auto& each) { return plan.holds(each.second); }) |
+      std::views::keys;
+  return !std::ranges::equal(*all | holding, on_time | holding);
+}
+
+Result<void> RuleWindow::find_active(const Work& work, std::size_t held, Evaluation& result) {
+  const RulePlan& plan = work.plan;
   Samples unconfirmed;
   for (const auto& sample : result.values) {
     if (plan.holds(sample.second)) unconfirmed.insert(sample);
@@ -136,7 +180,7 @@ Result<Evaluation> RuleWindow::compute(const Work& work) {
       if (plan.holds(value)) result.active.insert(unconfirmed.extract(labels));
     }
   }
-  return result;
+  return {};
 }
 
 std::int64_t RuleWindow::largest_lag(const Work& work) const {
@@ -160,7 +204,7 @@ Result<Samples> RuleWindow::values(const Work& work, std::optional<std::int64_t>
   const auto read = [&](std::size_t selector, RulePlan::StateVisitor visitor) -> Result<void> {
     const RulePlan::Selector& window = plan.selectors()[selector];
     for (auto& [key, timeline] : timelines_) {
-      if (key.first != selector) continue;
+      if (key.first != selector || (key.second == Bucket::kTooLate && !work.counts_late)) continue;
       const std::int64_t last =
           evaluation - window.offset + (shift ? (key.second - *shift) * plan.lag_step() : 0);
       TRY(visit(plan, selector, timeline,
@@ -169,7 +213,7 @@ Result<Samples> RuleWindow::values(const Work& work, std::optional<std::int64_t>
     }
     return {};
   };
-  Result<Samples> samples = plan.values(evaluation, read, memory);
+  Result<Samples> samples = plan.values(evaluation, read, memory, work.lacks_numbers);
   // A stage that cannot return a refusal skips its allocation instead.
   TRY(memory.check());
   return samples;

@@ -25,6 +25,10 @@ struct Evaluation {
   // Set instead of the series if the rule cannot be evaluated on these records, however often that
   // is tried.
   std::optional<Error> error = std::nullopt;
+  // Why the series may be wrong, although they could be computed. Empty if they are right.
+  std::string doubt = {};
+  // The doubt is about records that are gone, so a low value proves nothing.
+  bool lacks_records = false;
 };
 
 // Holds the intervals (begin, end]. Used by one thread at a time.
@@ -52,6 +56,8 @@ class RuleWindow {
                                             net::Grant& memory, const Check& check);
   // The number of records of an interval that were too late.
   [[nodiscard]] std::uint64_t late_in(std::int64_t interval) const;
+  // True if records in the windows of an evaluation could not be read.
+  [[nodiscard]] bool has_lost(const RulePlan& plan, std::int64_t evaluation) const;
 
  private:
   // Long windows merge this many intervals once, and reuse the result.
@@ -72,9 +78,16 @@ class RuleWindow {
     const RulePlan& plan;
     std::int64_t evaluation = 0;
     net::Grant& memory;
+    // As in RulePlan::values().
+    bool& lacks_numbers;
+    bool counts_late = false;
   };
 
   [[nodiscard]] Result<Evaluation> compute(const Work& work);
+  // Adds the series that meet the condition to `result`, which takes `held` bytes of the grant.
+  [[nodiscard]] Result<void> find_active(const Work& work, std::size_t held, Evaluation& result);
+  // True if counting the records that were too late might change the outcome.
+  [[nodiscard]] bool late_records_matter(Work work, std::size_t held, const Samples& on_time);
   // Computes the series by append time, or else by event time for the window that ends `shift`
   // steps of lag earlier. Both see only the records that were appended before the evaluation.
   // `held` bytes of the grant are in use for earlier results.
@@ -94,6 +107,10 @@ class RuleWindow {
   std::map<std::pair<std::size_t, std::int64_t>, Timeline> timelines_;
   std::map<std::int64_t, std::uint64_t> late_;
   std::map<std::int64_t, Error> errors_;
+  // As in Buckets. The oldest records are deleted first, and a window is extended only after its
+  // evaluations, so the end of the latest loss describes all of them.
+  std::optional<Omission> lost_;
+  std::int64_t late_unknown_ = 0;
 };
 
 }  // namespace lignum::server::alerts

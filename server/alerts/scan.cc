@@ -22,6 +22,7 @@
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
+#include "server/alerts/stream_coverage.h"
 
 namespace lignum::server::alerts {
 
@@ -38,10 +39,12 @@ Result<void> check_interest(const Scan& scan) {
 
 // The evaluator's thread is shared by all owners, so it must not get more series than a state
 // holds.
-Result<Samples> series_of(Evaluation evaluated, const RulePlan& plan,
+Result<Samples> series_of(Evaluation& evaluated, const RulePlan& plan, const CountTimes& times,
                           schema::AlertLogEntry& totals) {
   if (evaluated.error) return std::unexpected(*evaluated.error);
-  if (plan.query().metric()) return merge_overflow(std::move(evaluated.values), totals);
+  if (plan.query().metric()) {
+    return merge_overflow(std::move(evaluated.values), times, totals, evaluated.doubt);
+  }
   TRY(check_series(evaluated.active));
   return std::move(evaluated.active);
 }
@@ -85,6 +88,7 @@ class ScanJob {
     // Covers `sources`.
     net::Grant memory = {};
     std::vector<RulePlan::Source> sources = {};
+    std::optional<Omission> lost = std::nullopt;
   };
 
   // Adds the scan to the batch, or completes it if it needs no records.
@@ -107,6 +111,13 @@ class ScanJob {
     batch_bytes_ += plan->bytes() + member.memory.units();
     std::vector<std::string> streams = streams_of(sources);
     member.result.streams_hash = std::hash<std::string>()(joined_names(streams));
+    TRY_ASSIGN(coverage, update_coverage(scan, *plan, streams, owner_, check));
+    member.result.coverage = coverage;
+    if (coverage.revoked() != scan.state->coverage().revoked()) {
+      results_.push_back(std::move(member.result));
+      return {};
+    }
+    member.lost = lost_streams(scan, *plan, coverage);
     std::vector<Member>& sharing = batch_[std::move(streams)];
     member.sources = std::move(sources);
     sharing.push_back(std::move(member));
@@ -145,6 +156,7 @@ class ScanJob {
     for (std::size_t i = 0; i < members.size(); ++i) {
       ScanResult& result = members[i].result;
       const std::int64_t last = members[i].plan->due_at(result.scan.until);
+      if (buckets) keep_latest((*buckets)[i].lost, std::move(members[i].lost));
       // A rule that is too far behind skips evaluations, and never trims for them.
       result.scan.window->trim_for(result.scan.first);
       const Result<void> extended = buckets
@@ -171,6 +183,7 @@ class ScanJob {
     net::Grant work = owner_.memory();
     result.memory = owner_.memory();
     schema::AlertLogEntry totals;
+    *totals.mutable_state()->mutable_rule() = *scan.rule;
     if (plan.query().metric()) *totals.mutable_state()->mutable_series() = scan.state->series();
     for (std::int64_t next = scan.first; next <= window.end(); ++next) {
       Result<Evaluation> evaluated = window.evaluate(plan, next, work, check);
@@ -181,14 +194,18 @@ class ScanJob {
                                               "of limits.memory; group by fewer fields")};
       }
       if (!evaluated) return std::unexpected(evaluated.error());
-      Result<Samples> series = series_of(*std::move(evaluated), plan, totals);
-      std::size_t bytes = sizeof(EvaluationResult);
+      Result<Samples> series =
+          series_of(*evaluated, plan, {.evaluation = plan.time_of(next), .now = scan.now}, totals);
+      std::size_t bytes = sizeof(EvaluationResult) + evaluated->doubt.size();
       if (series) {
         for (const auto& [labels, value] : *series) bytes += sample_bytes(labels);
       }
       TRY(result.memory.grow(bytes));
-      result.evaluations.push_back(
-          {.evaluation = next, .series = std::move(series), .late = window.late_in(next)});
+      result.evaluations.push_back({.evaluation = next,
+                                    .series = std::move(series),
+                                    .late = window.late_in(next),
+                                    .doubt = std::move(evaluated->doubt),
+                                    .lacks_records = evaluated->lacks_records});
       window.trim_for(next + 1);
       if (result.evaluations.size() == kEvaluationsPerScanMax) break;
       if (result.memory.units() >= kResultBytesMax) break;

@@ -21,6 +21,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_window.h"
@@ -51,6 +52,8 @@ struct Scan {
   bool is_last_try = false;
   // The latest ScanResult::streams_hash of the rule, if there is one.
   std::optional<std::size_t> streams_hash = std::nullopt;
+  // When the scan was requested.
+  WallTime now{};
 };
 
 // An evaluation, reduced to what changes the state of the rule.
@@ -61,6 +64,9 @@ struct EvaluationResult {
   Result<Samples> series;
   // The number of records that were too late.
   std::uint64_t late = 0;
+  // As in Evaluation.
+  std::string doubt = {};
+  bool lacks_records = false;
 };
 
 // A scan may do only a part of its work, or none, without an error. The next one continues it.
@@ -70,6 +76,8 @@ struct ScanResult {
   std::optional<RuleSchedule> schedule = std::nullopt;
   // Set if the streams of the rule were resolved, even if their read has failed.
   std::optional<std::size_t> streams_hash = std::nullopt;
+  // Likewise. If `revoked` differs from that of the state, the window must not be used again.
+  std::optional<schema::AlertCoverage> coverage = std::nullopt;
   // Consecutive, beginning with Scan::first.
   std::deque<EvaluationResult> evaluations = {};
   // Covers `evaluations`.
@@ -104,6 +112,13 @@ class OwnerAccess {
   [[nodiscard]] virtual Result<void> pace(const Check& wanted) = 0;
   // Returns the sorted names of the streams that the owner may read.
   [[nodiscard]] virtual Result<std::vector<std::string>> readable_streams() = 0;
+  // These four describe the cluster as the last successful readable_streams() saw it. Permissions
+  // are encoded as in AlertCoverage, names are sorted, and `stream` must exist.
+  [[nodiscard]] virtual std::string permissions() = 0;
+  [[nodiscard]] virtual Result<std::vector<std::string>> streams_allowed_by(
+      const std::string& permissions) = 0;
+  [[nodiscard]] virtual bool may_read(const std::string& stream) = 0;
+  [[nodiscard]] virtual StreamId id_of(const std::string& stream) = 0;
   // Returns one result for each rule. Blocks, and fails like pace().
   [[nodiscard]] virtual Result<std::vector<Buckets>> read(SharedRead shared,
                                                           const Check& wanted) = 0;

@@ -15,6 +15,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server::alerts {
 
@@ -27,6 +28,15 @@ constexpr Duration kCheckpointEvery = kDay;
 constexpr std::size_t kCheckpointAfterBytesMin = std::size_t{256} << 10;
 // Checkpoints take at most a fifth of the stream.
 constexpr std::size_t kBytesPerCheckpointByte = 4;
+
+// What the feature level does not allow yet is known only until the leader changes.
+std::string encode_entry(const schema::AlertLogEntry& entry, FeatureLevel level) {
+  if (level >= kRuleCoverageLevel || !entry.has_state()) return entry.SerializeAsString();
+  schema::AlertLogEntry older = entry;
+  older.mutable_state()->clear_coverage();
+  for (auto& series : *older.mutable_state()->mutable_series()) series.clear_updated_us();
+  return older.SerializeAsString();
+}
 
 bool parse_entry(std::string_view value, schema::AlertLogEntry& entry) {
   return entry.ParseFromArray(value.data(), static_cast<int>(value.size())) &&
@@ -110,7 +120,7 @@ void StateLog::enqueue(schema::AlertLogEntry& entry) {
   entry.set_cluster(cluster_);
   entry.set_replay_from(replay_from_.value());
   queue_.push_back({.rule = entry.events().empty() ? std::string() : entry.state().rule().name(),
-                    .value = entry.SerializeAsString()});
+                    .value = encode_entry(entry, store_.feature_level())});
   queued_bytes_ += queue_.back().value.size();
 }
 

@@ -20,6 +20,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/meta/rule_table.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server::alerts {
 
@@ -45,6 +46,7 @@ class AlertStore {
   // node that wrote the records within the result.
   [[nodiscard]] virtual Result<Bounds> open() = 0;
   [[nodiscard]] virtual std::shared_ptr<const RuleSet> rules() = 0;
+  [[nodiscard]] virtual FeatureLevel feature_level() = 0;
   // Visits the values of the records within `bounds`, in order.
   [[nodiscard]] virtual Result<void> read(Bounds bounds,
                                           FunctionRef<void(std::string_view)> visit) = 0;

@@ -138,7 +138,9 @@ class Rules(AlertsCase):
         self.logctl("alerts", "add", "backlog", "agent", "failed", "--every", "1s", "--window", "10s")
         self.append("agent", *({"msg": "failed", "time": "2026-01-01T10:00:00Z"} for _ in range(50)))
         self.wait_until(lambda: self.status("backlog")["late_records"] == 50, "the records are seen")
-        self.assertEqual(self.status("backlog")["state"], "ok")
+        self.assertEqual([each["event"] for each in self.logctl_json("alerts", "history", "backlog")][:2],
+                         ["changed", "failing"])
+        self.assertEqual(self.status("backlog")["firing_count"], 0)
 
     def test_http_api_manages_rules(self):
         self.append("web", {"msg": "started"})
@@ -313,7 +315,8 @@ class Quotas(AlertsCase):
         self.logctl("alerts", "add", "calm", "calm", "boom", "--every", "1s")
         self.append("calm", {"msg": "boom"})
         self.wait_until(lambda: self.status("calm")["firing_count"], "it fires")
-        self.assertIn("unknown", [self.status(name)["state"] for name in names[-10:]])
+        errors = [self.status(name)["error"] for name in names[-10:]]
+        self.assertTrue(any(error is None or "overdue" in error for error in errors), errors)
 
 
 class InternalAddresses(AlertsCase):

@@ -105,6 +105,7 @@ lignum_test(server_state_tests
 
 lignum_test(server_alerts_tests
   SOURCES alerts/evaluator_random_test.cc alerts/evaluator_test.cc alerts/fair_pool_test.cc
+    alerts/missed_records_test.cc
     alerts/owner_limits_test.cc alerts/scan_queue_test.cc process/outbound_test.cc
   LIBRARIES lignum_alert_service lignum_alerts lignum_outbound fmt::fmt LABELS unit)
 lignum_test(server_consumer_tests

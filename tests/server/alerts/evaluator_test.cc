@@ -87,7 +87,7 @@ TEST_F(EvaluatorTest, ErrorKeepsAlertsAndIsReportedAfterFiveMinutes) {
   EXPECT_THAT(pass(2), IsEmpty());
   EXPECT_THAT(pass(1), ElementsAre("+failing panics"));
   leader->scan_fails = [] { return false; };
-  EXPECT_THAT(pass(1), ElementsAre("-failing panics", "-panics"));
+  EXPECT_THAT(pass(1), ElementsAre("-panics", "-failing panics"));
 }
 
 TEST_F(EvaluatorTest, UnusableStoreIsReportedAndNothingUncommittedIsSent) {
@@ -118,7 +118,7 @@ TEST_F(EvaluatorTest, TooManySeriesAreReportedAtOnce) {
 TEST_F(EvaluatorTest, LateRecordFiresUnlessItExceedsMaxDelay) {
   cluster.put(rule);
   cluster.add_line("panic", "a", 6 * kMinute);
-  EXPECT_THAT(pass(3), IsEmpty());
+  EXPECT_THAT(pass(3), ElementsAre("+failing panics", "-failing panics"));
   EXPECT_EQ(leader->evaluator.status().states->at("panics")->late(), 1);
   cluster.add_line("panic", "a", 4 * kMinute);
   EXPECT_THAT(pass(3), ElementsAre("+panics", "-panics"));
@@ -138,7 +138,11 @@ TEST_F(EvaluatorTest, NewLeaderCatchesUpOneHourAndSkipsPastAbsences) {
   }
   cluster.now += kMinute;
   elect();
-  EXPECT_THAT(pass(0), ElementsAre("-panics", "+panics", "-panics", "+panics"));
+  std::vector<std::string> sent = pass(0);
+  // Both rules report the gap, and their recovery.
+  EXPECT_EQ(std::erase_if(sent, [](const std::string& each) { return each.contains("failing"); }),
+            4);
+  EXPECT_THAT(sent, ElementsAre("-panics", "+panics", "-panics", "+panics"));
   EXPECT_EQ(events(schema::AlertEvent::GAP), 1);
   EXPECT_THAT(pass(2), ElementsAre("-panics", "+quiet"));
 }

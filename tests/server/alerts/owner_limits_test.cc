@@ -60,6 +60,7 @@ class OwnerLimitsTest : public ::testing::Test {
     return {.rule = std::make_shared<schema::AlertRule>(rule),
             .interest = interest,
             .window = std::make_shared<RuleWindow>(schedule, first, net::Grant()),
+            .state = std::make_shared<schema::AlertRuleState>(),
             .from = kStart,
             .until = cluster.now,
             .first = first};
@@ -249,8 +250,7 @@ TEST_F(OwnerLimitsTest, ScanMergesExcessSeriesOfMetricExactly) {
   rule.mutable_query()->set_metric(true);
   for (int host = 0; host < 3000; ++host) cluster.add_line("x", std::to_string(host));
   const auto interest = std::make_shared<char>();
-  Scan scan = first_scan(rule, interest);
-  scan.state = std::make_shared<schema::AlertRuleState>();
+  const Scan scan = first_scan(rule, interest);
   Owner owner(cluster, "eve");
   const Samples series = perform({scan}, owner).at(0).evaluations.at(0).series.value();
   EXPECT_EQ(series.size(), kSeriesMax + 1);

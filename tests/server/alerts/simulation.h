@@ -25,6 +25,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/evaluator.h"
 #include "server/alerts/rule_plan.h"
@@ -33,6 +34,7 @@
 #include "server/alerts/state_log.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum::server::alerts::model {
@@ -72,6 +74,11 @@ class Cluster final : public AlertStore {
   std::vector<std::string> log;
   RuleTable table;
   std::vector<std::string> streams = {"app"};
+  // The streams that are not listed have the ID 0.
+  std::map<std::string, StreamId> ids;
+  // Contains the names that the owners may read. Empty for all.
+  std::string permissions;
+  FeatureLevel level = kMaxFeatureLevel;
   // The pool of a node with the default limits.memory.
   net::Budget memory{
       {.name = "memory", .units = std::size_t{252} << 20, .bytes = true, .setting = {}}};
@@ -112,10 +119,13 @@ class Cluster final : public AlertStore {
                      .host = std::move(host)});
   }
 
+  void trim() { trimmed_ = std::exchange(lines, {}).back().appended; }
+
   Result<std::vector<Buckets>> read_records(SharedRead shared) {
     if (shared.until > now + 2 * kSecond) return fail(Errc::kSkew, "the clock is ahead");
     closed_ = std::max(closed_, shared.until);
     RuleScanner scanner(std::move(shared.rules), net::MemoryMeter::unlimited());
+    if (trimmed_ >= shared.from) scanner.note_trimmed("app", trimmed_);
     for (auto line = std::ranges::lower_bound(lines, shared.from, {}, &Line::appended);
          line != lines.end() && line->appended < shared.until; ++line) {
       const FieldView host{.name = "host", .value = line->host};
@@ -160,6 +170,7 @@ class Cluster final : public AlertStore {
     return Bounds{.start = Offset(0), .next = Offset(log.size())};
   }
   std::shared_ptr<const RuleSet> rules() override { return table.table(); }
+  FeatureLevel feature_level() override { return level; }
   Result<void> read(Bounds bounds, FunctionRef<void(std::string_view)> visit) override {
     for (auto at = bounds.start.value(); at < bounds.next.value(); ++at) visit(log.at(at));
     return {};
@@ -177,6 +188,7 @@ class Cluster final : public AlertStore {
 
  private:
   WallTime closed_;
+  WallTime trimmed_;
   WallTime changed_;
 };
 
@@ -196,7 +208,20 @@ class Owner final : public OwnerAccess {
     on_pace();
     return wanted();
   }
-  Result<std::vector<std::string>> readable_streams() override { return cluster_.streams; }
+  Result<std::vector<std::string>> readable_streams() override {
+    return streams_allowed_by(cluster_.permissions);
+  }
+  std::string permissions() override { return cluster_.permissions; }
+  Result<std::vector<std::string>> streams_allowed_by(const std::string& allowed) override {
+    std::vector<std::string> names = cluster_.streams;
+    std::erase_if(names,
+                  [&](const auto& name) { return !allowed.empty() && !allowed.contains(name); });
+    return names;
+  }
+  bool may_read(const std::string& stream) override {
+    return cluster_.permissions.empty() || cluster_.permissions.contains(stream);
+  }
+  StreamId id_of(const std::string& stream) override { return cluster_.ids[stream]; }
   Result<std::vector<Buckets>> read(SharedRead shared, const Check& wanted) override {
     if (read_fails()) return fail(Errc::kUnavailable, "a shard has no leader");
     TRY(wanted());

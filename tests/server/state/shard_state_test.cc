@@ -159,6 +159,15 @@ TEST_F(ShardStateTest, UnknownNestedCommandHaltsTheReplica) {
   }
 }
 
+TEST_F(ShardStateTest, OnlyAnEffectiveTrimChangesTheTimeOfTheLastTrimmedRecord) {
+  append(10);
+  take(command_entry(at(++last), encode_trim_shard(kShard, Offset(14), wall_time(7))));
+  take(command_entry(at(++last), encode_trim_shard(kShard, Offset(12), wall_time(5))));
+  ShardState copy;
+  state.for_each([&](auto key, auto value) { EXPECT_TRUE(copy.restore(key, value)); });
+  EXPECT_EQ(copy.find(kShard)->last_trimmed, wall_time(7));
+}
+
 TEST_F(ShardStateTest, ATrimRaisesTheStartAndNothingElse) {
   append(10);
   const auto trim = [this](std::uint64_t start) {
