@@ -26,6 +26,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
+#include "server/access/caller.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/cluster_store.h"
 #include "server/alerts/delivery_planner.h"
@@ -72,7 +73,11 @@ class AlertService::Impl {
   void post(std::uint64_t generation, Evaluator::Inputs results) EXCLUDES(mutex_);
   void publish(EvaluatorStatus status) EXCLUDES(mutex_);
   [[nodiscard]] EvaluatorStatus published() const EXCLUDES(mutex_);
-  [[nodiscard]] Result<void> deliver(const Delivery& delivery, std::function<bool()> canceled);
+  [[nodiscard]] Result<void> send_requests(const Delivery& delivery,
+                                           const std::function<bool()>& canceled);
+  // Calls send_requests(), and counts the outcome.
+  [[nodiscard]] Result<void> deliver(const Delivery& delivery,
+                                     const std::function<bool()>& canceled);
   [[nodiscard]] Result<void> check_request(const Call& call) const;
   [[nodiscard]] ServiceReply reply_to(const Call& call);
   [[nodiscard]] Now now() const { return deps_.node.router.now(); }
@@ -260,15 +265,30 @@ void AlertService::Impl::start_delivery(Delivery delivery) {
   if (!submitted) finish(fail(Errc::kOverloaded, "cannot start a thread"));
 }
 
-Result<void> AlertService::Impl::deliver(const Delivery& delivery, std::function<bool()> canceled) {
+Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
+                                               const std::function<bool()>& canceled) {
   // The owner pays for expanding its templates. The delivery does not wait for the owner's quota,
   // because the notifications of other owners wait for the same receiver.
-  const ClusterRecords::Owner owner(records_, delivery.notification.rule().owner(), nullptr);
-  OutboundRequest request = notification_request(delivery, deps_.public_url, now().wall);
-  request.canceled = std::move(canceled);
-  const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);
-  Result<void> outcome =
-      response ? check_delivery_status(response->status) : std::unexpected(response.error());
+  const std::string& name = delivery.notification.rule().owner();
+  const ClusterRecords::Owner owner(records_, name, nullptr);
+  const auto send = [&](OutboundRequest request) -> Result<void> {
+    if (canceled()) return fail(Errc::kCancelled, "the request was canceled");
+    request.canceled = canceled;
+    const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);
+    return response ? check_delivery_status(response->status) : std::unexpected(response.error());
+  };
+  // This is not the account of the owner's windows, which may be full for days.
+  TRY_ASSIGN(memory, deps_.node.budgets.memory.try_acquire(
+                         {.name = (name.empty() ? Caller::kNode : name) + " (notifications)"}, 0));
+  return send_notification(delivery, {.public_url = deps_.public_url,
+                                      .now = now().wall,
+                                      .memory = std::move(memory),
+                                      .send = send});
+}
+
+Result<void> AlertService::Impl::deliver(const Delivery& delivery,
+                                         const std::function<bool()>& canceled) {
+  Result<void> outcome = send_requests(delivery, canceled);
   ++deliveries_;
   if (!outcome) ++failed_deliveries_;
   return outcome;

@@ -30,7 +30,8 @@ std::vector<Delivery> DeliveryPlanner::plan(const std::vector<Input>& inputs, co
     deliveries.push_back({.receiver = receiver->second,
                           .notification = candidate.notification == nullptr
                                               ? current_alerts(*candidate.state, now.wall)
-                                              : *candidate.notification});
+                                              : *candidate.notification,
+                          .state = candidate.notification == nullptr ? nullptr : candidate.state});
   }
   return deliveries;
 }
@@ -46,7 +47,7 @@ void DeliveryPlanner::add_candidates(const Input& input, const RuleSet& rules,
     route.round = round_;
     const MonotonicTime due =
         notification == nullptr ? std::max(route.retry_at, route.repeat_at) : route.retry_at;
-    const Candidate candidate{.due = due, .state = &state, .notification = notification};
+    const Candidate candidate{.due = due, .state = input.state, .notification = notification};
     Candidate& best = candidates.try_emplace(receiver, candidate).first->second;
     if (due < best.due) best = candidate;
   };

@@ -30,6 +30,8 @@ inline constexpr Duration kRepeatAlertsEvery = kMinute;
 struct Delivery {
   std::shared_ptr<const schema::AlertReceiver> receiver;
   schema::AlertNotification notification;
+  // The state whose outbox contains the notification; null if it is not from an outbox.
+  std::shared_ptr<const schema::AlertRuleState> state = nullptr;
 };
 
 // Used by one thread.
@@ -38,7 +40,7 @@ class DeliveryPlanner {
   // A rule's state, and whether it is known to be current. If not, its outbox is held back, because
   // the deliveries could not be recorded.
   struct Input {
-    const schema::AlertRuleState* state = nullptr;
+    std::shared_ptr<const schema::AlertRuleState> state;
     bool is_current = true;
   };
 
@@ -61,7 +63,7 @@ class DeliveryPlanner {
   };
   struct Candidate {
     MonotonicTime due{};
-    const schema::AlertRuleState* state = nullptr;
+    std::shared_ptr<const schema::AlertRuleState> state;
     // Null to repeat the firing alerts.
     const schema::AlertNotification* notification = nullptr;
   };

@@ -111,9 +111,10 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
   }
   note_store(stored, *rules);
   // Only what has been committed is sent.
-  std::vector<DeliveryPlanner::Input> senders = {{.state = &outage_.state()}};
+  std::vector<DeliveryPlanner::Input> senders = {
+      {.state = std::make_shared<schema::AlertRuleState>(outage_.state())}};
   for (const auto& [name, state] : *log_.committed()) {
-    senders.push_back({.state = state.get(), .is_current = log_.is_loaded()});
+    senders.push_back({.state = state, .is_current = log_.is_loaded()});
   }
   outputs.deliveries = planner_.plan(senders, *rules, now_);
   outputs.again = outputs.again && log_.is_loaded();

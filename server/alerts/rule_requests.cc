@@ -24,6 +24,7 @@
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/evaluator.h"
+#include "server/alerts/notification_format.h"
 #include "server/alerts/rule_json.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
@@ -376,10 +377,17 @@ class RuleRequest {
     schema::AlertNotification& test = delivery.notification;
     test.set_time_us(to_micros(now_));
     test.add_series()->set_firing_us(to_micros(now_));
-    test.mutable_rule()->set_name("LignumTest");
+    test.mutable_rule()->set_name(std::string(kTestAlertName));
     encode_labels({{"summary", "A test of the receiver " + name_}},
                   *test.mutable_rule()->mutable_annotations());
-    const Result<void> delivered = deps_.deliver(delivery);
+    Result<void> delivered = deps_.deliver(delivery);
+    // The test must not leave an incident open. Alertmanager ends the alert by itself, and would
+    // not pass on one that is resolved at once.
+    if (delivered && delivery.receiver->kind() == schema::AlertReceiver::WEBHOOK) {
+      test.set_number(1);
+      test.mutable_series(0)->set_resolved_us(to_micros(now_));
+      delivered = deps_.deliver(delivery);
+    }
     if (delivered) return "{}";
     // Not the code of the error: clients would retry some, or take them for their own.
     return fail(Errc::kInvalidArgument, fmt::format("receiver '{}' did not accept the test: {}",

@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
@@ -137,6 +139,17 @@ void add_series_event(Event::Kind kind, WallTime time, const schema::AlertSeries
   event.set_value(series.value());
 }
 
+// Identifies an alert of a rule. Its failure has no labels, and neither may one of its series.
+using AlertKey = std::pair<bool, Labels>;
+AlertKey key_of(const schema::AlertSeries& alert) {
+  return {alert.error().empty(), decode_labels(alert.labels())};
+}
+
+// `message` is a rule or a notification.
+bool is_for(const auto& message, const std::string& receiver) {
+  return std::ranges::count(message.receivers(), receiver) > 0;
+}
+
 void note_dropped(const schema::AlertNotification& notification, std::string_view reason,
                   WallTime now, schema::AlertLogEntry& entry) {
   add_event(Event::DROPPED, now,
@@ -190,6 +203,19 @@ void end_series(const SeriesByLabels& ended, WallTime time, schema::AlertNotific
                      entry);
     if (series.notified()) add_resolved(series, time, notification);
   }
+}
+
+// Resolves the current alerts at the receivers that `next` no longer notifies.
+void resolve_at_lost_receivers(const schema::AlertRule& next, WallTime now,
+                               schema::AlertLogEntry& entry) {
+  schema::AlertNotification notification = current_alerts(entry.state(), now);
+  for (const schema::AlertSeries& series : std::exchange(*notification.mutable_series(), {})) {
+    add_resolved(series, now, notification);
+  }
+  for (const std::string& receiver : notification.rule().receivers()) {
+    if (!is_for(next, receiver)) notification.add_receivers(receiver);
+  }
+  enqueue(std::move(notification), now, entry);
 }
 
 std::string describe_change(const schema::AlertRule& before, const schema::AlertRule& after) {
@@ -345,6 +371,7 @@ void retire(WallTime now, schema::AlertLogEntry& entry) {
 }
 
 void adopt_rule(const schema::AlertRule& rule, WallTime now, schema::AlertLogEntry& entry) {
+  resolve_at_lost_receivers(rule, now, entry);
   schema::AlertRuleState& state = *entry.mutable_state();
   const schema::AlertRule before = std::exchange(*state.mutable_rule(), rule);
   add_event(Event::CHANGED, wall_time(rule.changed_us()), describe_change(before, rule), entry);
@@ -352,7 +379,7 @@ void adopt_rule(const schema::AlertRule& rule, WallTime now, schema::AlertLogEnt
   if (before.created_us() != rule.created_us()) state.clear_evaluated_us();
   schema::AlertNotification notification = current_alerts(state, now);
   for (const std::string& receiver : rule.receivers()) {
-    if (std::ranges::count(before.receivers(), receiver) == 0) notification.add_receivers(receiver);
+    if (!is_for(before, receiver)) notification.add_receivers(receiver);
   }
   enqueue(std::move(notification), now, entry);
 }
@@ -398,6 +425,32 @@ schema::AlertNotification current_alerts(const schema::AlertRuleState& state, Wa
   }
   if (state.failure_notified()) *notification.add_series() = failure_alert(state);
   return notification;
+}
+
+std::vector<schema::AlertSeries> unchanged_alerts(const schema::AlertRuleState& state,
+                                                  std::uint64_t number,
+                                                  const std::string& receiver) {
+  const schema::AlertNotification current = current_alerts(state, {});
+  std::map<AlertKey, const schema::AlertSeries*> firing;
+  if (is_for(state.rule(), receiver)) {
+    for (const schema::AlertSeries& series : current.series()) firing[key_of(series)] = &series;
+  }
+  // The outbox stores only changes, so undo them, newest first.
+  const auto& outbox = state.outbox();
+  for (auto at = outbox.rbegin(); at != outbox.rend() && at->number() >= number; ++at) {
+    if (!is_for(*at, receiver)) continue;
+    for (const schema::AlertSeries& series : at->series()) {
+      if (series.resolved_us() != 0 && at->number() > number) {
+        firing[key_of(series)] = &series;
+      } else {
+        firing.erase(key_of(series));
+      }
+    }
+  }
+  std::vector<schema::AlertSeries> alerts;
+  alerts.reserve(firing.size());
+  for (const auto& [key, series] : firing) alerts.emplace_back(*series).clear_resolved_us();
+  return alerts;
 }
 
 void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogEntry& entry) {

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
@@ -73,7 +74,8 @@ void add_to_totals(const Samples& values, const CountTimes& times, schema::Alert
                                      schema::AlertLogEntry& entry, std::string& doubt);
 // Ends the series and the failure, because the rule stops or its alerts get other labels.
 void retire(WallTime now, schema::AlertLogEntry& entry);
-// Replaces the rule of the state. Receivers that it gains are told about the current alerts.
+// Replaces the rule of the state. The current alerts fire at the receivers that it gains, and are
+// resolved at those that it loses.
 void adopt_rule(const schema::AlertRule& rule, WallTime now, schema::AlertLogEntry& entry);
 
 // Records that evaluations fail, and that they succeed again.
@@ -86,6 +88,11 @@ void note_recovery(WallTime now, schema::AlertLogEntry& entry);
 // Returns the alerts that were reported and have not ended, as a notification with the number 0.
 [[nodiscard]] schema::AlertNotification current_alerts(const schema::AlertRuleState& state,
                                                        WallTime now);
+// Returns the alerts that fired for `receiver` when notification `number` of the outbox was
+// created, except those in that notification.
+[[nodiscard]] std::vector<schema::AlertSeries> unchanged_alerts(const schema::AlertRuleState& state,
+                                                                std::uint64_t number,
+                                                                const std::string& receiver);
 
 // The outcome of sending one notification to one receiver.
 struct DeliveryResult {
