@@ -187,13 +187,21 @@ void Evaluator::take_delivery(const DeliveryResult& result) {
 
 void Evaluator::reconcile(const RuleSet& rules) {
   const RuleStates before = log_.states();
+  // The owner of each deleted rule whose notifications wait for a receiver.
+  std::multiset<std::string_view> waiting;
+  for (const auto& [name, state] : before) {
+    if (state->removed()) waiting.insert(state->rule().owner());
+  }
   for (const auto& [name, state] : before) {
     if (state->removed() || rules.rules.contains(name)) continue;
     schema::AlertLogEntry entry = log_.edit(name);
     retire(now_.wall, entry);
     entry.mutable_state()->set_removed(true);
-    // Bounds the deleted rules that wait for an unreachable receiver.
-    if (before.size() > 2 * kRulesMax) entry.mutable_state()->clear_outbox();
+    // As in a net::Budget, an owner gets no more of these places than remain free.
+    if (waiting.count(state->rule().owner()) + waiting.size() >= 2 * kRulesMax) {
+      drop_outbox("too many deleted rules are waiting", now_.wall, entry);
+    }
+    if (!entry.state().outbox().empty()) waiting.insert(state->rule().owner());
     log_.stage(std::move(entry));
   }
   std::erase_if(runners_, [&rules](const auto& each) {

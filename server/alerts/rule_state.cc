@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -156,6 +157,25 @@ void note_dropped(const schema::AlertNotification& notification, std::string_vie
             fmt::format("{}: {}", fmt::join(notification.receivers(), ","), reason), entry);
 }
 
+// Adds the changes of `dropped` to `next`, unless that has a newer one for the same alert. A lost
+// resolution would leave an incident open forever.
+void carry_over(const schema::AlertNotification& dropped, schema::AlertNotification& next) {
+  const bool continues =
+      dropped.rule().owner() == next.rule().owner() &&
+      decode_labels(dropped.rule().labels()) == decode_labels(next.rule().labels()) &&
+      std::ranges::all_of(dropped.receivers(),
+                          [&next](const std::string& name) { return is_for(next, name); });
+  if (!continues) return;
+  std::set<AlertKey> newer;
+  for (const schema::AlertSeries& series : next.series()) newer.insert(key_of(series));
+  std::size_t bytes = next.ByteSizeLong();
+  for (const schema::AlertSeries& series : dropped.series()) {
+    if (newer.contains(key_of(series))) continue;
+    bytes += series.ByteSizeLong();
+    if (bytes <= kOutboxBytesMax / 2 || !series.error().empty()) *next.add_series() = series;
+  }
+}
+
 // Adds `notification` to the outbox, unless it has no series or no receivers.
 void enqueue(schema::AlertNotification notification, WallTime now, schema::AlertLogEntry& entry) {
   if (notification.series().empty() || notification.receivers().empty()) return;
@@ -168,7 +188,9 @@ void enqueue(schema::AlertNotification notification, WallTime now, schema::Alert
   for (const schema::AlertNotification& each : outbox) bytes += each.ByteSizeLong();
   while (outbox.size() > 1 &&
          (bytes > kOutboxBytesMax || std::cmp_greater(outbox.size(), kOutboxNotificationsMax))) {
-    bytes -= outbox.begin()->ByteSizeLong();
+    bytes -= outbox[0].ByteSizeLong() + outbox[1].ByteSizeLong();
+    carry_over(outbox[0], outbox[1]);
+    bytes += outbox[1].ByteSizeLong();
     note_dropped(*outbox.begin(), "too many notifications are waiting", now, entry);
     outbox.erase(outbox.begin());
   }
@@ -463,14 +485,26 @@ void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogE
   if (receiver == waiting.end()) return;
   const std::string message =
       result.receiver + (result.error ? ": " + result.error->message() : std::string());
-  if (!result.error || result.error->code() == Errc::kInvalidArgument) {
+  // A notification that is rejected again must not block the next one, but nothing would make up
+  // for the last.
+  const bool is_retry = std::ranges::count(notification->failed(), result.receiver) > 0;
+  const bool has_next = std::any_of(notification + 1, outbox.end(), [&](const auto& each) {
+    return is_for(each, result.receiver);
+  });
+  if (!result.error || (result.error->code() == Errc::kInvalidArgument && is_retry && has_next)) {
     add_event(result.error ? Event::DROPPED : Event::DELIVERED, now, message, entry);
     waiting.erase(receiver);
     erase_finished(*entry.mutable_state());
-  } else if (std::ranges::count(notification->failed(), result.receiver) == 0) {
+  } else if (!is_retry) {
     add_event(Event::DELIVERY_FAILED, now, message, entry);
     notification->add_failed(result.receiver);
   }
+}
+
+void drop_outbox(std::string_view reason, WallTime now, schema::AlertLogEntry& entry) {
+  for (const auto& notification : entry.state().outbox())
+    note_dropped(notification, reason, now, entry);
+  entry.mutable_state()->clear_outbox();
 }
 
 bool has_expired(const schema::AlertRuleState& state, const RuleSet& rules, WallTime now) {

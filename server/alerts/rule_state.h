@@ -99,10 +99,12 @@ struct DeliveryResult {
   std::string rule;
   std::string receiver;
   std::uint64_t number = 0;
-  // kInvalidArgument if the receiver will never accept this notification.
+  // kInvalidArgument if the receiver has rejected this notification, and kOverloaded if it asks
+  // for fewer requests.
   std::optional<Error> error = std::nullopt;
 };
 void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogEntry& entry);
+void drop_outbox(std::string_view reason, WallTime now, schema::AlertLogEntry& entry);
 
 // True if the outbox has a notification that is too old, or one for a deleted receiver.
 // expire_outbox() drops them.
