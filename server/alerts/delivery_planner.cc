@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "net/proto/alert_log.pb.h"
@@ -20,55 +21,103 @@ std::vector<Delivery> DeliveryPlanner::plan(const std::vector<Input>& inputs, co
                                             const Now& now) {
   ++round_;
   Candidates candidates;
-  for (const Input& input : inputs) add_candidates(input, rules, candidates);
+  for (const Input& input : inputs) add_candidates(input, rules, now, candidates);
   std::erase_if(routes_, [this](const auto& each) { return each.second.round != round_; });
+  std::erase_if(queues_, [&rules](const auto& each) {
+    return !each.second.is_busy && !rules.receivers.contains(each.first);
+  });
   std::vector<Delivery> deliveries;
   for (const auto& [name, candidate] : candidates) {
-    const auto receiver = rules.receivers.find(name);
-    if (candidate.due > now.monotonic || receiver == rules.receivers.end()) continue;
-    if (!busy_.insert(name).second) continue;
-    deliveries.push_back({.receiver = receiver->second,
-                          .notification = candidate.notification == nullptr
-                                              ? current_alerts(*candidate.state, now.wall)
-                                              : *candidate.notification,
-                          .state = candidate.notification == nullptr ? nullptr : candidate.state});
+    Queue& queue = queues_[name];
+    if (queue.is_busy || queue.retry_at > now.monotonic) continue;
+    const auto& state = candidate.input->state;
+    queue.is_busy = true;
+    queue.owner = state->rule().owner();
+    queue.started_at = now.monotonic;
+    // Leads are relative and never negative, so an idle owner cannot save up time.
+    for (auto& [owner, lead] : queue.leads) lead -= candidate.rank.first;
+    std::erase_if(queue.leads, [](const auto& each) { return each.second <= Duration::zero(); });
+    const bool repeats = candidate.notification == nullptr;
+    deliveries.push_back(
+        {.receiver = rules.receivers.at(name),
+         .notification = repeats ? current_alerts(*state, now.wall) : *candidate.notification,
+         .state = repeats ? nullptr : state});
   }
   return deliveries;
 }
 
-void DeliveryPlanner::add_candidates(const Input& input, const RuleSet& rules,
+void DeliveryPlanner::add_candidates(const Input& input, const RuleSet& rules, const Now& now,
                                      Candidates& candidates) {
   const schema::AlertRuleState& state = *input.state;
-  const auto offer = [&](const std::string& receiver,
-                         const schema::AlertNotification* notification) {
-    Route& route = routes_[{state.rule().name(), receiver}];
-    // Only the oldest notification of a route may be sent.
-    if (route.round == round_) return;
-    route.round = round_;
-    const MonotonicTime due =
-        notification == nullptr ? std::max(route.retry_at, route.repeat_at) : route.retry_at;
-    const Candidate candidate{.due = due, .state = input.state, .notification = notification};
-    Candidate& best = candidates.try_emplace(receiver, candidate).first->second;
-    if (due < best.due) best = candidate;
+  const auto offer_to = [&](const auto& names, const schema::AlertNotification* notification) {
+    for (const std::string& name : names) {
+      const auto receiver = rules.receivers.find(name);
+      if (receiver == rules.receivers.end()) continue;
+      offer({.rank = {}, .input = &input, .notification = notification}, *receiver->second, now,
+            candidates);
+    }
   };
   for (const schema::AlertNotification& notification : state.outbox()) {
     if (!input.is_current) break;
-    for (const std::string& receiver : notification.receivers()) offer(receiver, &notification);
+    offer_to(notification.receivers(), &notification);
   }
-  if (!state.failure_notified() &&
-      std::ranges::none_of(state.series(), &schema::AlertSeries::notified)) {
-    return;
-  }
-  for (const std::string& name : state.rule().receivers()) {
-    const auto receiver = rules.receivers.find(name);
-    if (receiver == rules.receivers.end()) continue;
-    if (receiver->second->kind() == schema::AlertReceiver::ALERTMANAGER) offer(name, nullptr);
+  if (state.failure_notified() ||
+      std::ranges::any_of(state.series(), &schema::AlertSeries::notified)) {
+    offer_to(state.rule().receivers(), nullptr);
   }
 }
 
+bool DeliveryPlanner::should_repeat(const Route& route, const Input& input,
+                                    const schema::AlertReceiver& receiver, const Now& now) {
+  if (receiver.kind() == schema::AlertReceiver::ALERTMANAGER) {
+    return !route.delivered_at || now.monotonic >= *route.delivered_at + kRepeatAlertsEvery;
+  }
+  // The other kinds page someone with each request, and must get them in order.
+  if (!input.is_current || now.wall < wall_time(input.state->rule().muted_until_us())) return false;
+  // The outbox is empty although the last request failed, so a notification has expired.
+  if (route.backoff > Duration::zero()) return true;
+  return receiver.kind() == schema::AlertReceiver::WEBHOOK &&
+         now.monotonic >= route.delivered_at.value_or(route.created_at) + kRepeatWebhooksEvery;
+}
+
+void DeliveryPlanner::offer(Candidate candidate, const schema::AlertReceiver& receiver,
+                            const Now& now, Candidates& candidates) {
+  const schema::AlertRule& rule = candidate.input->state->rule();
+  Route& route =
+      routes_.try_emplace({rule.name(), receiver.name()}, Route{.created_at = now.monotonic})
+          .first->second;
+  // Only the oldest notification of a route may be sent.
+  if (std::exchange(route.round, round_) == round_) return;
+  if (route.retry_at > now.monotonic || (candidate.notification == nullptr &&
+                                         !should_repeat(route, *candidate.input, receiver, now))) {
+    route.due_since.reset();
+    return;
+  }
+  const MonotonicTime due_since = route.due_since.value_or(now.monotonic);
+  route.due_since = due_since;
+  if (route.error.empty() && now.monotonic - due_since > kMinute) {
+    route.error = receiver.name() +
+                  ": a notification has waited for over a minute, because the "
+                  "receiver is too slow for all its rules";
+  }
+  candidate.rank = {queues_[receiver.name()].leads[rule.owner()], due_since};
+  Candidate& best = candidates.try_emplace(receiver.name(), candidate).first->second;
+  if (candidate.rank < best.rank) best = candidate;
+}
+
 void DeliveryPlanner::on_result(const DeliveryResult& result, MonotonicTime now) {
-  busy_.erase(result.receiver);
-  Route& route = routes_[{result.rule, result.receiver}];
+  Queue& queue = queues_[result.receiver];
+  queue.is_busy = false;
+  queue.leads[queue.owner] += std::max<Duration>(now - queue.started_at, kMillisecond);
+  // If only this rule backed off, the others would keep the receiver at its rate limit.
+  const bool is_overloaded = result.error && result.error->code() == Errc::kOverloaded;
+  queue.backoff =
+      is_overloaded ? std::clamp(2 * queue.backoff, kSecond, 30 * kSecond) : Duration::zero();
+  queue.retry_at = now + queue.backoff;
+
+  Route& route =
+      routes_.try_emplace({result.rule, result.receiver}, Route{.created_at = now}).first->second;
+  route.due_since.reset();
   if (result.error) {
     route.backoff = std::clamp(2 * route.backoff, kSecond, kMinute);
     route.retry_at = now + route.backoff;
@@ -77,7 +126,7 @@ void DeliveryPlanner::on_result(const DeliveryResult& result, MonotonicTime now)
   }
   route.backoff = Duration::zero();
   route.error.clear();
-  if (result.number == 0) route.repeat_at = now + kRepeatAlertsEvery;
+  route.delivered_at = now;
 }
 
 std::map<std::string, std::string, std::less<>> DeliveryPlanner::errors() const {

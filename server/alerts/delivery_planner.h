@@ -5,12 +5,15 @@
 // A receiver has one request in flight. A notification leaves the outbox of its rule only when its
 // delivery has been committed, and the next one is not sent before. So a new leader repeats at most
 // one notification for each rule and receiver, and never an older one after a newer one.
+//
+// The owners of rules share the time of a receiver equally, by start-time fair queuing (Goyal, Vin
+// and Cheng, SIGCOMM 1996). The rules of one owner take turns.
 
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
-#include <set>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,6 +29,8 @@ namespace lignum::server::alerts {
 
 // Alertmanager is told about firing alerts this often.
 inline constexpr Duration kRepeatAlertsEvery = kMinute;
+// And a webhook this often, which is the default of Alertmanager's repeat_interval.
+inline constexpr Duration kRepeatWebhooksEvery = 4 * kHour;
 
 struct Delivery {
   std::shared_ptr<const schema::AlertReceiver> receiver;
@@ -48,7 +53,7 @@ class DeliveryPlanner {
   [[nodiscard]] std::vector<Delivery> plan(const std::vector<Input>& inputs, const RuleSet& rules,
                                            const Now& now);
   void on_result(const DeliveryResult& result, MonotonicTime now);
-  // By rule: the last error of a receiver that is being retried.
+  // By rule: the last error of a receiver that is being retried, or that is too busy.
   [[nodiscard]] std::map<std::string, std::string, std::less<>> errors() const;
 
  private:
@@ -56,25 +61,47 @@ class DeliveryPlanner {
   struct Route {
     MonotonicTime retry_at{};
     Duration backoff{};
-    MonotonicTime repeat_at{};
-    std::string error;
+    // The last success. A new leader does not know it.
+    std::optional<MonotonicTime> delivered_at = std::nullopt;
+    MonotonicTime created_at{};
+    // Since when a request has been due.
+    std::optional<MonotonicTime> due_since = std::nullopt;
+    std::string error = {};
     // The last call of plan() that needed the route.
     std::uint64_t round = 0;
   };
+  // What is known about one receiver.
+  struct Queue {
+    bool is_busy = false;
+    // The owner and the start of the last request.
+    std::string owner;
+    MonotonicTime started_at{};
+    // Set while the receiver asks for fewer requests.
+    MonotonicTime retry_at{};
+    Duration backoff{};
+    // By owner: how much more of the receiver's time it has used than the owner whose turn it was.
+    std::map<std::string, Duration> leads;
+  };
   struct Candidate {
-    MonotonicTime due{};
-    std::shared_ptr<const schema::AlertRuleState> state;
+    // The lead of the owner, and Route::due_since. The least is sent first.
+    std::pair<Duration, MonotonicTime> rank;
+    const Input* input = nullptr;
     // Null to repeat the firing alerts.
     const schema::AlertNotification* notification = nullptr;
   };
-  // By receiver: the request that has been due longest.
+  // By receiver: the request whose turn it is.
   using Candidates = std::map<std::string, Candidate>;
 
-  void add_candidates(const Input& input, const RuleSet& rules, Candidates& candidates);
+  void add_candidates(const Input& input, const RuleSet& rules, const Now& now,
+                      Candidates& candidates);
+  void offer(Candidate candidate, const schema::AlertReceiver& receiver, const Now& now,
+             Candidates& candidates);
+  [[nodiscard]] static bool should_repeat(const Route& route, const Input& input,
+                                          const schema::AlertReceiver& receiver, const Now& now);
 
   // By rule and receiver.
   std::map<std::pair<std::string, std::string>, Route> routes_;
-  std::set<std::string> busy_;
+  std::map<std::string, Queue> queues_;
   std::uint64_t round_ = 0;
 };
 

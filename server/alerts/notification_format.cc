@@ -423,7 +423,8 @@ Result<void> check_delivery_status(int status) {
   if (status / 100 == 2) return {};
   // These concern one notification. Others, such as 401 and 404, end when the receiver is fixed.
   const bool is_final = status == 400 || status == 413 || status == 422;
-  return fail(is_final ? Errc::kInvalidArgument : Errc::kUnavailable,
+  const Errc otherwise = status == 429 ? Errc::kOverloaded : Errc::kUnavailable;
+  return fail(is_final ? Errc::kInvalidArgument : otherwise,
               fmt::format("the response has HTTP status {}{}", status,
                           status / 100 == 3 ? "; redirects are not followed" : ""));
 }
