@@ -345,6 +345,7 @@ lignum_library(lignum_alert_service FRONT_END
     alerts/cluster_store.cc
     alerts/fair_pool.cc
     alerts/notification_format.cc
+    alerts/rule_access.cc
     alerts/rule_json.cc
     alerts/rule_requests.cc
   PUBLIC lignum_alerts lignum_outbound lignum_process lignum_rpc lignum_service

@@ -115,6 +115,14 @@ Examples:
   logctl receivers add chat --slack - < slack-url.txt
   logctl receivers test oncall)";
 
+constexpr const char* kRestrictHelp = R"(
+Administrators are always allowed. 'logctl receivers ls' shows them all restrictions.
+
+Examples:
+  logctl alerts restrict --to sre,ada
+  logctl receivers restrict oncall --to sre
+  logctl receivers restrict oncall --everyone)";
+
 // ---------------------------------------------------------------- requests
 
 struct AlertsOptions {
@@ -366,15 +374,28 @@ Outcome run_backtest(Session& session, const AlertsOptions& options) {
 Outcome run_receivers_list(Session& session, const AlertsOptions& options) {
   TRY_ASSIGN(reply, call_alerts(session, options.request));
   const json::array& receivers = array_in(reply, "receivers");
-  Table table({"NAME", "KIND"});
-  for (const json::value& each : receivers)
-    table.add({cell_in(each, "name"), cell_in(each, "kind")});
+  const auto is_open = [](const json::value& each) { return member_in(each, "allow").is_null(); };
+  std::vector<std::string> header = {"NAME", "KIND", "ALLOWED"};
+  if (std::ranges::all_of(receivers, is_open)) header.pop_back();
+  Table table(header);
+  for (const json::value& each : receivers) {
+    std::vector<std::string> row = {
+        cell_in(each, "name"), cell_in(each, "kind"),
+        cell_in(each, "allow", is_open(each) ? "(everyone)" : "(administrators)")};
+    row.resize(header.size());
+    table.add(std::move(row));
+  }
   if (options.format == ListFormat::kJson) {
     print_json_lines(session.terminal, receivers);
   } else if (receivers.empty()) {
     session.terminal.status("no receivers; add one with 'logctl receivers add'");
   } else {
     session.terminal.data(table.text());
+  }
+  if (!member_in(reply, "rule_owners").is_null()) {
+    session.terminal.flush();
+    session.terminal.status("storing rules is restricted to " +
+                            cell_in(reply, "rule_owners", "administrators"));
   }
   return ExitCode::kOk;
 }
@@ -412,6 +433,14 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
                                       advice_after(request, *reply)));
   if (const std::string warning = cell_in(*reply, "warning", ""); !warning.empty()) {
     session.terminal.error("warning: notifications will fail, because " + warning);
+  }
+  if (const std::string rules = cell_in(*reply, "excluded_rules", ""); !rules.empty()) {
+    session.terminal.error(
+        fmt::format("warning: these rules {}: {}",
+                    request.action() == Alerts::RESTRICT_RECEIVER
+                        ? "can no longer notify it"
+                        : "keep running, but their owners can only mute, pause or delete them",
+                    rules));
   }
   return ExitCode::kOk;
 }
@@ -610,6 +639,16 @@ std::optional<std::string> value_given(const CLI::App& command, const std::strin
   return values.empty() ? std::nullopt : std::optional(values.back());
 }
 
+json::array names_in(const std::vector<std::string>& values) {
+  json::array names;
+  for (const std::string& value : values) {
+    for (const auto name : std::views::split(value, ',')) {
+      names.emplace_back(std::string(name.begin(), name.end()));
+    }
+  }
+  return names;
+}
+
 Result<json::value> rule_flag_value(const RuleFlag& flag, const std::vector<std::string>& values) {
   if (values.back().empty()) return json::value();
   if (flag.type == RuleFlag::Type::kText) return json::value(json::string(values.back()));
@@ -618,19 +657,14 @@ Result<json::value> rule_flag_value(const RuleFlag& flag, const std::vector<std:
       return json::value(*number);
     return fail(Errc::kInvalidArgument, fmt::format("'{}' is not a number", values.back()));
   }
-  json::array names;
+  if (flag.type == RuleFlag::Type::kNames) return json::value(names_in(values));
   json::object pairs;
   for (const std::string& value : values) {
-    for (const auto name : std::views::split(value, ',')) {
-      names.emplace_back(std::string(name.begin(), name.end()));
-    }
     const std::size_t equals = value.find('=');
-    if (flag.type == RuleFlag::Type::kNames) continue;
     if (equals == std::string::npos) return fail(Errc::kInvalidArgument, "expected NAME=VALUE");
     pairs[value.substr(0, equals)] = value.substr(equals + 1);
   }
-  return flag.type == RuleFlag::Type::kNames ? json::value(std::move(names))
-                                             : json::value(std::move(pairs));
+  return json::value(std::move(pairs));
 }
 
 Result<json::object> rule_document(const CLI::App& command) {
@@ -660,6 +694,13 @@ CLI::App& add_named(CLI::App& parent, const std::string& name, const std::string
 
 void add_removal(CLI::App& parent, const std::string& help) {
   add_named(parent, "rm", help).add_flag("-y,--yes")->description("Do not ask for confirmation");
+}
+
+void add_restriction_flags(CLI::App& command) {
+  add_text_flag(*command.footer(kRestrictHelp), "--to",
+                "Allow these users and roles, separated by commas");
+  command.add_flag("--admins")->description("Allow only administrators");
+  command.add_flag("--everyone")->description("Allow every user again");
 }
 
 void add_rule_flags(CLI::App& command) {
@@ -711,6 +752,7 @@ void declare_alerts(CLI::App& app) {
   add_named(alerts, "unmute", "Report its alerts again");
   add_named(alerts, "pause", "Stop evaluating a rule, and resolve its alerts");
   add_named(alerts, "resume", "Evaluate a paused rule again");
+  add_restriction_flags(*alerts.add_subcommand("restrict", "Set who may store alerts and metrics"));
   CLI::App& import = *alerts.add_subcommand("import", "Import a rule file of Loki");
   add_text_flag(*import.footer(kAlertsImportHelp), "FILE", "The YAML file")->required();
   add_text_flag(import, "--notify", "Receivers, separated by commas");
@@ -732,6 +774,7 @@ void declare_receivers(CLI::App& app) {
   }
   add_list_format(*receivers.add_subcommand("ls", "List the receivers"));
   add_named(receivers, "test", "Send a test alert, and show whether it was accepted");
+  add_restriction_flags(add_named(receivers, "restrict", "Set whose rules may notify a receiver"));
   add_removal(receivers, "Delete a receiver");
 }
 
@@ -801,6 +844,25 @@ Result<Action> prepare_alerts_change(const std::string& family, const CLI::App& 
   return with_client(run_alerts_change, std::move(options));
 }
 
+Result<Action> prepare_restriction(const std::string& family, const CLI::App& command,
+                                   AlertsOptions options) {
+  const auto is_given = [&](const char* flag) { return value_given(command, flag).has_value(); };
+  if (std::ranges::count_if(std::array{"--to", "--admins", "--everyone"}, is_given) != 1) {
+    return fail(Errc::kInvalidArgument, "give exactly one of --to NAMES, --admins and --everyone");
+  }
+  json::object document = {{"allow", nullptr}};
+  if (!is_given("--everyone")) document["allow"] = names_in(values_given(command, "--to"));
+  const bool of_receiver = family == "receivers";
+  options.request.set_action(of_receiver ? Alerts::RESTRICT_RECEIVER : Alerts::RESTRICT_OWNERS);
+  options.request.set_json(json::serialize(document));
+  options.change = {
+      .what = of_receiver ? fmt::format("the restriction of receiver '{}'", options.request.name())
+                          : "the restriction on storing rules",
+      .done = is_given("--everyone") ? "removed" : "set",
+      .advice = "see 'logctl receivers ls'"};
+  return with_client(run_alerts_change, std::move(options));
+}
+
 class AlertsCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
@@ -847,6 +909,7 @@ class AlertsCommand final : public Command {
       options.dry_run = value_given(command, "--dry-run").has_value();
       return with_client(run_alerts_import, options);
     }
+    if (name == "restrict") return prepare_restriction(family, command, options);
     if (name == "test" && family == "alerts") return prepare_backtest(command, options, now);
     return prepare_alerts_change(family, command, options);
   }

@@ -13,8 +13,8 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
 *logctl* *erase* [*--yes*] [*--dry-run*] _STREAM_... [_FILTER_...]++
-*logctl* *alerts* *add*|*set*|*ls*|*describe*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*++
-*logctl* *receivers* *add*|*set*|*ls*|*test*|*rm*++
+*logctl* *alerts* *add*|*set*|*ls*|*describe*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*|*restrict*++
+*logctl* *receivers* *add*|*set*|*ls*|*test*|*restrict*|*rm*++
 *logctl* *metrics* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
@@ -362,6 +362,9 @@ The cluster evaluates each rule every minute, and notifies its receivers. See do
 	Add or change a receiver. The URL is never shown again; _-_ reads it from standard input.
 *receivers ls*, *receivers test* _NAME_, *receivers rm* _NAME_ [*-y*, *--yes*]
 	List the receivers, send a test alert, or delete one. All but *ls* need an administrator.
+*alerts restrict*, *receivers restrict* _NAME_ *--to* _NAMES_|*--admins*|*--everyone*
+	Set which users and roles may store alerts and metrics, or notify the receiver. Administrators
+	always may. Needs an administrator, and feature level 2.
 *metrics add* _NAME_ _STREAMS_ [_QUERY_], *metrics set*, *metrics ls*, *metrics describe*, *metrics rm* [*-y*, *--yes*]
 	Manage the counters that nodes serve at /metrics/logs. They have no window and no condition.
 

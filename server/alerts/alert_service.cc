@@ -33,6 +33,7 @@
 #include "server/alerts/evaluator.h"
 #include "server/alerts/fair_pool.h"
 #include "server/alerts/notification_format.h"
+#include "server/alerts/rule_access.h"
 #include "server/alerts/rule_requests.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/scan.h"
@@ -267,6 +268,7 @@ void AlertService::Impl::start_delivery(Delivery delivery) {
 
 Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
                                                const std::function<bool()>& canceled) {
+  TRY(check_delivery(delivery, *deps_.node.router.users()));
   // The owner pays for expanding its templates. The delivery does not wait for the owner's quota,
   // because the notifications of other owners wait for the same receiver.
   const std::string& name = delivery.notification.rule().owner();

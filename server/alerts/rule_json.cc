@@ -367,6 +367,22 @@ Result<schema::AlertReceiver> parse_receiver(const std::string& name, std::strin
   return fail(Errc::kInvalidArgument, "kind: expected alertmanager, webhook or slack");
 }
 
+Result<schema::AlertRestriction> parse_restriction(const std::string& receiver,
+                                                   std::string_view document) {
+  TRY_ASSIGN(members, parse_document(document));
+  // A misspelled member must not lift the restriction.
+  if (members.size() != 1 || !members.contains("allow")) {
+    return expected_json(R"({"allow":["NAME"]}, or {"allow":null} for every user)");
+  }
+  schema::AlertRestriction restriction;
+  restriction.set_receiver(receiver);
+  if (members["allow"].is_null()) return restriction;
+  TextList& names = *restriction.mutable_allowed()->mutable_names();
+  TRY(read_texts(members["allow"], names));
+  std::ranges::sort(names);
+  return restriction;
+}
+
 namespace {
 
 json::object settings_json(const schema::AlertRule& rule) {
@@ -426,14 +442,22 @@ std::string describe_rule_change(const schema::AlertRule& rule, const schema::Al
   return fmt::to_string(fmt::join(changes, ", "));
 }
 
-std::string receivers_json(const RuleSet& rules) {
+std::string receivers_json(const RuleSet& rules, bool with_allow_lists) {
   json::array all;
   for (const auto& [name, receiver] : rules.receivers) {
     all.push_back(json::object{
         {"name", name},
         {"kind", ascii_lowercase(schema::AlertReceiver::Kind_Name(receiver->kind()))}});
+    if (!with_allow_lists || !receiver->has_allowed()) continue;
+    all.back().get_object()["allow"] = texts_json(receiver->allowed().names());
   }
-  return json::serialize(json::object{{"receivers", std::move(all)}});
+  json::object out = {{"receivers", std::move(all)}};
+  if (with_allow_lists && rules.owners) out["rule_owners"] = texts_json(rules.owners->names());
+  return json::serialize(out);
+}
+
+std::string excluded_rules_json(std::span<const std::string> names) {
+  return json::serialize(json::object{{"excluded_rules", json::array(names.begin(), names.end())}});
 }
 
 std::string warning_json(const std::string& warning) {

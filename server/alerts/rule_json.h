@@ -34,6 +34,9 @@ struct ChangedRule {
 // Reads `kind` and `url`. The errors never contain the URL.
 [[nodiscard]] Result<schema::AlertReceiver> parse_receiver(const std::string& name,
                                                            std::string_view document);
+// Reads `allow`, and sorts its names. `receiver` is empty for the list of who may own rules.
+[[nodiscard]] Result<schema::AlertRestriction> parse_restriction(const std::string& receiver,
+                                                                 std::string_view document);
 
 // Includes at most `series_max` series, those that fire first.
 [[nodiscard]] std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
@@ -42,7 +45,8 @@ struct ChangedRule {
 // log: "above=40 (was 30), paused=true (was false)". The text of the query is omitted.
 [[nodiscard]] std::string describe_rule_change(const schema::AlertRule& rule,
                                                const schema::AlertRule* before);
-[[nodiscard]] std::string receivers_json(const RuleSet& rules);
+[[nodiscard]] std::string receivers_json(const RuleSet& rules, bool with_allow_lists);
+[[nodiscard]] std::string excluded_rules_json(std::span<const std::string> names);
 [[nodiscard]] std::string warning_json(const std::string& warning);
 [[nodiscard]] std::string history_json(std::span<const schema::AlertEvent> events);
 [[nodiscard]] std::string backtest_json(const Backtest& result, const RulePlan& plan);

@@ -1,6 +1,7 @@
 #include "server/alerts/rule_requests.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -25,6 +26,7 @@
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/evaluator.h"
 #include "server/alerts/notification_format.h"
+#include "server/alerts/rule_access.h"
 #include "server/alerts/rule_json.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
@@ -60,6 +62,19 @@ bool covers_streams(const User& user, const schema::AlertRule& rule) {
   });
 }
 
+// True if `after` differs from `before` only in being muted, unmuted or paused.
+bool only_silences(const schema::AlertRule& before, schema::AlertRule after) {
+  after.set_muted_until_us(before.muted_until_us());
+  if (after.paused()) after.set_paused(before.paused());
+  return after.SerializeAsString() == before.SerializeAsString();
+}
+
+// For the audit log. `list` is null if there is no restriction.
+std::string allow_list_text(const schema::AlertAllowList* list) {
+  if (list == nullptr) return "everyone";
+  return fmt::format("[{}]", fmt::join(list->names(), ","));
+}
+
 // One request, with the metadata as of its start.
 class RuleRequest {
  public:
@@ -83,7 +98,7 @@ class RuleRequest {
         return list();
       case Action::GET: {
         TRY_ASSIGN(rule, find());
-        return rule_json(*rule, deps_.status(), SIZE_MAX, now_);
+        return rule_json(*rule, current_status(), SIZE_MAX, now_);
       }
       case Action::CREATE:
       case Action::CHANGE:
@@ -97,7 +112,7 @@ class RuleRequest {
       case Action::BACKTEST:
         return backtest();
       case Action::LIST_RECEIVERS:
-        return receivers_json(*rules_);
+        return list_receivers();
       case Action::ADD_RECEIVER:
       case Action::SET_RECEIVER:
       case Action::REMOVE_RECEIVER:
@@ -107,6 +122,7 @@ class RuleRequest {
       case Action::ERASE:
       case Action::RESTRICT_RECEIVER:
       case Action::RESTRICT_OWNERS:
+        return change_restriction();
       case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MIN_SENTINEL_DO_NOT_USE_:
       case wire::AlertsRequest_Action_AlertsRequest_Action_INT_MAX_SENTINEL_DO_NOT_USE_:
         break;
@@ -144,8 +160,20 @@ class RuleRequest {
                                              is_admin_ ? "" : ", or belongs to another user"));
   }
 
+  // Also reports the receivers that a rule may not use, before a notification fails for that
+  // reason.
+  [[nodiscard]] EvaluatorStatus current_status() const {
+    EvaluatorStatus status = deps_.status();
+    const auto stored = deps_.node.router.rules();
+    for (const auto& [name, rule] : stored->rules) {
+      const Result<void> allowed = check_receivers(*rule, *stored, *users_);
+      if (!allowed) status.delivery_errors[name] = allowed.error().message();
+    }
+    return status;
+  }
+
   Result<std::string> list() {
-    const EvaluatorStatus status = deps_.status();
+    const EvaluatorStatus status = current_status();
     const bool metric = request_.metric();
     std::string out;
     for (auto at = rules_->rules.upper_bound(name_); at != rules_->rules.end(); ++at) {
@@ -211,6 +239,25 @@ class RuleRequest {
                             owner, owned));
   }
 
+  // `before` is null for a new rule.
+  [[nodiscard]] Result<void> check_may_store(const schema::AlertRule& rule,
+                                             const schema::AlertRule* before) const {
+    if (before != nullptr && only_silences(*before, rule)) return {};
+    TRY(check_receivers(rule, *rules_, *users_));
+    if (is_admin_) return {};
+    TRY(check_may_own(rule.owner(), *rules_, *users_));
+    // The limit for each owner alone would let one person with three roles take every place.
+    const auto held = std::ranges::count_if(
+        rules_->rules, [this](const auto& each) { return acts_for(each.second->owner()); });
+    const std::size_t left = kRulesMax - rules_->rules.size();
+    if (before != nullptr || std::cmp_less(held, left)) return {};
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("you and your roles have {} rules, and the cluster has room for only {} "
+                    "more; delete some, or ask an administrator to add this one",
+                    held, left));
+  }
+
   // Returns the changed rule, if it is valid.
   [[nodiscard]] Result<schema::AlertRule> changed_rule() const {
     TRY_ASSIGN(base, base_of_change());
@@ -233,6 +280,7 @@ class RuleRequest {
       TRY(deps_.node.router.require_feature_level(kRuleCoverageLevel, "the expiry of series"));
     }
     TRY(check_rule(rule, *rules_));
+    TRY(check_may_store(rule, before));
     if (before == nullptr ||
         before->query().SerializeAsString() != rule.query().SerializeAsString()) {
       // The owner pays for the time, but the request does not wait for its quota. It would hold one
@@ -258,8 +306,8 @@ class RuleRequest {
     TRY(deps_.store.propose(std::move(command), own_name(), audit_));
     const auto stored = deps_.node.router.rules();
     const auto found = stored->rules.find(name_);
-    return rule_json(found == stored->rules.end() ? rule : *found->second, deps_.status(), SIZE_MAX,
-                     now_);
+    return rule_json(found == stored->rules.end() ? rule : *found->second, current_status(),
+                     SIZE_MAX, now_);
   }
 
   Result<std::string> remove() {
@@ -350,6 +398,49 @@ class RuleRequest {
     return backtest_json(result, *plan);
   }
 
+  [[nodiscard]] std::string list_receivers() const {
+    if (is_admin_) return receivers_json(*rules_, true);
+    RuleSet usable;
+    for (const auto& each : rules_->receivers) {
+      if (check_may_notify(own_name(), *each.second, *users_)) usable.receivers.insert(each);
+    }
+    return receivers_json(usable, false);
+  }
+
+  Result<std::string> change_restriction() {
+    TRY(deps_.node.router.require_feature_level(kAlertRestrictionsLevel,
+                                                "restricting alerts and receivers"));
+    const bool of_receiver = request_.action() == Action::RESTRICT_RECEIVER;
+    const schema::AlertAllowList* before = rules_->owners.get();
+    if (of_receiver) {
+      TRY_ASSIGN(receiver, find_receiver());
+      before = receiver->has_allowed() ? &receiver->allowed() : nullptr;
+    }
+    TRY_ASSIGN(restriction, parse_restriction(of_receiver ? name_ : "", request_.json()));
+    for (const std::string& name : restriction.allowed().names()) {
+      TRY(check_name("user", name));
+      if (users_->contains(name)) continue;
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("allow: there is no user or role '{}'", name));
+    }
+    if (audit_) {
+      const auto* const after = restriction.has_allowed() ? &restriction.allowed() : nullptr;
+      deps_.node.audit->set_detail(*audit_, fmt::format("allow={} (was {})", allow_list_text(after),
+                                                        allow_list_text(before)));
+    }
+    schema::RuleCommand command;
+    *command.mutable_restriction() = restriction;
+    TRY(deps_.store.propose(std::move(command), own_name(), audit_));
+    return excluded_rules_json(excluded_rules(restriction, *deps_.node.router.rules(), *users_));
+  }
+
+  [[nodiscard]] Result<std::shared_ptr<const schema::AlertReceiver>> find_receiver() const {
+    TRY(check_name("receiver", name_));
+    const auto found = rules_->receivers.find(name_);
+    if (found != rules_->receivers.end()) return found->second;
+    return fail(Errc::kNotFound, fmt::format("receiver '{}' does not exist", name_));
+  }
+
   Result<std::string> change_receiver() {
     TRY(check_name("receiver", name_));
     schema::RuleCommand command;
@@ -368,12 +459,8 @@ class RuleRequest {
   }
 
   Result<std::string> test_receiver() {
-    TRY(check_name("receiver", name_));
-    const auto receiver = rules_->receivers.find(name_);
-    if (receiver == rules_->receivers.end()) {
-      return fail(Errc::kNotFound, fmt::format("receiver '{}' does not exist", name_));
-    }
-    Delivery delivery{.receiver = receiver->second, .notification = {}};
+    TRY_ASSIGN(receiver, find_receiver());
+    Delivery delivery{.receiver = receiver, .notification = {}};
     schema::AlertNotification& test = delivery.notification;
     test.set_time_us(to_micros(now_));
     test.add_series()->set_firing_us(to_micros(now_));

@@ -110,6 +110,8 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult serve_backtest(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/receivers
 [[nodiscard]] HandlerResult list_receivers(const HandlerContext& backend, Exchange& exchange);
+// PUT /v1/alerts/-/restriction and PUT /v1/receivers/NAME/restriction
+[[nodiscard]] HandlerResult restrict_alerts(const HandlerContext& backend, Exchange& exchange);
 // GET /metrics/logs
 [[nodiscard]] HandlerResult serve_log_metrics(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/cluster

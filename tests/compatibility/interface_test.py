@@ -34,6 +34,8 @@ SETUP = [
     "sso add corp --issuer https://127.0.0.1:1 --client-id logs --audience logs --display-name Corp",
     "roles add staff --read app --match corp:sub=* --read-rate 1MiB/s",
     "receivers add hook --webhook https://127.0.0.1:1",
+    "receivers restrict hook --to staff",
+    "alerts restrict --to staff",
     "consumers seek billing app --from start",
     "metrics add lines app level:error --every 1s",
     "alerts add errors app level:error --window 1h --every 1s --above 0 --label a=b --annotation a=b --owner ada",

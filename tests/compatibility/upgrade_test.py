@@ -257,6 +257,9 @@ class Upgrade(unittest.TestCase):
         self.assertIn("'logctl cluster finalize' raises the feature level", self.status())
         self.assert_fails(self.finalize(), "--yes", 2)
         output_of(self.finalize("--dry-run"))
+        if self.old_level == 1:
+            self.assert_fails(self.cluster.run("alerts", "restrict", "--admins", programs=self.new),
+                              "needs feature level 2")
         self.assertEqual(self.levels(self.cluster), [(self.old_level, self.new_level)] * 3)
 
     def test_09_finalize_raises_the_level(self):

@@ -149,6 +149,8 @@ class Coverage(audit_test.Case):
         rules.write_text("""groups: [{name: a, rules: [{alert: errors, expr: 'sum(rate({app="a"}[5m])) > 1'}]}]""")
         for case in [("ADD_RECEIVER", "add receiver", "hook", f"receivers add hook --webhook {ISSUER}"),
                      ("SET_RECEIVER", "change receiver", "hook", f"receivers set hook --slack {ISSUER}"),
+                     ("RESTRICT_RECEIVER", "restrict receiver", "hook", "receivers restrict hook --to ada"),
+                     ("RESTRICT_OWNERS", "restrict alerts", "", "alerts restrict --admins"),
                      ("REMOVE_RECEIVER", "remove receiver", "hook", "receivers rm hook -y"),
                      ("CREATE", "add alert", "errors", "alerts add errors app"),
                      ("CHANGE", "change alert", "errors", "alerts mute errors 1h"),
@@ -202,6 +204,7 @@ class Coverage(audit_test.Case):
         address = self.route("PUT /v1/streams/*", ["web"], {"shard_count": 2}, "create stream", "web")
         web, = self.events(self.node, "name=web")
         self.assertEqual((web["from"], web["key_number"], web["detail"]), (address, "1", "shards=2"))
+        self.command("ada", "alerts.ADD_RECEIVER", "add receiver", "pager", f"receivers add pager --webhook {ISSUER}")
         for case in [("PATCH /v1/streams/*", ["web"], {"retention": "1d"}, "change stream", "web"),
                      ("POST /v1/consumers/*/seek", ["shop"], {"stream": "web", "from": "end"}, "seek consumer group",
                       "shop", "started"),
@@ -209,6 +212,8 @@ class Coverage(audit_test.Case):
                      ("POST /v1/alerts", [], {"name": "quiet", "streams": ["web"]}, "add alert", "quiet"),
                      ("PATCH /v1/alerts/*", ["quiet"], {"paused": True}, "change alert", "quiet"),
                      ("DELETE /v1/alerts/*", ["quiet"], None, "remove alert", "quiet"),
+                     ("PUT /v1/alerts/-/restriction", [], {"allow": None}, "restrict alerts", ""),
+                     ("PUT /v1/receivers/*/restriction", ["pager"], {"allow": []}, "restrict receiver", "pager"),
                      ("DELETE /v1/streams/*", ["web"], None, "delete stream", "web"),
                      ("POST /v1/users", [], {"name": "bob"}, "add user", "bob"),
                      ("PATCH /v1/users/*", ["bob"], {"read_rate": "1MiB/s"}, "change user", "bob"),

@@ -80,7 +80,7 @@ WITHOUT_CASE = {
         "POST /v1/users/*/keys", "DELETE /v1/users/*/keys/*", "GET /v1/alerts/*", "GET /v1/alerts/*/history",
         "POST /v1/alerts/-/backtest", "GET /v1/receivers", "POST /v1/producers", "GET /v1/streams",
         "GET /v1/consumers", "GET /v1/consumers/*", "DELETE /v1/consumers/*", "POST /v1/consumers/*/commit",
-        "POST /v1/consumers/*/seek"],
+        "POST /v1/consumers/*/seek", "PUT /v1/alerts/-/restriction", "PUT /v1/receivers/*/restriction"],
     "appends like the routes that have a case": ["POST /otlp/v1/logs", "POST /api/prom/push", "PUT /es/**"],
     "reads like the routes that have a case": [
         "GET /v1/streams/*/hint", "GET /loki/api/v1/tail", "GET /loki/api/v1/label", "POST /loki/api/v1/query_range",
@@ -418,6 +418,8 @@ class Scale(audit_test.Case):
         self.alerts("CHANGE", ("a0", {"above": 0}))
         for action in "CHECK_ONLY", "REPLACE", "BACKTEST", "HISTORY", "LIST", "LIST_RECEIVERS":
             self.alerts(action, ("a1", {"name": "a1", **rule}))
+        for action in "RESTRICT_RECEIVER", "RESTRICT_OWNERS":
+            self.alerts(action, ("h0", {"allow": ["ada"] * 2000}), ("h0", {"allow": None}))
         for action in "SET_RECEIVER", "REMOVE_RECEIVER":
             self.alerts(action, ("h99", hook))
 

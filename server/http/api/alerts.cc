@@ -195,6 +195,17 @@ HandlerResult serve_backtest(const HandlerContext& backend, Exchange& exchange) 
   return Reply{.body = std::move(body)};
 }
 
+HandlerResult restrict_alerts(const HandlerContext& backend, Exchange& exchange) {
+  const Request& received = exchange.request();
+  TRY(received.check_parameters({}));
+  TRY_ASSIGN(body, rule_in_body(backend, received));
+  wire::Request request = received.path.at(1) == "receivers"
+                              ? alerts_request(AlertsAction::RESTRICT_RECEIVER, received.path.at(2))
+                              : alerts_request(AlertsAction::RESTRICT_OWNERS, {});
+  request.mutable_alerts()->set_json(std::move(body));
+  return forward_to_leader(backend, std::move(request));
+}
+
 HandlerResult list_receivers(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   return forward_to_leader(backend, alerts_request(AlertsAction::LIST_RECEIVERS, {}));
