@@ -150,6 +150,11 @@ if(TARGET logd AND TARGET logctl)
     add_test(NAME alerts_missed_records COMMAND ${PYTHON3} -B
       ${CMAKE_CURRENT_SOURCE_DIR}/alerts_missed_records_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(alerts_missed_records PROPERTIES LABELS e2e TIMEOUT 300)
+    foreach(test LikeAlertmanager Restrictions Places)
+      add_test(NAME receivers_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/receivers_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(receivers_${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
+    endforeach()
     foreach(test Resuming ManyStreams Permissions KafkaClients Kills Outage)
       add_test(NAME group_reader_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/group_reader_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})

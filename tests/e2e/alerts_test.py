@@ -78,6 +78,22 @@ class AlertsCase(NodeCase):
         self.logctl("receivers", "add", name, kind, f"{self.receiver.url}/{name}")
         return name
 
+    def start_alertmanager(self, group_by="..."):
+        """Adds the receiver `oncall`, which passes its alerts on to the path /paged."""
+        (self.directory / "alertmanager.yml").write_text(json.dumps({
+            "route": {"receiver": "hook", "group_by": [group_by], "group_wait": "0s", "group_interval": "1s"},
+            "receivers": [{"name": "hook", "webhook_configs": [{"url": self.receiver.url + "/paged"}]}]}))
+        address = f"127.0.0.1:{free_port()}"
+        process = subprocess.Popen(
+            [ALERTMANAGER, f"--config.file={self.directory}/alertmanager.yml", "--cluster.listen-address=",
+             f"--storage.path={self.directory}/alertmanager", f"--web.listen-address={address}",
+             "--log.level=error"])
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        self.logctl("receivers", "add", "oncall", "--alertmanager", f"http://{address}")
+        self.wait_until(lambda: self.run_logctl("receivers", "test", "oncall").returncode == 0,
+                        "Alertmanager is up")
+
     def add_user(self, name, *rights):
         line = self.logctl("users", "add", name, *rights)
         (self.directory / name).write_text(line)
@@ -369,21 +385,6 @@ class Restore(AlertsCase):
 
 class Failover(AlertsCase):
     """Three nodes, and an Alertmanager with a webhook behind it."""
-
-    def start_alertmanager(self):
-        (self.directory / "alertmanager.yml").write_text(json.dumps({
-            "route": {"receiver": "hook", "group_by": ["..."], "group_wait": "0s", "group_interval": "1s"},
-            "receivers": [{"name": "hook", "webhook_configs": [{"url": self.receiver.url + "/paged"}]}]}))
-        address = f"127.0.0.1:{free_port()}"
-        process = subprocess.Popen(
-            [ALERTMANAGER, f"--config.file={self.directory}/alertmanager.yml", "--cluster.listen-address=",
-             f"--storage.path={self.directory}/alertmanager", f"--web.listen-address={address}",
-             "--log.level=error"])
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        self.logctl("receivers", "add", "oncall", "--alertmanager", f"http://{address}")
-        self.wait_until(lambda: self.run_logctl("receivers", "test", "oncall").returncode == 0,
-                        "Alertmanager is up")
 
     def grow(self):
         self.nodes = [self.node]

@@ -37,7 +37,7 @@ set_tests_properties(
   http_native_port http_page http_proxy http_recipes http_reference http_search_limits http_security
   large_search operations_FollowAfterLoss operations_Membership peers pipelines search_progress
   sso_Expiry sso_People sso_Programs syslog.Outages syslog.Rsyslog syslog.SyslogNg units upgrade
-  scale wide_read
+  receivers_LikeAlertmanager receivers_Places scale wide_read
   PROPERTIES LABELS slow)
 
 # Most tests with real processes wait for timeouts and elections, so ./dev gives ctest two slots for
