@@ -326,6 +326,7 @@ lignum_library(lignum_alerts FRONT_END
     alerts/delivery_planner.cc
     alerts/evaluator.cc
     alerts/query_set.cc
+    alerts/redaction.cc
     alerts/rule_plan.cc
     alerts/rule_scanner.cc
     alerts/rule_state.cc
@@ -343,6 +344,7 @@ lignum_library(lignum_alert_service FRONT_END
     alerts/alert_service.cc
     alerts/cluster_records.cc
     alerts/cluster_store.cc
+    alerts/erase_request.cc
     alerts/fair_pool.cc
     alerts/notification_format.cc
     alerts/rule_access.cc

@@ -1,6 +1,8 @@
 // `logctl alerts`, `logctl metrics` and `logctl receivers`. Flags become the JSON documents of
 // docs/alerts.md, which the node validates.
 
+#include "cli/commands/alerts.h"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -142,28 +144,6 @@ struct AlertsOptions {
 Result<json::object> document_of(const Alerts& request) {
   if (!is_utf8(request.json())) return fail(Errc::kInvalidArgument, "the arguments must be UTF-8");
   return json::parse(request.json()).as_object();
-}
-
-Result<json::value> call_alerts(Session& session, const Alerts& body) {
-  auto* const client = dynamic_cast<net::AdminClient*>(&session.client);
-  if (client == nullptr) return fail(Errc::kUnsupported, "this client does not support alerts");
-  wire::Request request;
-  *request.mutable_alerts() = body;
-  net::Retry retry =
-      net::changes_rules(body) ? net::Retry::kUnlessStarted : net::Retry::kIdempotent;
-  if (body.action() == Alerts::BACKTEST) retry = net::Retry::kNever;
-  auto future = client->send_request_async(std::move(request), std::nullopt, retry, {});
-  while (future.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
-    if (session.interrupted && !net::changes_rules(body))
-      return fail(Errc::kCancelled, "interrupted");
-  }
-  const net::CallResult result = future.get();
-  if (result.error) return std::unexpected(*result.error);
-  boost::system::error_code error;
-  json::value reply = json::parse(
-      {reinterpret_cast<const char*>(result.payload.bytes().data()), result.payload.size()}, error);
-  if (!error && reply.is_object()) return reply;
-  return fail(Errc::kProtocol, "the node's reply about alerts is not a JSON object");
 }
 
 // ---------------------------------------------------------------- output
@@ -916,6 +896,28 @@ class AlertsCommand final : public Command {
 };
 
 }  // namespace
+
+Result<json::value> call_alerts(Session& session, const Alerts& body) {
+  auto* const client = dynamic_cast<net::AdminClient*>(&session.client);
+  if (client == nullptr) return fail(Errc::kUnsupported, "this client does not support alerts");
+  wire::Request request;
+  *request.mutable_alerts() = body;
+  net::Retry retry =
+      net::changes_rules(body) ? net::Retry::kUnlessStarted : net::Retry::kIdempotent;
+  if (body.action() == Alerts::BACKTEST) retry = net::Retry::kNever;
+  auto future = client->send_request_async(std::move(request), std::nullopt, retry, {});
+  while (future.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+    if (session.interrupted && !net::changes_rules(body))
+      return fail(Errc::kCancelled, "interrupted");
+  }
+  const net::CallResult result = future.get();
+  if (result.error) return std::unexpected(*result.error);
+  boost::system::error_code error;
+  json::value reply = json::parse(
+      {reinterpret_cast<const char*>(result.payload.bytes().data()), result.payload.size()}, error);
+  if (!error && reply.is_object()) return reply;
+  return fail(Errc::kProtocol, "the node's reply about alerts is not a JSON object");
+}
 
 std::unique_ptr<Command> make_alerts_command() { return std::make_unique<AlertsCommand>(); }
 

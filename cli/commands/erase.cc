@@ -23,6 +23,7 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/erase_alerts.h"
 #include "cli/commands/read.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
@@ -329,6 +330,10 @@ class EraseCommand final : public Command {
   Result<Action> prepare(const CLI::App& /*parsed*/, WallTime now) const override {
     TRY_ASSIGN(records, resolve(records_, now));
     TRY(check_filters(records_, text_));
+    if (selects_alerts(records)) {
+      return prepare_erase_alerts(records_, records,
+                                  {.text = text_, .yes = yes_, .dry_run = dry_run_});
+    }
     // A word without --query is the name of a stream, so a mistake would select every record.
     if (records.query.empty() && !text_ && !records_.since && !records_.until) {
       return fail(Errc::kInvalidArgument,

@@ -336,6 +336,10 @@ permissions read and manage. *stat* shows whether a node still has segments to r
 *--dry-run*
 	Only print the records and their number.
 
+*erase \_\_alerts --text* _TEXT_ removes the copies that alert rules and metrics have made of a text,
+from their series, histories and waiting notifications. It needs an administrator, and accepts no
+other filter. Erase the records first.
+
 # ALERTS
 
 The cluster evaluates each rule every minute, and notifies its receivers. See docs/alerts.md.

@@ -17,6 +17,7 @@ namespace lignum::net {
 
 bool changes_rules(const wire::AlertsRequest& request) {
   using Alerts = wire::AlertsRequest;
+  if (request.action() == Alerts::ERASE) return !request.erasure().dry_run();
   const Alerts::Action action = request.action();
   return action == Alerts::CREATE || action == Alerts::CHANGE || action == Alerts::REPLACE ||
          action == Alerts::REMOVE || action == Alerts::ADD_RECEIVER ||

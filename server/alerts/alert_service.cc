@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <future>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -60,6 +61,11 @@ class AlertService::Impl {
   void stop() EXCLUDES(mutex_);
 
  private:
+  struct Erasure {
+    std::string text;
+    std::promise<Result<void>> outcome = {};
+  };
+
   // True if this node leads, and there are rules, or states of deleted ones.
   [[nodiscard]] bool should_evaluate() const;
   [[nodiscard]] bool is_admin(const std::string& name) const;
@@ -80,6 +86,10 @@ class AlertService::Impl {
   [[nodiscard]] Result<void> deliver(const Delivery& delivery,
                                      const std::function<bool()>& canceled);
   [[nodiscard]] Result<void> check_request(const Call& call) const;
+  // Passes the text to the evaluator's thread, which calls run_erasures(), and waits for that.
+  [[nodiscard]] Result<void> erase_from_states(const std::string& text, const Call& call)
+      EXCLUDES(mutex_);
+  void run_erasures(Evaluator& evaluator) EXCLUDES(mutex_);
   [[nodiscard]] ServiceReply reply_to(const Call& call);
   [[nodiscard]] Now now() const { return deps_.node.router.now(); }
 
@@ -102,6 +112,8 @@ class AlertService::Impl {
   EvaluatorStatus status_ GUARDED_BY(mutex_);
   MonotonicTime published_at_ GUARDED_BY(mutex_);
   std::thread thread_ GUARDED_BY(mutex_);
+  // Owned by their requests, so that an erasure does not run long after its request has failed.
+  std::vector<std::weak_ptr<Erasure>> erasures_ GUARDED_BY(mutex_);
 
   ScanQueue scan_queue_;
   // A scan keeps its thread while it waits for its owner's quota, so two slow owners could occupy
@@ -196,6 +208,7 @@ void AlertService::Impl::run_evaluator() {
           .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
           .is_admin = [this](const std::string& owner) { return is_admin(owner); }});
     }
+    run_erasures(*evaluator);
     inputs.now = now();
     Evaluator::Outputs outputs = evaluator->step(std::move(inputs));
     if (stopping_) return;
@@ -358,17 +371,50 @@ Result<void> AlertService::Impl::check_request(const Call& call) const {
           : "the request about alerts did not finish before its deadline");
 }
 
+Result<void> AlertService::Impl::erase_from_states(const std::string& text, const Call& call) {
+  const auto erasure = std::make_shared<Erasure>(Erasure{.text = text});
+  std::future<Result<void>> outcome = erasure->outcome.get_future();
+  {
+    const MutexLock lock(mutex_);
+    erasures_.push_back(erasure);
+  }
+  wake();
+  while (outcome.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+    TRY(check_request(call));
+    TRY(store_.check_leader());
+  }
+  return outcome.get();
+}
+
+void AlertService::Impl::run_erasures(Evaluator& evaluator) {
+  std::vector<std::weak_ptr<Erasure>> erasures;
+  {
+    const MutexLock lock(mutex_);
+    erasures.swap(erasures_);
+  }
+  for (const std::weak_ptr<Erasure>& each : erasures) {
+    const std::shared_ptr<Erasure> erasure = each.lock();
+    if (!erasure) continue;
+    Result<void> erased = evaluator.erase(erasure->text, now());
+    // Listings must not show the text once the request has returned.
+    publish(evaluator.status());
+    erasure->outcome.set_value(std::move(erased));
+  }
+}
+
 ServiceReply AlertService::Impl::reply_to(const Call& call) {
   const auto check = [&] { return check_request(call); };
   const auto test = [&](const Delivery& delivery) {
     return deliver(delivery, [&check] { return !check(); });
   };
+  const auto erase = [&](const std::string& text) { return erase_from_states(text, call); };
   const Result<std::string> json = serve_rule_request({.node = deps_.node,
                                                        .store = store_,
                                                        .records = records_,
                                                        .status = [this] { return published(); },
                                                        .outbound = deps_.outbound,
                                                        .deliver = test,
+                                                       .erase_from_states = erase,
                                                        .check = check},
                                                       call);
   if (!json) {
@@ -391,8 +437,8 @@ ServiceReply AlertService::Impl::reply_to(const Call& call) {
 void AlertService::Impl::serve(Call call, Respond respond) {
   using Action = wire::AlertsRequest;
   const Action::Action action = call.request.alerts().action();
-  const bool is_slow =
-      action == Action::BACKTEST || action == Action::HISTORY || action == Action::TEST_RECEIVER;
+  const bool is_slow = action == Action::BACKTEST || action == Action::HISTORY ||
+                       action == Action::TEST_RECEIVER || action == Action::ERASE;
   call.deadline = std::min(call.deadline, now().monotonic + deps_.query_timeout);
   const std::string account = call.account.name;
   const auto back = std::make_shared<Respond>(std::move(respond));

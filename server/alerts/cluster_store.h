@@ -36,7 +36,7 @@ class MetaGroup;
 
 namespace lignum::server::alerts {
 
-// The methods of AlertStore are called by the evaluator's thread, and the others by any thread.
+// Thread-safe.
 class ClusterStore final : public AlertStore {
  public:
   // Both must outlive this object.
@@ -63,6 +63,8 @@ class ClusterStore final : public AlertStore {
       const schema::AlertRule& rule, std::size_t limit,
       const std::function<bool(const schema::AlertRule&)>& is_visible,
       const std::function<Result<void>()>& check);
+  // Returns a client that may modify __alerts.
+  [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> own_client() EXCLUDES(mutex_);
   // Ends all current and future calls.
   void cancel() EXCLUDES(mutex_);
 
@@ -71,7 +73,6 @@ class ClusterStore final : public AlertStore {
 
   // Runs `call` on the reactor of the metadata group, and waits for its reply.
   [[nodiscard]] Result<void> call_meta(MetaCall call);
-  [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> own_client() EXCLUDES(mutex_);
 
   const ServiceContext& node_;
   InternalClients& clients_;

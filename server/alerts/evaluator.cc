@@ -20,12 +20,14 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/alerts/delivery_planner.h"
+#include "server/alerts/redaction.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/state_log.h"
 #include "server/alerts/stream_coverage.h"
+#include "server/base/env.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/text/units.h"
 
@@ -126,6 +128,29 @@ EvaluatorStatus Evaluator::status() const {
           .store_error = outage_.state().error(),
           .delivery_errors = planner_.errors(),
           .next_evaluation = next_evaluation_};
+}
+
+Result<void> Evaluator::erase(const std::string& text, const Now& now) {
+  const auto unavailable =
+      fail(Errc::kUnavailable, "the states of the rules cannot be stored in __alerts now; retry");
+  if (!log_.is_loaded()) return unavailable;
+  now_ = now;
+  // A rule that was just deleted still has to end its alerts, which stores their labels again.
+  const std::shared_ptr<const RuleSet> rules = deps_.store.rules();
+  reconcile(*rules);
+  // A window can contain the text although no series has fired with it yet.
+  runners_.clear();
+  reconciled_ = nullptr;
+  Redactor redactor(text, *rules);
+  const RuleStates before = log_.states();
+  for (const auto& [name, state] : before) {
+    schema::AlertLogEntry entry = log_.edit(name);
+    if (!redactor.redact(entry)) continue;
+    add_event(schema::AlertEvent::CHANGED, now_.wall, "a text was erased", entry);
+    log_.stage(std::move(entry));
+  }
+  if (!log_.checkpoint(now_.monotonic)) return unavailable;
+  return {};
 }
 
 void Evaluator::take_scan(ScanResult result) {

@@ -60,7 +60,6 @@ constexpr Duration kWindowMax = 7 * kDay;
 constexpr std::int64_t kIntervalsMax = kWindowMax / kMinute;
 // Each step of lag may need an evaluation by event time.
 constexpr std::int64_t kLagStepsMax = 300;
-constexpr std::size_t kLabelValueBytesMax = 256;
 // Limit for the memory of the stages in one evaluation.
 constexpr std::size_t kEvaluationBytesMax = std::size_t{128} << 20;
 

@@ -32,6 +32,9 @@
 
 namespace lignum::server::alerts {
 
+// Longer values of labels are cut.
+inline constexpr std::size_t kLabelValueBytesMax = 256;
+
 // Sorted by name. Names follow the rules of Prometheus, and values are printable UTF-8.
 using Labels = http::SeriesLabels;
 // The value of each series at one evaluation.

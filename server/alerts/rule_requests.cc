@@ -24,6 +24,7 @@
 #include "server/alerts/backtest.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/delivery_planner.h"
+#include "server/alerts/erase_request.h"
 #include "server/alerts/evaluator.h"
 #include "server/alerts/notification_format.h"
 #include "server/alerts/rule_access.h"
@@ -80,6 +81,7 @@ class RuleRequest {
  public:
   RuleRequest(const RequestDeps& deps, const Call& call)
       : deps_(deps),
+        call_(call),
         request_(call.request.alerts()),
         name_(request_.name()),
         caller_(call.caller),
@@ -109,6 +111,8 @@ class RuleRequest {
         return remove();
       case Action::HISTORY:
         return history();
+      case Action::ERASE:
+        return serve_erase_request(deps_, call_);
       case Action::BACKTEST:
         return backtest();
       case Action::LIST_RECEIVERS:
@@ -119,7 +123,6 @@ class RuleRequest {
         return change_receiver();
       case Action::TEST_RECEIVER:
         return test_receiver();
-      case Action::ERASE:
       case Action::RESTRICT_RECEIVER:
       case Action::RESTRICT_OWNERS:
         return change_restriction();
@@ -482,6 +485,7 @@ class RuleRequest {
   }
 
   const RequestDeps& deps_;
+  const Call& call_;
   const wire::AlertsRequest& request_;
   const std::string& name_;
   const Caller& caller_;

@@ -28,6 +28,8 @@ struct RequestDeps {
   const OutboundPolicy& outbound;
   // Sends a notification, and waits for the response.
   std::function<Result<void>(const Delivery&)> deliver;
+  // Calls Evaluator::erase(), and waits for its result.
+  std::function<Result<void>(const std::string& text)> erase_from_states;
   // Fails once the caller has gone, the time is up, or the node stops.
   Check check;
 };

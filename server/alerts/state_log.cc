@@ -45,6 +45,17 @@ bool parse_entry(std::string_view value, schema::AlertLogEntry& entry) {
 
 }  // namespace
 
+Result<Offset> find_checkpoint(AlertStore& store, AlertStore::Bounds bounds) {
+  Offset first = bounds.start;
+  if (bounds.start == bounds.next) return first;
+  const Offset last(bounds.next.value() - 1);
+  TRY(store.read({.start = last, .next = bounds.next}, [&](std::string_view value) {
+    schema::AlertLogEntry entry;
+    if (parse_entry(value, entry)) first = std::min(Offset(entry.replay_from()), last);
+  }));
+  return first;
+}
+
 Result<void> StateLog::load(MonotonicTime now) {
   CHECK(!loaded_);
   states_.clear();
@@ -53,20 +64,19 @@ Result<void> StateLog::load(MonotonicTime now) {
   queued_bytes_ = 0;
   TRY_ASSIGN(bounds, store_.open());
   next_ = bounds.next;
-  replay_from_ = bounds.start;
+  TRY_ASSIGN(first, find_checkpoint(store_, bounds));
+  replay_from_ = std::max(first, bounds.start);
   if (bounds.start < bounds.next) {
-    const Offset last(bounds.next.value() - 1);
-    TRY(store_.read({.start = last, .next = next_}, [&](std::string_view value) {
-      schema::AlertLogEntry entry;
-      if (!parse_entry(value, entry)) return;
-      replay_from_ = std::clamp(Offset(entry.replay_from()), bounds.start, last);
-    }));
     TRY(store_.read({.start = replay_from_, .next = next_}, [this](std::string_view value) {
       schema::AlertLogEntry entry;
       if (parse_entry(value, entry) && entry.cluster() == cluster_) replay(std::move(entry));
     }));
   }
   loaded_ = true;
+  return checkpoint(now);
+}
+
+Result<void> StateLog::checkpoint(MonotonicTime now) {
   changed_ = true;
   checkpoint_at_ = now;
   return commit(now);

@@ -54,6 +54,10 @@ class AlertStore {
   [[nodiscard]] virtual Result<void> append(Offset expected, std::vector<Record> records) = 0;
 };
 
+// Returns the offset of the newest complete checkpoint within `bounds`. The records below it are
+// only history. The result is below `bounds.start` if retention has deleted a part of it.
+[[nodiscard]] Result<Offset> find_checkpoint(AlertStore& store, AlertStore::Bounds bounds);
+
 using RuleStates =
     std::map<std::string, std::shared_ptr<const schema::AlertRuleState>, std::less<>>;
 
@@ -82,6 +86,8 @@ class StateLog {
   // True if so much is staged that it should be committed first.
   [[nodiscard]] bool is_full() const;
   [[nodiscard]] Result<void> commit(MonotonicTime now);
+  // Like commit(), and appends all states again, so that no earlier record is needed.
+  [[nodiscard]] Result<void> checkpoint(MonotonicTime now);
 
  private:
   void replay(schema::AlertLogEntry entry);

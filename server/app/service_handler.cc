@@ -25,6 +25,7 @@
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
+#include "server/base/stream_validation.h"
 #include "server/process/access_log.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -162,6 +163,11 @@ AuditedAction audited_action_of(const wire::AlertsRequest& alerts) {
     return AuditedAction{.action = action, .name = alerts.name()};
   };
   const Alerts::Action action = alerts.action();
+  if (action == Alerts::ERASE) {
+    return {.action = "erase from alerts",
+            .name = std::string(kAlertsStream),
+            .changes = !alerts.erasure().dry_run()};
+  }
   if (action == Alerts::CREATE) return change(alerts.metric() ? "add metric" : "add alert");
   if (action == Alerts::CHANGE || action == Alerts::REPLACE) {
     return change(alerts.metric() ? "change metric" : "change alert");

@@ -155,6 +155,9 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_CURRENT_SOURCE_DIR}/receivers_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(receivers_${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
     endforeach()
+    add_test(NAME alerts_erasing COMMAND ${PYTHON3} -B
+      ${CMAKE_CURRENT_SOURCE_DIR}/alerts_erasing_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(alerts_erasing PROPERTIES LABELS e2e TIMEOUT 300)
     foreach(test Resuming ManyStreams Permissions KafkaClients Kills Outage)
       add_test(NAME group_reader_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/group_reader_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})

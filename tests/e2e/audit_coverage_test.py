@@ -155,6 +155,7 @@ class Coverage(audit_test.Case):
                      ("CREATE", "add alert", "errors", "alerts add errors app"),
                      ("CHANGE", "change alert", "errors", "alerts mute errors 1h"),
                      ("REPLACE", "change alert", "errors", f"alerts import {rules} --replace"),
+                     ("ERASE", "erase from alerts", "__alerts", "erase __alerts --text hunter2 -y"),
                      ("REMOVE", "remove alert", "errors", "alerts rm errors -y"),
                      ("CREATE", "add metric", "lines", "metrics add lines app"),
                      ("CHANGE", "change metric", "lines", "metrics set lines --every 10s"),

@@ -416,6 +416,7 @@ class Scale(audit_test.Case):
         self.alerts("REMOVE", ("slow", {}))
         self.alerts("CREATE", *((f"a{n}", {"name": f"a{n}", **rule}) for n in range(RULES)))
         self.alerts("CHANGE", ("a0", {"above": 0}))
+        self.native("alerts.ERASE", {1: ACTIONS["ERASE"], 12: {1: "hunter2"}}, via=self.admin)
         for action in "CHECK_ONLY", "REPLACE", "BACKTEST", "HISTORY", "LIST", "LIST_RECEIVERS":
             self.alerts(action, ("a1", {"name": "a1", **rule}))
         for action in "RESTRICT_RECEIVER", "RESTRICT_OWNERS":
