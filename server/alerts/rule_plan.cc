@@ -161,7 +161,15 @@ class RangeSummary final : public Summary {
   Result<void> add(const ReadRecord& record) override {
     ReadRecord appended = record;
     appended.event_time = to_millis(record.append_time);
-    return samples_.add(*lines_, appended);
+    Result<void> added = samples_.add(*lines_, appended);
+    if (added || !added.error().message().starts_with("pipeline error ")) return added;
+    // The details quote the line, and a rule's error is stored and sent to its receivers.
+    const std::string& message = added.error().message();
+    return fail(added.error().code(),
+                fmt::format("{} in the line at offset {} of {}/{}; add | __error__=\"\" at the end "
+                            "of the pipeline to skip such lines",
+                            message.substr(0, message.find(" in a line")), record.offset.value(),
+                            record.stream, record.shard.value()));
   }
   Result<void> merge(std::string_view state) override { return merge_range_state(state, samples_); }
   [[nodiscard]] std::string encode() const override {

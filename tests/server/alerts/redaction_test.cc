@@ -85,6 +85,18 @@ TEST_F(RedactionTest, FindsTextThatLabelHasCutOrEscaped) {
   EXPECT_THAT(stored, HasSubstr("OTHER"));
 }
 
+TEST_F(RedactionTest, PipelineErrorNamesLineWithoutQuotingIt) {
+  schema::AlertRule rule =
+      make_rule("r", R"(sum_over_time({stream="app"} | logfmt | unwrap ms [1m]))", kMinute);
+  rule.mutable_query()->set_logql(true);
+  cluster.put(rule);
+  cluster.add_line("ms=hunter2", "a");
+  pass_minute();
+  EXPECT_THAT(leader.evaluator.status().states->at("r")->error(),
+              HasSubstr("SampleExtractionErr in the line at offset 0 of app/0"));
+  EXPECT_THAT(cluster.log, ::testing::Each(Not(HasSubstr("hunter2"))));
+}
+
 TEST_F(RedactionTest, FindsTextInErrorsAndInNamesOfLabels) {
   schema::AlertLogEntry entry;
   entry.mutable_state()->set_error("several series match hunter2");
