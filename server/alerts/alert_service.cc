@@ -124,7 +124,8 @@ class AlertService::Impl {
   FairPool delivery_pool_{{.threads_max = 16}};
   // Back-tests and other requests that read records or contact receivers have their own threads.
   FairPool request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 64}};
-  FairPool slow_request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 8}};
+  FairPool slow_request_pool_{
+      {.threads_max = 128, .running_max = 2, .queued_max = 8, .recent_max = 4}};
 };
 
 bool AlertService::Impl::should_evaluate() const {

@@ -114,10 +114,21 @@ Result<void> ClusterRecords::Owner::check(const Check& wanted) const {
 }
 
 Result<void> ClusterRecords::Owner::pace(const Check& wanted) {
+  net::Grant place;
   while (true) {
     TRY(check(wanted));
     const Duration wait = charge_cpu();
     if (wait == Duration::zero()) return {};
+    if (place.units() == 0) {
+      Result<net::Grant> taken = records_.sleepers_.try_acquire({.name = name_}, 1);
+      if (!taken) {
+        return fail(Errc::kTimeout,
+                    fmt::format("'{}' has used up its --search-cpu, and too many users are waiting "
+                                "for theirs; narrow the query, or raise the quota",
+                                name_));
+      }
+      place = *std::move(taken);
+    }
     interruptible_sleep(
         std::min(std::chrono::ceil<std::chrono::milliseconds>(wait), kCheckScanEvery));
   }

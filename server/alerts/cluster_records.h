@@ -62,6 +62,10 @@ class ClusterRecords {
 
   const ServiceContext& node_;
   InternalClients& clients_;
+  // The threads that sleep until their owner's quota has recovered. The pools for scans and for
+  // back-tests have 128 each, so some always remain for owners who are within their quotas.
+  const net::Budget sleepers_{
+      {.name = "waiting scans", .units = 96, .bytes = false, .setting = {}}};
   Mutex mutex_;
   std::map<GroupId, Closing> closings_ GUARDED_BY(mutex_);
 };

@@ -17,8 +17,13 @@ namespace lignum::server::alerts {
 
 bool FairPool::submit(const std::string& account, Job job) {
   const MutexLock lock(mutex_);
-  if (stopping_ || accounts_[account].queue.size() >= options_.queued_max) return false;
-  accounts_[account].queue.push_back(std::move(job));
+  if (stopping_) return false;
+  const auto [known, is_new] = accounts_.try_emplace(account);
+  // An idle account is forgotten. If it returned to the front, accounts that submit one job after
+  // another could starve the rest.
+  if (is_new) known->second.served = ++turns_;
+  if (known->second.queue.size() >= options_.queued_max) return false;
+  known->second.queue.push_back(std::move(job));
   std::size_t wanted = 0;
   for (const auto& [name, each] : accounts_) {
     wanted += std::min(each.running + each.queue.size(), options_.running_max);
@@ -69,7 +74,7 @@ void FairPool::run_thread() {
     Job job = std::move(account.queue.front());
     account.queue.pop_front();
     ++account.running;
-    account.served = ++started_;
+    account.served = ++turns_;
     // This may have been the only thread that waited for recent jobs to age.
     if (next_account() != accounts_.end()) changed_.notify_one();
     mutex_.unlock();

@@ -48,7 +48,7 @@ class FairPool {
   struct Account {
     std::deque<Job> queue;
     std::size_t running = 0;
-    // The value of started_ when its last job began.
+    // The value of turns_ when its last job began, or when its first one was submitted.
     std::uint64_t served = 0;
   };
   using Accounts = std::map<std::string, Account>;
@@ -61,7 +61,7 @@ class FairPool {
   Mutex mutex_;
   ConditionVariable changed_;
   Accounts accounts_ GUARDED_BY(mutex_);
-  std::uint64_t started_ GUARDED_BY(mutex_) = 0;
+  std::uint64_t turns_ GUARDED_BY(mutex_) = 0;
   // For each running job: when it ceases to be recent.
   std::multiset<std::chrono::steady_clock::time_point> recent_until_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;

@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <future>
+#include <string>
 
 namespace lignum::server::alerts {
 namespace {
@@ -22,6 +23,19 @@ TEST(FairPoolTest, BlockedJobsOfSeveralAccountsDoNotHoldUpAnother) {
   EXPECT_TRUE(pool.submit("d", [&ran] { ran.set_value(); }));
   EXPECT_EQ(has_run.wait_for(std::chrono::minutes(1)), std::future_status::ready);
   release.set_value();
+}
+
+TEST(FairPoolTest, AccountThatWasIdleDoesNotOvertakeWaitingOnes) {
+  std::promise<void> release;
+  std::string order;
+  FairPool pool({.threads_max = 1});
+  EXPECT_TRUE(pool.submit("a", [released = release.get_future()] { released.wait(); }));
+  for (const char* account : {"z", "b", "c"}) {
+    EXPECT_TRUE(pool.submit(account, [&order, account] { order += account; }));
+  }
+  release.set_value();
+  pool.stop();
+  EXPECT_EQ(order, "zbc");
 }
 
 }  // namespace
