@@ -20,6 +20,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/client/asio_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -164,6 +165,9 @@ Result<std::vector<std::string>> ClusterRecords::Owner::names_readable_by(const 
     }
     return true;
   });
+  std::size_t bytes = 0;
+  for (const std::string& name : names) bytes += sizeof(std::string) + name.size();
+  TRY(names_memory_.grow(bytes - std::min(bytes, names_memory_.units())));
   return names;
 }
 
@@ -199,6 +203,19 @@ StreamId ClusterRecords::Owner::id_of(const std::string& stream) {
   return table_->find(stream)->id;
 }
 
+Result<std::unique_ptr<Tail>> ClusterRecords::Owner::open_tail(net::AsioClient& client,
+                                                               const std::string& user,
+                                                               TailOptions options) {
+  constexpr std::size_t kBufferBytes = std::size_t{8} << 20;
+  constexpr std::size_t kBufferBytesMin = std::size_t{256} << 10;
+  // The buffer only makes the read faster, so it shrinks as the pool fills.
+  options.buffer_bytes_max = std::clamp(free_memory() / 16, kBufferBytesMin, kBufferBytes);
+  options.on_memory = [held = std::make_shared<ScanTailMemory>(memory())](std::size_t bytes) {
+    return held->charge.set(bytes);
+  };
+  return client.tail_for(user, std::move(options), user_for(name_));
+}
+
 net::Grant ClusterRecords::memory_of(const std::string& owner) const {
   // Windows are held for long, and must not take the share of the owner's searches.
   return *node_.budgets.memory.try_acquire(
@@ -212,6 +229,7 @@ Result<std::vector<Buckets>> ClusterRecords::Owner::read(SharedRead shared, cons
   net::Grant grant = memory();
   net::MemoryMeter meter(grant, {});
   RuleScanner scanner(std::move(shared.rules), meter);
+  TRY(meter.add(scanner.index_bytes()));
   if (scanner.levels() != 0) TRY(read_records(shared, scanner, wanted));
   if (!std::ranges::includes(groups, records_.groups_of(shared.streams))) {
     // The new group may still give records an append time within the scan.
@@ -222,29 +240,23 @@ Result<std::vector<Buckets>> ClusterRecords::Owner::read(SharedRead shared, cons
 
 Result<void> ClusterRecords::Owner::read_records(const SharedRead& shared, RuleScanner& scanner,
                                                  const Check& wanted) {
-  constexpr std::size_t kBufferBytes = std::size_t{8} << 20;
-  constexpr std::size_t kBufferBytesMin = std::size_t{256} << 10;
   const std::string user = user_for(name_);
   query::MatchGuard guard([&] { return pace(wanted); });
-  const auto tail_memory = std::make_shared<ScanTailMemory>(memory());
-  // The filter and the buffer only make the read faster, so they shrink as the pool fills.
+  // The filter only makes the read faster, so its limit shrinks as the pool fills.
   const std::size_t optional_bytes = free_memory() / 16;
   const auto trimmed =
       std::make_shared<TrimmedRecords>(node_.router.table(), node_.router.now().wall);
-  TailOptions options{
-      .streams = shared.streams,
-      .start = {.kind = TailStart::Kind::kTime, .time = shared.from},
-      .until = shared.until,
-      .level_mask = scanner.levels(),
-      .query = scanner.filter(optional_bytes),
-      .skip_deleted = true,
-      .buffer_bytes_max = std::min(kBufferBytes, std::max(kBufferBytesMin, optional_bytes)),
-      .on_memory = [tail_memory](std::size_t bytes) { return tail_memory->charge.set(bytes); },
-      .while_opening = [&] { return check(wanted); },
-      .on_trimmed = std::bind_front(&TrimmedRecords::note, trimmed)};
+  TailOptions options{.streams = shared.streams,
+                      .start = {.kind = TailStart::Kind::kTime, .time = shared.from},
+                      .until = shared.until,
+                      .level_mask = scanner.levels(),
+                      .query = scanner.filter(optional_bytes),
+                      .skip_deleted = true,
+                      .while_opening = [&] { return check(wanted); },
+                      .on_trimmed = std::bind_front(&TrimmedRecords::note, trimmed)};
   // The tail must not outlive the client.
   TRY_ASSIGN(client, records_.clients_.now());
-  TRY_ASSIGN(tail, client->tail_for(user, std::move(options), user));
+  TRY_ASSIGN(tail, open_tail(*client, user, std::move(options)));
   trimmed->report(shared.from, scanner);
   while (true) {
     TRY_ASSIGN(item, tail->next(kCheckScanEvery));

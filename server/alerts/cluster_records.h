@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "net/client/call.h"
+#include "net/client/client.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -25,6 +26,10 @@
 #include "server/alerts/scan.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
+
+namespace lignum::net {
+class AsioClient;
+}
 
 namespace lignum::server {
 class InternalClients;
@@ -91,6 +96,11 @@ class ClusterRecords::Owner final : public OwnerAccess {
   bool may_read(const std::string& stream) override;
   StreamId id_of(const std::string& stream) override;
   Result<std::vector<Buckets>> read(SharedRead shared, const Check& wanted) override;
+  // Opens a tail with the permissions of `user`, and charges its memory and its searches to the
+  // owner. It must not outlive `client`.
+  [[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(net::AsioClient& client,
+                                                        const std::string& user,
+                                                        TailOptions options);
 
  private:
   // Charges the CPU time since the last call. Returns how long the owner has to wait.
@@ -109,6 +119,8 @@ class ClusterRecords::Owner final : public OwnerAccess {
   // What readable_streams() has seen. The user is null for rules without an owner.
   Router::TablePtr table_;
   std::shared_ptr<const User> user_;
+  // Covers the longest list of streams that was returned.
+  net::Grant names_memory_ = records_.memory_of(name_);
 };
 
 }  // namespace lignum::server::alerts

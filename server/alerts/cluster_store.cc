@@ -1,5 +1,6 @@
 #include "server/alerts/cluster_store.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -19,12 +20,16 @@
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/proto/rules.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/alerts/cluster_records.h"
+#include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_state.h"
 #include "server/alerts/state_log.h"
 #include "server/base/stream_validation.h"
 #include "server/group/meta/meta_group.h"
@@ -46,6 +51,11 @@ constexpr std::int64_t kHistoryBytes = std::int64_t{1} << 30;
 
 std::string_view value_text(const ReadRecord& record) {
   return {reinterpret_cast<const char*>(record.value.data()), record.value.size()};
+}
+
+// The memory of an event, of its JSON object, and of that object's text.
+std::size_t reply_bytes(const schema::AlertEvent& event) {
+  return 4 * (sample_bytes(decode_labels(event.labels())) + event.message().size());
 }
 
 }  // namespace
@@ -173,8 +183,10 @@ Result<void> ClusterStore::append(Offset expected, std::vector<Record> records) 
 
 Result<std::vector<schema::AlertEvent>> ClusterStore::history(
     const schema::AlertRule& rule, std::size_t limit,
-    const std::function<bool(const schema::AlertRule&)>& is_visible,
-    const std::function<Result<void>()>& check) {
+    const std::function<bool(const schema::AlertRule&)>& is_visible, ClusterRecords::Owner& reader,
+    net::Grant& memory) {
+  const Check check = [&reader] { return reader.pace([] { return Result<void>(); }); };
+  std::size_t bytes = 0;
   std::deque<schema::AlertEvent> events;
   if (node_.router.table()->find(kAlertsStream) == nullptr)
     return std::vector<schema::AlertEvent>();
@@ -188,7 +200,7 @@ Result<std::vector<schema::AlertEvent>> ClusterStore::history(
                       .query = std::string(kRuleField) + "=" + query::quoted(rule.name()),
                       .while_opening = check};
   TRY_ASSIGN(client, clients_.now());
-  TRY_ASSIGN(tail, client->tail_for(Caller::kNode, std::move(options)));
+  TRY_ASSIGN(tail, reader.open_tail(*client, Caller::kNode, std::move(options)));
   while (true) {
     TRY(check());
     TRY_ASSIGN(item, tail->next(kCheckStoreEvery));
@@ -198,8 +210,11 @@ Result<std::vector<schema::AlertEvent>> ClusterStore::history(
     if (record == nullptr || !entry.ParseFromString(std::string(value_text(*record)))) continue;
     const schema::AlertRule& then = entry.state().rule();
     if (then.created_us() != rule.created_us() || !is_visible(then)) continue;
-    for (schema::AlertEvent& event : *entry.mutable_events()) events.push_front(std::move(event));
-    if (events.size() > limit) events.resize(limit);
+    for (schema::AlertEvent& event : *entry.mutable_events()) {
+      bytes += reply_bytes(events.emplace_front(std::move(event)));
+    }
+    for (; events.size() > limit; events.pop_back()) bytes -= reply_bytes(events.back());
+    TRY(memory.grow(bytes - std::min(bytes, memory.units())));
   }
 }
 

@@ -13,11 +13,13 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/alerts/cluster_records.h"
 #include "server/alerts/state_log.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
@@ -58,11 +60,12 @@ class ClusterStore final : public AlertStore {
   [[nodiscard]] Result<void> propose(schema::RuleCommand command, const std::string& author,
                                      std::shared_ptr<AuditTicket> audit);
   // Returns the newest events of `rule`, newest first. `is_visible` gets the rule as it was at the
-  // time of an event. The read ends with the error of `check`.
+  // time of an event. The read is charged to `reader`, and `memory` is enlarged to cover the events
+  // and their JSON.
   [[nodiscard]] Result<std::vector<schema::AlertEvent>> history(
       const schema::AlertRule& rule, std::size_t limit,
       const std::function<bool(const schema::AlertRule&)>& is_visible,
-      const std::function<Result<void>()>& check);
+      ClusterRecords::Owner& reader, net::Grant& memory);
   // Returns a client that may modify __alerts.
   [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> own_client() EXCLUDES(mutex_);
   // Ends all current and future calls.

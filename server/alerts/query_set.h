@@ -26,6 +26,10 @@ class QuerySet {
   // Returns the positions of the matching queries, in any order. Valid until the next call.
   [[nodiscard]] std::span<const std::uint32_t> matching(const ReadRecord& record);
   [[nodiscard]] std::span<const query::Query> queries() const { return queries_; }
+  // The approximate memory of the automaton.
+  [[nodiscard]] std::size_t bytes() const {
+    return transitions_.capacity() * sizeof(std::uint32_t) + states_.capacity() * sizeof(State);
+  }
   // The number of times that a query was evaluated.
   [[nodiscard]] std::uint64_t evaluations() const { return evaluations_; }
 

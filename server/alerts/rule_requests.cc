@@ -176,6 +176,8 @@ class RuleRequest {
   }
 
   Result<std::string> list() {
+    // The caller pays for the time, but does not hold a thread to wait for its quota.
+    const ClusterRecords::Owner payer(deps_.records, own_name(), deps_.check);
     const EvaluatorStatus status = current_status();
     const bool metric = request_.metric();
     std::string out;
@@ -328,11 +330,13 @@ class RuleRequest {
       return fail(Errc::kInvalidArgument,
                   fmt::format("at most {} events can be requested", kHistoryEventsMax));
     }
+    ClusterRecords::Owner reader(deps_.records, own_name(), deps_.check);
+    net::Grant memory = reader.memory();
     // Earlier events have labels from the streams of earlier owners.
     TRY_ASSIGN(events, deps_.store.history(
                            *rule, request_.limit() == 0 ? kHistoryEventsDefault : request_.limit(),
                            [this](const schema::AlertRule& then) { return acts_for(then.owner()); },
-                           deps_.check));
+                           reader, memory));
     return history_json(events);
   }
 

@@ -59,6 +59,8 @@ class RuleScanner {
   // `memory` is charged for the summaries, and must outlive the scanner.
   RuleScanner(std::vector<Rule> rules, net::MemoryMeter& memory);
 
+  // The memory that finds the rules of a record, which the caller must charge.
+  [[nodiscard]] std::size_t index_bytes() const { return filters_.bytes(); }
   // The levels that some rule needs, as level_bit() values.
   [[nodiscard]] std::uint32_t levels() const;
   // A query that every needed record matches, for the nodes. Empty if there are too many rules for

@@ -26,9 +26,10 @@ namespace lignum::server::alerts {
 
 namespace {
 
+constexpr std::size_t kMapNodeBytes = 80;
+
 // A block is no larger than its intervals, so each state is charged twice.
 std::size_t charge_for(const std::string& state) {
-  constexpr std::size_t kMapNodeBytes = 80;
   return kMapNodeBytes + 2 * state.size();
 }
 
@@ -47,7 +48,8 @@ bool RuleWindow::leads_to(std::int64_t evaluation) const {
 
 Result<void> RuleWindow::extend(std::int64_t until, Buckets buckets) {
   CHECK(until > end_);
-  std::size_t bytes = 0;
+  std::size_t bytes = kMapNodeBytes * buckets.late.size();
+  for (const auto& [interval, error] : buckets.errors) bytes += charge_for(error.message());
   for (const Bucket& bucket : buckets.summaries) {
     CHECK(bucket.interval > end_ && bucket.interval <= until);
     bytes += charge_for(bucket.state);
@@ -85,8 +87,12 @@ void RuleWindow::trim_for(std::int64_t evaluation) {
   }
   // NOLINTNEXTLINE(misc-include-cleaner): this overload is in <map>, but the check wants <vector>.
   std::erase_if(timelines_, [](const auto& each) { return each.second.intervals.empty(); });
-  trim(late_);
-  trim(errors_);
+  for (; !late_.empty() && late_.begin()->first <= begin_; late_.erase(late_.begin())) {
+    memory_.shrink(kMapNodeBytes);
+  }
+  for (; !errors_.empty() && errors_.begin()->first <= begin_; errors_.erase(errors_.begin())) {
+    memory_.shrink(charge_for(errors_.begin()->second.message()));
+  }
 }
 
 std::uint64_t RuleWindow::late_in(std::int64_t interval) const {
