@@ -262,7 +262,12 @@ void Evaluator::update_state(const schema::AlertRule& rule) {
     }
   }
   schema::AlertLogEntry entry = log_.edit(rule.name());
+  const bool is_lost = log_.has_lost_states() && !entry.has_state();
   adopt_rule(rule, now_.wall, entry);
+  if (is_lost) {
+    add_event(schema::AlertEvent::GAP, now_.wall,
+              "the retention of __alerts has deleted the rule's state, so it starts over", entry);
+  }
   if (starts_over) {
     entry.mutable_state()->clear_coverage();
     runners_.erase(rule.name());

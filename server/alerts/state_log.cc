@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <map>
 #include <memory>
@@ -60,20 +61,18 @@ Result<void> StateLog::load(MonotonicTime now) {
   CHECK(!loaded_);
   states_.clear();
   progress_.clear();
+  unwritten_.clear();
   queue_.clear();
   queued_bytes_ = 0;
   TRY_ASSIGN(bounds, store_.open());
   next_ = bounds.next;
   TRY_ASSIGN(first, find_checkpoint(store_, bounds));
   replay_from_ = std::max(first, bounds.start);
-  if (bounds.start < bounds.next) {
-    TRY(store_.read({.start = replay_from_, .next = next_}, [this](std::string_view value) {
-      schema::AlertLogEntry entry;
-      if (parse_entry(value, entry) && entry.cluster() == cluster_) replay(std::move(entry));
-    }));
-  }
+  if (bounds.start < bounds.next) TRY(replay());
   loaded_ = true;
-  return checkpoint(now);
+  TRY(checkpoint(now));
+  has_lost_states_ = first < bounds.start;
+  return {};
 }
 
 Result<void> StateLog::checkpoint(MonotonicTime now) {
@@ -82,15 +81,27 @@ Result<void> StateLog::checkpoint(MonotonicTime now) {
   return commit(now);
 }
 
-void StateLog::replay(schema::AlertLogEntry entry) {
-  for (const std::string& name : entry.evaluated()) {
-    const auto found = states_.find(name);
-    if (found == states_.end()) continue;
-    auto state = std::make_shared<schema::AlertRuleState>(*found->second);
-    state->set_evaluated_us(entry.evaluated_us());
-    found->second = std::move(state);
+Result<void> StateLog::replay() {
+  // Changing a state copies it, so only the last evaluation of each rule is applied.
+  std::map<std::string, std::int64_t> evaluated;
+  TRY(store_.read({.start = replay_from_, .next = next_}, [&](std::string_view value) {
+    schema::AlertLogEntry entry;
+    if (!parse_entry(value, entry) || entry.cluster() != cluster_) return;
+    for (const std::string& name : entry.evaluated()) evaluated[name] = entry.evaluated_us();
+    if (!entry.has_state()) return;
+    evaluated.erase(entry.state().rule().name());
+    replace_state(std::move(entry));
+  }));
+  for (const auto& [name, time] : evaluated) {
+    if (!states_.contains(name)) continue;
+    schema::AlertLogEntry entry = edit(name);
+    entry.mutable_state()->set_evaluated_us(time);
+    replace_state(std::move(entry));
   }
-  if (!entry.has_state()) return;
+  return {};
+}
+
+void StateLog::replace_state(schema::AlertLogEntry entry) {
   const std::string name = entry.state().rule().name();
   if (entry.state().removed() && entry.state().outbox().empty()) {
     states_.erase(name);
@@ -109,9 +120,15 @@ schema::AlertLogEntry StateLog::edit(std::string_view rule) const {
 void StateLog::stage(schema::AlertLogEntry entry) {
   CHECK(loaded_ && entry.has_state());
   changed_ = true;
-  progress_.erase(entry.state().rule().name());
-  enqueue(entry);
-  replay(std::move(entry));
+  const std::string& name = entry.state().rule().name();
+  progress_.erase(name);
+  if (entry.events().empty() && !entry.state().removed()) {
+    unwritten_.insert(name);
+  } else {
+    unwritten_.erase(name);
+    enqueue(entry);
+  }
+  replace_state(std::move(entry));
 }
 
 void StateLog::stage_progress(schema::AlertLogEntry entry) {
@@ -121,7 +138,7 @@ void StateLog::stage_progress(schema::AlertLogEntry entry) {
   if (state.evaluated_us() != states_.at(state.rule().name())->evaluated_us()) {
     progress_[state.rule().name()] = wall_time(state.evaluated_us());
   }
-  replay(std::move(entry));
+  replace_state(std::move(entry));
 }
 
 bool StateLog::is_full() const { return queued_bytes_ >= kQueuedBytesMax; }
@@ -134,25 +151,30 @@ void StateLog::enqueue(schema::AlertLogEntry& entry) {
   queued_bytes_ += queue_.back().value.size();
 }
 
-void StateLog::enqueue_checkpoint(MonotonicTime now) {
+Result<void> StateLog::enqueue_checkpoint(MonotonicTime now) {
   const Offset first = next_ + queue_.size();
-  const std::size_t bytes_before = queued_bytes_;
+  std::size_t bytes = 0;
   for (const auto& [name, state] : states_) {
     schema::AlertLogEntry entry = edit(name);
     enqueue(entry);
+    bytes += queue_.back().value.size();
+    // Otherwise all states would be in memory twice.
+    if (is_full()) TRY(append_queued());
   }
   // Only the last record refers to the new checkpoint, which may take several appends.
   replay_from_ = first;
   schema::AlertLogEntry last;
   enqueue(last);
   checkpoint_at_ = now + kCheckpointEvery;
-  bytes_to_checkpoint_ =
-      std::max(kCheckpointAfterBytesMin, kBytesPerCheckpointByte * (queued_bytes_ - bytes_before));
+  bytes_to_checkpoint_ = std::max(kCheckpointAfterBytesMin, kBytesPerCheckpointByte * bytes);
+  return {};
 }
 
-Result<void> StateLog::commit(MonotonicTime now) {
-  CHECK(loaded_);
-  if (!std::exchange(changed_, false)) return {};
+Result<void> StateLog::append_changes(MonotonicTime now) {
+  for (const std::string& name : std::exchange(unwritten_, {})) {
+    schema::AlertLogEntry entry = edit(name);
+    enqueue(entry);
+  }
   std::map<WallTime, schema::AlertLogEntry> by_time;
   for (const auto& [name, time] : std::exchange(progress_, {})) by_time[time].add_evaluated(name);
   for (auto& [time, entry] : by_time) {
@@ -160,8 +182,15 @@ Result<void> StateLog::commit(MonotonicTime now) {
     enqueue(entry);
   }
   bytes_to_checkpoint_ -= std::min(bytes_to_checkpoint_, queued_bytes_);
-  if (now >= checkpoint_at_ || bytes_to_checkpoint_ == 0) enqueue_checkpoint(now);
-  if (const Result<void> appended = append_queued(); !appended) {
+  if (now >= checkpoint_at_ || bytes_to_checkpoint_ == 0) TRY(enqueue_checkpoint(now));
+  return append_queued();
+}
+
+Result<void> StateLog::commit(MonotonicTime now) {
+  CHECK(loaded_);
+  has_lost_states_ = false;
+  if (!std::exchange(changed_, false)) return {};
+  if (const Result<void> appended = append_changes(now); !appended) {
     loaded_ = false;
     if (appended.error().code() == Errc::kOffsetMismatch) {
       committed_ = std::make_shared<const RuleStates>();

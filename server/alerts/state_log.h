@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -71,6 +72,8 @@ class StateLog {
   [[nodiscard]] bool is_loaded() const { return loaded_; }
   // Replays the stream, and appends a checkpoint, which proves that the result is current.
   [[nodiscard]] Result<void> load(MonotonicTime now);
+  // True from load() until the next commit() if retention had deleted a part of the checkpoint.
+  [[nodiscard]] bool has_lost_states() const { return has_lost_states_; }
   // The states of the last successful commit. Empty if another node is known to have written since.
   [[nodiscard]] const std::shared_ptr<const RuleStates>& committed() const { return committed_; }
 
@@ -90,9 +93,11 @@ class StateLog {
   [[nodiscard]] Result<void> checkpoint(MonotonicTime now);
 
  private:
-  void replay(schema::AlertLogEntry entry);
+  [[nodiscard]] Result<void> replay();
+  void replace_state(schema::AlertLogEntry entry);
   void enqueue(schema::AlertLogEntry& entry);
-  void enqueue_checkpoint(MonotonicTime now);
+  [[nodiscard]] Result<void> enqueue_checkpoint(MonotonicTime now);
+  [[nodiscard]] Result<void> append_changes(MonotonicTime now);
   [[nodiscard]] Result<void> append_queued();
 
   AlertStore& store_;
@@ -101,6 +106,9 @@ class StateLog {
   std::shared_ptr<const RuleStates> committed_ = std::make_shared<const RuleStates>();
   RuleStates states_;
   bool changed_ = false;
+  bool has_lost_states_ = false;
+  // The rules whose last change had no events. Each is written once, by the next commit.
+  std::set<std::string> unwritten_;
   // The time of the last evaluation of each rule whose entry does not have it.
   std::map<std::string, WallTime> progress_;
   std::vector<AlertStore::Record> queue_;

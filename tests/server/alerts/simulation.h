@@ -72,6 +72,8 @@ class Cluster final : public AlertStore {
   std::function<Fault()> fault = [] { return Fault::kNone; };
   std::vector<Line> lines;
   std::vector<std::string> log;
+  // The first offset of `log` that is retained.
+  std::size_t log_start = 0;
   RuleTable table;
   std::vector<std::string> streams = {"app"};
   // The streams that are not listed have the ID 0.
@@ -167,7 +169,7 @@ class Cluster final : public AlertStore {
 
   Result<Bounds> open() override {
     if (fault() != Fault::kNone) return fail(Errc::kUnavailable, "no quorum");
-    return Bounds{.start = Offset(0), .next = Offset(log.size())};
+    return Bounds{.start = Offset(log_start), .next = Offset(log.size())};
   }
   std::shared_ptr<const RuleSet> rules() override { return table.table(); }
   FeatureLevel feature_level() override { return level; }

@@ -1,0 +1,100 @@
+// What the states of rules cost in memory, in writes to __alerts and at a change of leader.
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <ctime>
+#include <string>
+
+#include "net/proto/alert_log.pb.h"
+#include "net/proto/rules.pb.h"
+#include "raft/base/time.h"
+#include "server/alerts/rule_state.h"
+#include "server/alerts/state_log.h"
+#include "tests/server/alerts/simulation.h"
+
+namespace lignum::server::alerts::model {
+namespace {
+
+using ::testing::HasSubstr;
+
+class StateBudgetTest : public ::testing::Test {
+ protected:
+  static schema::AlertRule by_host(const std::string& owner, const std::string& name, bool metric) {
+    schema::AlertRule rule = make_rule(name, owner + " | stats count() by host", kMinute);
+    rule.set_owner(owner);
+    rule.clear_receivers();
+    rule.mutable_query()->set_metric(metric);
+    return rule;
+  }
+  void add_hosts(const std::string& owner, int count) {
+    for (int host = 0; host < count; ++host) cluster.add_line(owner, fmt::format("{:080}", host));
+  }
+  void pass(Leader& leader, Duration time) {
+    leader.settle();
+    cluster.now += time;
+    leader.settle();
+  }
+  static schema::AlertRuleState state(const Leader& leader, const std::string& name) {
+    return *leader.evaluator.status().states->at(name);
+  }
+  [[nodiscard]] std::size_t stored_bytes() const {
+    std::size_t bytes = 0;
+    for (const std::string& value : cluster.log) bytes += value.size();
+    return bytes;
+  }
+
+  Cluster cluster;
+};
+
+TEST_F(StateBudgetTest, ReplayDoesNotCopyStateForEachEvaluation) {
+  constexpr int kEvaluations = 50'000;
+  schema::AlertLogEntry entry;
+  entry.set_cluster("cluster");
+  entry.mutable_state()->mutable_rule()->set_name("r");
+  for (std::size_t i = 0; i < kSeriesMax; ++i) {
+    entry.mutable_state()->add_series()->add_labels()->set_value("x");
+  }
+  cluster.log.push_back(entry.SerializeAsString());
+  entry.clear_state();
+  entry.add_evaluated("r");
+  for (int time = 1; time <= kEvaluations; ++time) {
+    entry.set_evaluated_us(time);
+    cluster.log.push_back(entry.SerializeAsString());
+  }
+  StateLog log(cluster, "cluster");
+  const std::clock_t before = std::clock();
+  ASSERT_TRUE(log.load({}));
+  EXPECT_LT(std::clock() - before, 3 * CLOCKS_PER_SEC);
+  EXPECT_EQ(log.states().at("r")->evaluated_us(), kEvaluations);
+}
+
+TEST_F(StateBudgetTest, MetricThatCatchesUpIsStoredOncePerStep) {
+  cluster.put(by_host("ada", "m", true));
+  Leader leader(cluster);
+  leader.settle();
+  for (int minute = 0; minute < 200; ++minute) {
+    add_hosts("ada", 1);
+    cluster.now += kMinute;
+  }
+  leader.settle();
+  EXPECT_LT(cluster.log.size(), 30U);
+  Leader next(cluster);
+  next.settle();
+  EXPECT_EQ(state(next, "m").series(0).value(), 200);
+}
+
+TEST_F(StateBudgetTest, HistoryReportsStateThatRetentionHasDeleted) {
+  cluster.put(by_host("ada", "m", true));
+  Leader leader(cluster);
+  pass(leader, kMinute);
+  pass(leader, kMinute);
+  cluster.log_start = cluster.log.size() - 1;
+  Leader(cluster).settle();
+  EXPECT_THAT(cluster.history().at("m").back().message(), HasSubstr("retention of __alerts"));
+}
+
+}  // namespace
+}  // namespace lignum::server::alerts::model
