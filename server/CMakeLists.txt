@@ -333,6 +333,7 @@ lignum_library(lignum_alerts FRONT_END
     alerts/rule_window.cc
     alerts/scan.cc
     alerts/scan_queue.cc
+    alerts/state_budget.cc
     alerts/state_log.cc
     alerts/stream_coverage.cc
   PUBLIC lignum_alert_schema lignum_logql lignum_pipeline lignum_query lignum_state

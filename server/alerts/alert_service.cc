@@ -39,6 +39,7 @@
 #include "server/alerts/rule_state.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/scan_queue.h"
+#include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
@@ -71,6 +72,7 @@ class AlertService::Impl {
   [[nodiscard]] bool is_admin(const std::string& name) const;
   // Writes the names of rules that have begun to fail to the node's log.
   void log_failures(const RuleStates& states);
+  [[nodiscard]] StateBudget::Options state_budget() const;
   void run_evaluator() EXCLUDES(mutex_);
   // Waits for results or a call of wake(), but no longer than `timeout` if there is one.
   [[nodiscard]] Evaluator::Inputs wait_for_inputs(std::optional<Duration> timeout) EXCLUDES(mutex_);
@@ -185,6 +187,17 @@ Evaluator::Inputs AlertService::Impl::wait_for_inputs(std::optional<Duration> ti
   return std::exchange(results_, {});
 }
 
+StateBudget::Options AlertService::Impl::state_budget() const {
+  // With more than half of the pool, the states could leave no memory for the scans that end them.
+  return {.bytes_max = deps_.node.budgets.memory.options().units / 2,
+          .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
+          .write_rate = [this](const std::string& owner) -> std::uint64_t {
+            const auto users = deps_.node.router.users();
+            const auto user = users->find(owner);
+            return user == users->end() ? 0 : user->second.write_rate;
+          }};
+}
+
 void AlertService::Impl::run_evaluator() {
   std::optional<Evaluator> evaluator;
   std::optional<Duration> timeout = Duration::zero();
@@ -207,7 +220,8 @@ void AlertService::Impl::run_evaluator() {
           .store = store_,
           .cluster = deps_.node.info.cluster_id,
           .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
-          .is_admin = [this](const std::string& owner) { return is_admin(owner); }});
+          .is_admin = [this](const std::string& owner) { return is_admin(owner); },
+          .budget = state_budget()});
     }
     run_erasures(*evaluator);
     inputs.now = now();

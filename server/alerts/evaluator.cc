@@ -38,6 +38,11 @@ namespace {
 constexpr Duration kScanRetryMax = 10 * kSecond;
 // The owner's other work may free memory meanwhile, so an evaluation is not given up at once.
 constexpr int kOverloadedScansMax = 5;
+// The evaluations of an owner wait as soon as it is above its write rate. Deliveries wait only at a
+// larger debt, so that they can report that, and changes of rules are refused last, so that the
+// owner can remove the cause.
+constexpr Duration kDeliveryDebtMax = 20 * kSecond;
+constexpr Duration kChangeDebtMax = kMinute;
 
 // How long an error may last before the receivers learn of it.
 Duration grace_for(const schema::AlertQuery& query) {
@@ -57,6 +62,23 @@ void note_gap(std::string_view message, WallTime time, schema::AlertLogEntry& en
   for (schema::AlertSeries& series : *entry.mutable_state()->mutable_series()) {
     if (series.pending_us() != 0 && series.firing_us() == 0) series.set_pending_us(to_micros(time));
   }
+}
+
+// Keeps a state from growing. Its series still count, fire and resolve, and so does the only series
+// of a rule without labels.
+void drop_new_series(const schema::AlertRuleState& state, EvaluationResult& result) {
+  if (!result.series) return;
+  Samples known;
+  known.insert(result.series->extract(Labels()));
+  for (const schema::AlertSeries& series : state.series()) {
+    known.insert(result.series->extract(decode_labels(series.labels())));
+  }
+  if (!result.series->empty()) {
+    result.doubt =
+        "new series are ignored, because the owner's rules have used up their share of the memory "
+        "for series; group by fewer fields, or delete rules";
+  }
+  result.series = std::move(known);
 }
 
 // True if the change from `before` to the state of `entry` must survive a change of leader.
@@ -83,7 +105,8 @@ EvaluatorStatus EvaluatorStatus::after(Duration age) const {
   return status;
 }
 
-Evaluator::Evaluator(Deps deps) : deps_(std::move(deps)), log_(deps_.store, deps_.cluster) {}
+Evaluator::Evaluator(Deps deps)
+    : deps_(std::move(deps)), log_(deps_.store, deps_.cluster, deps_.budget) {}
 
 Evaluator::Outputs Evaluator::step(Inputs inputs) {
   now_ = inputs.now;
@@ -103,12 +126,7 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
     apply_ready();
     next_evaluation_ = WallTime::max();
     for (auto& [name, runner] : runners_) run(runner, outputs);
-    for (const auto& [name, state] : *log_.committed()) {
-      if (!has_expired(*state, *rules, now_.wall) || !log_.states().contains(name)) continue;
-      schema::AlertLogEntry entry = log_.edit(name);
-      expire_outbox(*rules, now_.wall, entry);
-      log_.stage(std::move(entry));
-    }
+    trim_outboxes(*rules);
     stored = log_.commit(now_.monotonic);
   }
   note_store(stored, *rules);
@@ -116,18 +134,43 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
   std::vector<DeliveryPlanner::Input> senders = {
       {.state = std::make_shared<schema::AlertRuleState>(outage_.state())}};
   for (const auto& [name, state] : *log_.committed()) {
-    senders.push_back({.state = state, .is_current = log_.is_loaded()});
+    senders.push_back(
+        {.state = state,
+         .is_current = log_.is_loaded() && !is_throttled(state->rule(), kDeliveryDebtMax)});
   }
   outputs.deliveries = planner_.plan(senders, *rules, now_);
   outputs.again = outputs.again && log_.is_loaded();
   return outputs;
 }
 
+void Evaluator::trim_outboxes(const RuleSet& rules) {
+  constexpr int kOutboxOfFullOwner = 2;
+  for (const auto& [name, state] : *log_.committed()) {
+    const bool lacks_room =
+        state->outbox_size() > kOutboxOfFullOwner && log_.budget().is_full(state->rule().owner());
+    if (!lacks_room && !has_expired(*state, rules, now_.wall)) continue;
+    schema::AlertLogEntry entry = log_.edit(name);
+    if (!entry.has_state()) continue;
+    expire_outbox(rules, now_.wall, entry);
+    if (lacks_room) limit_outbox(kOutboxOfFullOwner, now_.wall, entry);
+    log_.stage(std::move(entry));
+  }
+}
+
+bool Evaluator::is_throttled(const schema::AlertRule& rule, Duration debt_max) const {
+  return log_.budget().write_debt(rule.owner(), now_.monotonic) > debt_max;
+}
+
 EvaluatorStatus Evaluator::status() const {
+  std::set<std::string> indebted;
+  for (const auto& [name, state] : *log_.committed()) {
+    if (is_throttled(state->rule(), kChangeDebtMax)) indebted.insert(state->rule().owner());
+  }
   return {.states = log_.is_loaded() ? log_.committed() : nullptr,
           .store_error = outage_.state().error(),
           .delivery_errors = planner_.errors(),
-          .next_evaluation = next_evaluation_};
+          .next_evaluation = next_evaluation_,
+          .indebted_owners = std::move(indebted)};
 }
 
 Result<void> Evaluator::erase(const std::string& text, const Now& now) {
@@ -338,6 +381,8 @@ void Evaluator::run(Runner& runner, Outputs& outputs) {
           grace_for(rule.query()));
       return;
     }
+    // check_progress() reports it if this lasts.
+    if (!runner.error && is_throttled(rule)) return;
     // A failing rule is reported to its own receivers, and must not look like a stalled evaluator.
     if (!runner.error) next_evaluation_ = std::min(next_evaluation_, next);
     if (!runner.ready.empty()) outputs.again = true;
@@ -378,7 +423,7 @@ void Evaluator::start_scan(Runner& runner, Outputs& outputs) const {
 void Evaluator::apply_ready() {
   std::vector<Runner*> waiting;
   for (auto& [name, runner] : runners_) {
-    if (!runner.ready.empty()) waiting.push_back(&runner);
+    if (!runner.ready.empty() && !is_throttled(*runner.rule)) waiting.push_back(&runner);
   }
   // In the order of their names, some rules could use up every step.
   std::ranges::sort(waiting, {}, &Runner::arrival);
@@ -393,7 +438,7 @@ void Evaluator::apply_ready() {
 }
 
 std::size_t Evaluator::apply_next(Runner& runner) {
-  const EvaluationResult result = std::move(runner.ready.front());
+  EvaluationResult result = std::move(runner.ready.front());
   runner.ready.pop_front();
   // The state may have moved since the scan began: forward if another leader has evaluated the
   // rule, and back if a commit has failed.
@@ -404,6 +449,9 @@ std::size_t Evaluator::apply_next(Runner& runner) {
   std::size_t bytes = log_.states().at(runner.rule->name())->ByteSizeLong();
   if (result.series) {
     for (const auto& [labels, value] : *result.series) bytes += sample_bytes(labels);
+  }
+  if (log_.budget().is_full(runner.rule->owner())) {
+    drop_new_series(*log_.states().at(runner.rule->name()), result);
   }
   apply(runner, result);
   return bytes;

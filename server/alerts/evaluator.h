@@ -13,6 +13,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,7 @@
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
 #include "server/alerts/scan.h"
+#include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
 #include "server/base/env.h"
 #include "server/state/meta/rule_table.h"
@@ -41,6 +43,8 @@ struct EvaluatorStatus {
   std::map<std::string, std::string, std::less<>> delivery_errors;
   // The time of the earliest evaluation that has not happened yet.
   WallTime next_evaluation = WallTime::max();
+  // The owners who are so far above their write rate that they may not change rules.
+  std::set<std::string> indebted_owners = {};
 
   // Returns what to show if the evaluator has not completed another step for this long.
   [[nodiscard]] EvaluatorStatus after(Duration age) const;
@@ -67,6 +71,7 @@ class Evaluator {
     std::function<bool(const std::string& owner)> is_admin = [](const std::string&) {
       return false;
     };
+    StateBudget::Options budget = {};
   };
   struct Inputs {
     Now now;
@@ -133,6 +138,10 @@ class Evaluator {
   void update_runner(const std::shared_ptr<const schema::AlertRule>& rule);
   // Applies the evaluations that are ready, as far as the share of each owner in a step allows.
   void apply_ready();
+  // Drops the notifications that have expired, or for which their owner has no room.
+  void trim_outboxes(const RuleSet& rules);
+  // True if the writes for the owner of `rule` are ahead of its rate by more than `debt_max`.
+  [[nodiscard]] bool is_throttled(const schema::AlertRule& rule, Duration debt_max = {}) const;
   // Applies or drops the first one. Returns the bytes that it has handled.
   std::size_t apply_next(Runner& runner);
   void apply(Runner& runner, const EvaluationResult& result);

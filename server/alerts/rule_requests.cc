@@ -299,6 +299,13 @@ class RuleRequest {
   Result<std::string> put() {
     TRY_ASSIGN(rule, changed_rule());
     if (request_.action() == Action::CHECK_ONLY) return "{}";
+    // Each change stores the rule's whole state, which is much larger than the request.
+    if (!is_admin_ && deps_.status().indebted_owners.contains(rule.owner())) {
+      return fail(Errc::kOverloaded,
+                  fmt::format("the rules of '{}' are above their rate of writes to __alerts; retry "
+                              "later, or delete rules",
+                              rule.owner()));
+    }
     if (audit_) {
       const auto before = rules_->rules.find(name_);
       deps_.node.audit->set_detail(

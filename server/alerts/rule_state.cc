@@ -182,18 +182,8 @@ void enqueue(schema::AlertNotification notification, WallTime now, schema::Alert
   schema::AlertRuleState& state = *entry.mutable_state();
   state.set_notifications(state.notifications() + 1);
   notification.set_number(state.notifications());
-  auto& outbox = *state.mutable_outbox();
-  outbox.Add(std::move(notification));
-  std::size_t bytes = 0;
-  for (const schema::AlertNotification& each : outbox) bytes += each.ByteSizeLong();
-  while (outbox.size() > 1 &&
-         (bytes > kOutboxBytesMax || std::cmp_greater(outbox.size(), kOutboxNotificationsMax))) {
-    bytes -= outbox[0].ByteSizeLong() + outbox[1].ByteSizeLong();
-    carry_over(outbox[0], outbox[1]);
-    bytes += outbox[1].ByteSizeLong();
-    note_dropped(*outbox.begin(), "too many notifications are waiting", now, entry);
-    outbox.erase(outbox.begin());
-  }
+  state.mutable_outbox()->Add(std::move(notification));
+  limit_outbox(kOutboxNotificationsMax, now, entry);
 }
 
 schema::AlertNotification empty_notification(const schema::AlertRuleState& state, WallTime time) {
@@ -505,6 +495,20 @@ void drop_outbox(std::string_view reason, WallTime now, schema::AlertLogEntry& e
   for (const auto& notification : entry.state().outbox())
     note_dropped(notification, reason, now, entry);
   entry.mutable_state()->clear_outbox();
+}
+
+void limit_outbox(std::size_t notifications_max, WallTime now, schema::AlertLogEntry& entry) {
+  auto& outbox = *entry.mutable_state()->mutable_outbox();
+  std::size_t bytes = 0;
+  for (const schema::AlertNotification& each : outbox) bytes += each.ByteSizeLong();
+  while (outbox.size() > 1 &&
+         (bytes > kOutboxBytesMax || std::cmp_greater(outbox.size(), notifications_max))) {
+    bytes -= outbox[0].ByteSizeLong() + outbox[1].ByteSizeLong();
+    carry_over(outbox[0], outbox[1]);
+    bytes += outbox[1].ByteSizeLong();
+    note_dropped(*outbox.begin(), "too many notifications are waiting", now, entry);
+    outbox.erase(outbox.begin());
+  }
 }
 
 bool has_expired(const schema::AlertRuleState& state, const RuleSet& rules, WallTime now) {

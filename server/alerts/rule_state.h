@@ -106,6 +106,9 @@ struct DeliveryResult {
 void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogEntry& entry);
 void drop_outbox(std::string_view reason, WallTime now, schema::AlertLogEntry& entry);
 
+// Drops the oldest notifications beyond this number and beyond kOutboxBytesMax.
+void limit_outbox(std::size_t notifications_max, WallTime now, schema::AlertLogEntry& entry);
+
 // True if the outbox has a notification that is too old, or one for a deleted receiver.
 // expire_outbox() drops them.
 [[nodiscard]] bool has_expired(const schema::AlertRuleState& state, const RuleSet& rules,

@@ -59,7 +59,7 @@ Result<Offset> find_checkpoint(AlertStore& store, AlertStore::Bounds bounds) {
 
 Result<void> StateLog::load(MonotonicTime now) {
   CHECK(!loaded_);
-  states_.clear();
+  for (const auto& [name, state] : std::exchange(states_, {})) budget_.remove(*state);
   progress_.clear();
   unwritten_.clear();
   queue_.clear();
@@ -103,9 +103,11 @@ Result<void> StateLog::replay() {
 
 void StateLog::replace_state(schema::AlertLogEntry entry) {
   const std::string name = entry.state().rule().name();
+  if (const auto old = states_.find(name); old != states_.end()) budget_.remove(*old->second);
   if (entry.state().removed() && entry.state().outbox().empty()) {
     states_.erase(name);
   } else {
+    budget_.add(entry.state());
     states_[name] = std::make_shared<schema::AlertRuleState>(std::move(*entry.mutable_state()));
   }
 }
@@ -126,7 +128,7 @@ void StateLog::stage(schema::AlertLogEntry entry) {
     unwritten_.insert(name);
   } else {
     unwritten_.erase(name);
-    enqueue(entry);
+    enqueue_change(entry);
   }
   replace_state(std::move(entry));
 }
@@ -151,6 +153,11 @@ void StateLog::enqueue(schema::AlertLogEntry& entry) {
   queued_bytes_ += queue_.back().value.size();
 }
 
+void StateLog::enqueue_change(schema::AlertLogEntry& entry) {
+  enqueue(entry);
+  uncharged_[entry.state().rule().owner()] += queue_.back().value.size();
+}
+
 Result<void> StateLog::enqueue_checkpoint(MonotonicTime now) {
   const Offset first = next_ + queue_.size();
   std::size_t bytes = 0;
@@ -173,7 +180,10 @@ Result<void> StateLog::enqueue_checkpoint(MonotonicTime now) {
 Result<void> StateLog::append_changes(MonotonicTime now) {
   for (const std::string& name : std::exchange(unwritten_, {})) {
     schema::AlertLogEntry entry = edit(name);
-    enqueue(entry);
+    enqueue_change(entry);
+  }
+  for (const auto& [owner, bytes] : std::exchange(uncharged_, {})) {
+    budget_.charge_write(owner, bytes, now);
   }
   std::map<WallTime, schema::AlertLogEntry> by_time;
   for (const auto& [name, time] : std::exchange(progress_, {})) by_time[time].add_evaluated(name);

@@ -20,6 +20,7 @@
 #include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/alerts/state_budget.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/feature_level.h"
 
@@ -66,9 +67,10 @@ using RuleStates =
 class StateLog {
  public:
   // `store` must outlive this object. `cluster` is the ID of the cluster.
-  StateLog(AlertStore& store, std::string cluster) : store_(store), cluster_(std::move(cluster)) {}
+  StateLog(AlertStore& store, std::string cluster, StateBudget::Options budget = {})
+      : store_(store), cluster_(std::move(cluster)), budget_(std::move(budget)) {}
 
-  // False at first, and after any error. Only load() and committed() may be called then.
+  // False at first, and after any error. Only load(), committed() and budget() may be called then.
   [[nodiscard]] bool is_loaded() const { return loaded_; }
   // Replays the stream, and appends a checkpoint, which proves that the result is current.
   [[nodiscard]] Result<void> load(MonotonicTime now);
@@ -79,6 +81,8 @@ class StateLog {
 
   // Includes the staged changes.
   [[nodiscard]] const RuleStates& states() const { return states_; }
+  // Covers states(), and the writes up to the last commit. Checkpoints are not charged.
+  [[nodiscard]] const StateBudget& budget() const { return budget_; }
   // Returns an entry with a copy of the rule's state, or an empty one.
   [[nodiscard]] schema::AlertLogEntry edit(std::string_view rule) const;
   // Stages the state and the events of `entry`.
@@ -96,12 +100,16 @@ class StateLog {
   [[nodiscard]] Result<void> replay();
   void replace_state(schema::AlertLogEntry entry);
   void enqueue(schema::AlertLogEntry& entry);
+  void enqueue_change(schema::AlertLogEntry& entry);
   [[nodiscard]] Result<void> enqueue_checkpoint(MonotonicTime now);
   [[nodiscard]] Result<void> append_changes(MonotonicTime now);
   [[nodiscard]] Result<void> append_queued();
 
   AlertStore& store_;
   const std::string cluster_;
+  StateBudget budget_;
+  // By owner: the bytes of the entries that the next commit charges.
+  std::map<std::string, std::size_t> uncharged_;
   bool loaded_ = false;
   std::shared_ptr<const RuleStates> committed_ = std::make_shared<const RuleStates>();
   RuleStates states_;

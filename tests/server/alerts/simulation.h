@@ -31,6 +31,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/scan.h"
+#include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/decoded_record.h"
@@ -238,11 +239,12 @@ class Owner final : public OwnerAccess {
 // A node that believes that it leads. Its requests complete in its next step.
 class Leader {
  public:
-  explicit Leader(Cluster& cluster, std::string id = "cluster")
-      : evaluator({.store = cluster,
-                   .cluster = std::move(id),
-                   .memory_of =
-                       [&cluster](const std::string& owner) { return cluster.memory_of(owner); }}),
+  explicit Leader(Cluster& cluster, std::string id = "cluster", StateBudget::Options budget = {})
+      : evaluator(
+            {.store = cluster,
+             .cluster = std::move(id),
+             .memory_of = [&cluster](const std::string& owner) { return cluster.memory_of(owner); },
+             .budget = std::move(budget)}),
         cluster_(cluster) {}
 
   Evaluator evaluator;

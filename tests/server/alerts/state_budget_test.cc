@@ -10,8 +10,11 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/alerts/delivery_planner.h"
 #include "server/alerts/rule_state.h"
+#include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
 #include "tests/server/alerts/simulation.h"
 
@@ -94,6 +97,77 @@ TEST_F(StateBudgetTest, HistoryReportsStateThatRetentionHasDeleted) {
   cluster.log_start = cluster.log.size() - 1;
   Leader(cluster).settle();
   EXPECT_THAT(cluster.history().at("m").back().message(), HasSubstr("retention of __alerts"));
+}
+
+TEST_F(StateBudgetTest, FullOwnerGetsNoNewSeriesUntilItDeletesRules) {
+  constexpr std::size_t kBytes = std::size_t{256} << 10;
+  Leader leader(cluster, "cluster",
+                {.bytes_max = kBytes, .memory_of = [this](const std::string& owner) {
+                   return cluster.memory_of(owner);
+                 }});
+  for (int i = 0; i < 10; ++i) cluster.put(by_host("eve", fmt::format("m{}", i), true));
+  cluster.put(by_host("ada", "z", false));
+  add_hosts("eve", 100);
+  pass(leader, kMinute);
+  EXPECT_THAT(state(leader, "m9").error(), HasSubstr("new series are ignored"));
+  EXPECT_GT(cluster.memory.usage().held, kBytes / 2);
+  EXPECT_LT(cluster.memory.usage().held, kBytes);
+
+  add_hosts("eve", 1);
+  add_hosts("ada", 10);
+  pass(leader, kMinute);
+  EXPECT_EQ(state(leader, "m0").series(0).value(), 2);
+  EXPECT_EQ(state(leader, "m9").series_size(), 0);
+  EXPECT_EQ(state(leader, "z").series_size(), 10);
+
+  for (int i = 0; i < 9; ++i) cluster.remove(fmt::format("m{}", i));
+  add_hosts("eve", 1);
+  pass(leader, kMinute);
+  EXPECT_EQ(state(leader, "m9").series_size(), 1);
+  EXPECT_LT(cluster.memory.usage().held, kBytes / 8);
+}
+
+TEST_F(StateBudgetTest, OutboxOfFullOwnerStaysShort) {
+  Leader leader(cluster, "cluster", {.bytes_max = 1000});
+  leader.receive = [](const Delivery&) { return Error(Errc::kUnavailable, "down"); };
+  cluster.put(make_rule("flaps", "", kMinute));
+  for (int minute = 0; minute < 20; ++minute) {
+    add_hosts("", minute % 2);
+    pass(leader, kMinute);
+  }
+  leader.settle();
+  EXPECT_EQ(state(leader, "flaps").outbox_size(), 2);
+}
+
+TEST_F(StateBudgetTest, OwnerAboveWriteRateIsDelayedAloneAndLosesNoCount) {
+  constexpr int kSeconds = 30;
+  Leader leader(cluster, "cluster", {.write_rate = [](const std::string&) { return 1U; }});
+  schema::AlertRule large = by_host("eve", "large", true);
+  schema::AlertRule small = by_host("ada", "small", true);
+  for (schema::AlertRule* rule : {&large, &small}) {
+    rule->mutable_query()->set_every_ms(1000);
+    cluster.put(*rule);
+  }
+  add_hosts("eve", 900);
+  pass(leader, kSecond);
+  for (int changes = 0; !leader.evaluator.status().indebted_owners.contains("eve"); ++changes) {
+    ASSERT_LT(changes, 100);
+    cluster.put(large);
+    leader.settle();
+  }
+  const std::size_t before = stored_bytes();
+  for (int second = 0; second < kSeconds; ++second) {
+    for (const char* owner : {"ada", "eve"}) add_hosts(owner, 1);
+    pass(leader, kSecond);
+  }
+  EXPECT_LT(stored_bytes() - before, kSeconds * StateBudget::kWriteRateMin / 4);
+  EXPECT_THAT(state(leader, "large").error(), HasSubstr("overdue"));
+  EXPECT_EQ(state(leader, "small").series(0).value(), kSeconds);
+
+  pass(leader, kMinute);
+  EXPECT_EQ(state(leader, "large").error(), "");
+  EXPECT_EQ(state(leader, "large").series(0).value(), kSeconds + 1);
+  EXPECT_TRUE(leader.evaluator.status().indebted_owners.empty());
 }
 
 }  // namespace
