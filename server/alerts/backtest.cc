@@ -105,10 +105,14 @@ class BacktestRecorder {
   }
 
   void add_firing(Backtest::Firing firing) {
+    firing_bytes_ += sample_bytes(firing.labels);
     result_.firing.push_back(std::move(firing));
-    if (result_.firing.size() <= Backtest::kFiringMax) return;
-    result_.firing.pop_front();
-    ++result_.firing_omitted;
+    while (result_.firing.size() > Backtest::kFiringMax ||
+           firing_bytes_ > Backtest::kFiringBytesMax) {
+      firing_bytes_ -= sample_bytes(result_.firing.front().labels);
+      result_.firing.pop_front();
+      ++result_.firing_omitted;
+    }
   }
 
   Result<void> add_point(const Labels& labels, WallTime time, double value, bool fires) {
@@ -131,11 +135,28 @@ class BacktestRecorder {
 
   const RulePlan& plan_;
   Backtest result_;
+  std::size_t firing_bytes_ = 0;
   net::Grant memory_;
   schema::AlertLogEntry entry_;
   std::map<Labels, Backtest::Firing> firing_;
   std::map<Labels, Backtest::Series> series_;
 };
+
+// Reads up to `intervals` more intervals, or reduces that number if they do not fit. The evaluator
+// reads one at a time, so a rule that works there may not have room for more.
+Result<void> extend_window(RuleWindow& window, std::int64_t end, std::int64_t& intervals,
+                           FunctionRef<Result<Buckets>(std::int64_t, std::int64_t)> scan) {
+  intervals = std::min(intervals, end - window.end());
+  const std::int64_t last = window.end() + intervals;
+  Result<Buckets> buckets = scan(window.end(), last);
+  Result<void> extended =
+      buckets ? window.extend(last, *std::move(buckets)) : std::unexpected(buckets.error());
+  if (extended || intervals == 1) return extended;
+  const Errc code = extended.error().code();
+  if (code != Errc::kTooLarge && code != Errc::kOverloaded) return extended;
+  intervals /= 2;
+  return {};
+}
 
 }  // namespace
 
@@ -151,12 +172,11 @@ Result<Backtest> run_backtest(
                              .step = ((evaluations - 1) / Backtest::kPointsMax + 1) * plan.every()},
                             std::move(options.chart_memory));
   RuleWindow window(plan.schedule(), options.first, std::move(options.window_memory));
+  std::int64_t intervals = kScanIntervalsMax;
   for (std::int64_t evaluation = options.first; evaluation <= options.last; ++evaluation) {
     while (window.end() < evaluation) {
       window.trim_for(evaluation);
-      const std::int64_t last = std::min(window.end() + kScanIntervalsMax, options.last);
-      TRY_ASSIGN(buckets, scan(window.end(), last));
-      TRY(window.extend(last, std::move(buckets)));
+      TRY(extend_window(window, options.last, intervals, scan));
     }
     // The default week is longer than the retention of many streams.
     if (window.has_lost(plan, evaluation) && recorder.skip(plan.time_of(evaluation))) continue;

@@ -25,6 +25,8 @@ struct Backtest {
   static constexpr std::int64_t kPointsMax = 1000;
   static constexpr std::size_t kSeriesShownMax = 20;
   static constexpr std::size_t kFiringMax = 1000;
+  // For the labels of `firing`, as sample_bytes() counts them.
+  static constexpr std::size_t kFiringBytesMax = std::size_t{1} << 20;
 
   struct Series {
     Labels labels;

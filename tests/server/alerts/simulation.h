@@ -153,7 +153,11 @@ class Cluster final : public AlertStore {
                                         .rules = {{.plan = plan, .sources = sources}}}));
       return std::move(buckets.front());
     };
-    return run_backtest({.plan = plan, .first = plan->due_at(from), .last = plan->due_at(to)}, scan)
+    return run_backtest({.plan = plan,
+                         .first = plan->due_at(from),
+                         .last = plan->due_at(to),
+                         .window_memory = memory_of(rule.owner())},
+                        scan)
         .value();
   }
 

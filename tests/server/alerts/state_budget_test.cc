@@ -10,8 +10,10 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/alerts/backtest.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/state_budget.h"
@@ -168,6 +170,32 @@ TEST_F(StateBudgetTest, OwnerAboveWriteRateIsDelayedAloneAndLosesNoCount) {
   EXPECT_EQ(state(leader, "large").error(), "");
   EXPECT_EQ(state(leader, "large").series(0).value(), kSeconds + 1);
   EXPECT_TRUE(leader.evaluator.status().indebted_owners.empty());
+}
+
+TEST_F(StateBudgetTest, BacktestReadsFewerIntervalsAtOnceIfTheyDoNotFit) {
+  cluster.memory = net::Budget({.name = "memory", .units = 20'000, .bytes = true, .setting = {}});
+  for (int minute = 0; minute < 50; ++minute) {
+    add_hosts("ada", 10);
+    cluster.now += kMinute;
+  }
+  EXPECT_EQ(cluster.backtest(by_host("ada", "r", false), kStart, cluster.now).firing.size(), 10U);
+}
+
+TEST_F(StateBudgetTest, BacktestOmitsOldestIntervalsIfTheirLabelsAreLarge) {
+  constexpr std::size_t kIntervals = 300;
+  std::string line;
+  std::string query = "| stats count() by host";
+  for (int field = 0; field < 15; ++field) {
+    line += fmt::format("f{}={:x<250} ", field, "");
+    query += fmt::format(", f{}", field);
+  }
+  for (std::size_t i = 0; i < kIntervals; ++i) {
+    cluster.add_line(line, std::to_string(i));
+    cluster.now += kMinute;
+  }
+  const Backtest result = cluster.backtest(make_rule("r", query, kMinute), kStart, cluster.now);
+  EXPECT_GT(result.firing_omitted, 0U);
+  EXPECT_EQ(result.firing.size() + result.firing_omitted, kIntervals);
 }
 
 }  // namespace
