@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <variant>
+#include <vector>
 
 #include "net/peer/peer_message.h"
 #include "net/proto/access.pb.h"
@@ -140,6 +141,22 @@ TEST_F(UserCluster, TheLastUseOfAKeyIsRecordedOnceAnHourFromAnyNode) {
   ask_often();
   EXPECT_EQ(used(leader), first + kKeyUseStep);
   EXPECT_EQ(reported, 2U);
+}
+
+TEST_F(UserCluster, FloodOfLinearizableRequestsDoesNotDisplaceOthers) {
+  serve_users();
+  wire::Request request;
+  request.mutable_resolve()->add_names("app");
+  request.mutable_resolve()->set_linearizable(true);
+  for (const std::size_t node : {leader, follower}) {
+    // This is more than raft::Options::reads_max, and no message is delivered meanwhile.
+    std::vector<testing::Pending> flood(5000);
+    for (testing::Pending& each : flood) each = cluster.node(node).send(request);
+    cluster.node(node).world.run();
+    EXPECT_FALSE(flood.back()->has_value());
+    EXPECT_TRUE(ask(node, logged_in("ada", key), request).response.has_resolve());
+    EXPECT_TRUE(flood.back()->value().response.has_resolve());
+  }
 }
 
 }  // namespace
