@@ -59,6 +59,8 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
     return respond(
         failure(Error(Errc::kNotLeader, fmt::format("node {} knows no node at {}", node, target))));
   }
+  if (const auto charged = charge_forwarded_append(context, call); !charged)
+    return respond(failure(charged.error()));
   call.request.clear_forward_to();
   // Clients without a login all act for the same pseudo-user, and must not share one account.
   call.request.set_account(search_account(context, call));

@@ -21,6 +21,9 @@
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/service/forward.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch.h"
 
 namespace lignum::server {
 
@@ -60,7 +63,7 @@ std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Ca
   const MonotonicTime now = context.router.now().monotonic;
   // Half of the time is left for the append itself. A forwarded append cannot carry a delay.
   const Duration wait_max =
-      writes && call.request.forward_to().empty()
+      writes && !is_for_another_node(context, call)
           ? std::clamp((call.deadline - now) / 2, Duration::zero(), kWriteDelayMax)
           : Duration::zero();
   const Duration wait = admit_bytes(context, call.caller, writes ? Flow::kWrite : Flow::kRead,
@@ -83,6 +86,19 @@ void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow
   if (user == nullptr) return;
   context.rates->charge(user->name, flow, rate_of(*user, flow), bytes,
                         context.router.now().monotonic);
+}
+
+Result<void> charge_forwarded_append(const ServiceContext& context, const Call& call) {
+  if (!call.request.has_append() || call.caller.acts_for_others) return {};
+  const auto users = context.router.users();
+  const User* const user = users->empty() ? nullptr : acting_user(*users, call.caller);
+  // The leader decompresses the batch again, so only users with a quota pay for this.
+  if (user == nullptr || user->write_rate == 0) return {};
+  TRY_ASSIGN(header, parse_batch_header(call.payload.bytes()));
+  if (header.codec() == Codec::kNone) return {};
+  TRY_ASSIGN(summary, validate_batch(call.payload.bytes()));
+  charge_bytes(context, call.caller, Flow::kWrite, summary.saved_bytes);
+  return {};
 }
 
 void charge_read(const ServiceContext& context, const Caller& caller,

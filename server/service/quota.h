@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"
@@ -38,6 +39,10 @@ inline constexpr Duration kWriteDelayMax = 5 * kSecond;
 // Charges bytes that were not yet known when the request was admitted.
 void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimits::Flow flow,
                   std::uint64_t bytes);
+
+// If `call` is an append that this node forwards, charges the bytes that compression has saved. The
+// leader charges nothing for a request from a node. Fails if it finds the batch invalid.
+[[nodiscard]] Result<void> charge_forwarded_append(const ServiceContext& context, const Call& call);
 
 // Charges the records in the reply to a read.
 void charge_read(const ServiceContext& context, const Caller& caller,

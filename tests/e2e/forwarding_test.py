@@ -13,10 +13,12 @@ import unittest
 
 import secrets_test
 from secrets_test import crc32c, decode, encode, wait_for
+# secrets_test has added this module's directory to the path.
+from hostile_clients import batch
 
 # Field numbers in client.proto.
 ID, DEADLINE, FORWARD_TO, FAILURE = 1, 2, 5, 2
-READ, DESCRIBE, PING, CLUSTER, WATCH = 15, 19, 24, 27, 51
+APPEND, READ, DESCRIBE, PING, CLUSTER, WATCH = 14, 15, 19, 24, 27, 51
 TOO_LARGE, OVERLOADED = 4, 14
 # Longer than any test, so that a request which ends has not just expired.
 LONG_MS = 300_000
@@ -124,6 +126,13 @@ class Forwarding(secrets_test.Case):
                 connection = self.target.native(self.ada)
                 send(connection, [waits, returns])
                 self.assertEqual(receive(connection)[ID], FIRST_ID + 1)
+
+    def test_compressed_append_counts_at_its_full_size(self):
+        connection = self.entry.native(self.target.add_user("ben", "--write", "app", "--write-rate", "10KiB/s"))
+        append = {**self.forwarded, APPEND: {1: self.stream}}
+        records = batch(4 * [bytes(500_000)], compressed=True)
+        self.assertNotEqual(code_of(decode(connection.ask(append, records)[0])), OVERLOADED)
+        self.assertIn(b"exceeded its write quota", connection.ask(append, records)[0])
 
     def test_request_that_grows_too_large_fails_alone(self):
         waiting = self.park(self.entry, self.ada, [{**self.forwarded, CLUSTER: {40: 1 << 40}}])
