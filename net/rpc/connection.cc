@@ -24,6 +24,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -95,6 +96,7 @@ Connection::Connection(tcp::socket socket, ConnectionInfo info, const SessionFac
   info_.turn_is_over = [this] {
     return steady_moment() - turn_start_ >= FairCpuScheduler::kQuantum;
   };
+  info_.run_for = std::bind_front(&Connection::run_for, this);
 }
 
 Connection::~Connection() {
@@ -257,6 +259,17 @@ void Connection::take_turn() {
     turns_.charge(account, steady_moment() - turn_start_);
   }
   done ? resume_reading() : pump_later();
+}
+
+void Connection::run_for(const std::string& account, std::move_only_function<void()> task) {
+  auto turn = [weak = weak_from_this(), account, task = std::move(task)]() mutable {
+    const auto self = weak.lock();
+    if (!self || self->closed()) return;
+    const MonotonicTime start = steady_moment();
+    task();
+    self->turns_.charge(account, steady_moment() - start);
+  };
+  turns_.may_run(account) ? turn() : turns_.wait(account, std::move(turn));
 }
 
 bool Connection::advance_session() {

@@ -14,6 +14,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "net/rpc/fair_cpu_scheduler.h"
@@ -76,6 +77,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void pump_later();
   // Advances the session and sends its output. If the session has more to do, calls pump_later().
   void take_turn();
+  // See ConnectionInfo::run_for.
+  void run_for(const std::string& account, std::move_only_function<void()> task);
   // Returns false if the session has more to do.
   [[nodiscard]] bool advance_session();
   // Writes as much as the socket accepts. Closes a finished session, unless it has `more` to do.

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -76,6 +77,9 @@ bool is_cancellable(const wire::Request& request) {
          (request.has_alerts() && request.alerts().action() == wire::AlertsRequest::BACKTEST);
 }
 
+// False for the node's own requests, such as its batched appends, which serve many users at once.
+bool is_client_account(const std::string& name) { return !name.empty() && !name.starts_with("__"); }
+
 }  // namespace
 
 RpcSession::RpcSession(Shared& shared, const ConnectionInfo& info,
@@ -92,6 +96,7 @@ RpcSession::RpcSession(Shared& shared, const ConnectionInfo& info,
                .closed = info.closed},
       provisional_(info.provisional),
       turn_is_over_(info.turn_is_over),
+      run_for_(info.run_for),
       replies_(std::make_shared<ReplyBox>(std::move(wake))),
       session_(shared.options, [box = replies_] { box->put({.wakes_only = true}); }) {}
 
@@ -199,10 +204,25 @@ void RpcSession::dispatch(ServerSession::Incoming incoming) {
   shared_.requests.fetch_add(1, std::memory_order_relaxed);
   const std::uint64_t id = incoming.request.id();
   if (incoming.request.has_cancel()) return cancel(incoming.request);
-  context_.cancelled = nullptr;
+  std::shared_ptr<std::atomic<bool>> cancelled;
   if (is_cancellable(incoming.request)) {
-    context_.cancelled = cancellable_[id] = std::make_shared<std::atomic<bool>>(false);
+    cancelled = cancellable_[id] = std::make_shared<std::atomic<bool>>(false);
   }
+  const bool is_shared = run_for_ && session_.identity().kind == Identity::Kind::kInternal;
+  const std::string account = is_shared ? account_of(incoming.request) : std::string();
+  if (!is_client_account(account)) return handle(std::move(incoming), std::move(cancelled));
+  // The connection is read on while this request waits, so that those of other users overtake it.
+  // Its grant bounds how many can wait.
+  run_for_(account,
+           [this, incoming = std::move(incoming), cancelled = std::move(cancelled)]() mutable {
+             handle(std::move(incoming), std::move(cancelled));
+           });
+}
+
+void RpcSession::handle(ServerSession::Incoming incoming,
+                        std::shared_ptr<const std::atomic<bool>> cancelled) {
+  const std::uint64_t id = incoming.request.id();
+  context_.cancelled = std::move(cancelled);
   context_.memory = incoming.memory;
   shared_.handler.handle(context_, std::move(incoming.request), std::move(incoming.payload),
                          PendingReply(replies_, id, std::move(incoming.memory)));

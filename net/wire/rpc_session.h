@@ -235,6 +235,7 @@ class RpcSession final : public Session {
 
   void greet(const wire::HelloRequest& hello, std::uint64_t id);
   void dispatch(ServerSession::Incoming incoming);
+  void handle(ServerSession::Incoming incoming, std::shared_ptr<const std::atomic<bool>> cancelled);
   void reply(PostedReply reply);
   void cancel(const wire::Request& request);
   void cancel_all();
@@ -247,6 +248,7 @@ class RpcSession final : public Session {
   const bool provisional_;
   // Returns true when advance() has used up its time slice on the reactor. May be null.
   const std::function<bool()> turn_is_over_;
+  const ConnectionInfo::RunFor run_for_;
   // Shared::without_login if this session is counted there; otherwise null.
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;
   std::shared_ptr<ReplyBox> replies_;

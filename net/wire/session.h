@@ -112,6 +112,12 @@ struct ConnectionInfo {
   std::shared_ptr<const std::atomic<bool>> closed;
   // For advance() only: true if the time slice is used up and it should yield. May be empty.
   std::function<bool()> turn_is_over{};
+  // For advance() only: runs `task` in the time slice of `account` instead of the connection's. If
+  // that slice is used up, the task runs later on the reactor, or never if the connection closes.
+  // The tasks of one account keep their order. May be empty.
+  using RunFor =
+      std::function<void(const std::string& account, std::move_only_function<void()> task)>;
+  RunFor run_for{};
 };
 
 // `wake` makes the connection call advance() soon. It may be called from any thread.

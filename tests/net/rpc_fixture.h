@@ -17,6 +17,7 @@
 #include "net/proto/client.pb.h"
 #include "net/rpc/event_loop_pool.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "tests/net/raw_client.h"
@@ -33,8 +34,17 @@ class TestHandler final : public RequestHandler {
     Reply reply;
   };
 
+  // Each request for this user takes longer than a time slice.
+  static constexpr const char* kSlowUser = "slow";
+
+  [[nodiscard]] Identity identify(const RequestContext& context) const override {
+    if (context.acts_for_others) return {.kind = Identity::Kind::kInternal};
+    return RequestHandler::identify(context);
+  }
+
   void handle(const RequestContext& context, wire::Request request, Payload payload,
               Reply reply) override {
+    if (request.acts_for() == kSlowUser) std::this_thread::sleep_for(std::chrono::milliseconds(5));
     if (request.has_stat()) {
       wire::Response response;
       response.mutable_stat()->set_connections(7);

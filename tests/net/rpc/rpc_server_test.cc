@@ -65,6 +65,29 @@ TEST_F(RpcServerTest, ServesRequests) {
   EXPECT_TRUE(eventually([&] { return server_->counters().bytes_sent > 100; }));
 }
 
+TEST_F(RpcServerTest, UsersOfAnInternalConnectionTakeTurnsAndKeepTheirOrder) {
+  start();
+  RawClient node = connect();
+  wire::Request hello;
+  hello.set_id(1);
+  hello.mutable_hello()->set_protocol_version(kProtocolVersion);
+  hello.mutable_hello()->set_acts_for_others(true);
+  ASSERT_TRUE(node.call(hello).has_value());
+  constexpr std::uint64_t kLast = 30;
+  std::vector<std::byte> requests;
+  for (std::uint64_t id = 1; id <= kLast; ++id) {
+    wire::Request request = parking_request(id);
+    request.set_acts_for(id == kLast ? "ada" : TestHandler::kSlowUser);
+    append_message(requests, request, {});
+  }
+  ASSERT_TRUE(node.send(requests));
+  std::vector<std::uint64_t> handled(kLast);
+  for (std::uint64_t& id : handled) id = handler_.take().value().request.id();
+  EXPECT_LT(std::ranges::find(handled, kLast) - handled.begin(), 15);
+  std::erase(handled, kLast);
+  EXPECT_TRUE(std::ranges::is_sorted(handled));
+}
+
 // While file descriptors are exhausted, connections wait in the kernel's backlog.
 TEST_F(RpcServerTest, ReportsDescriptorExhaustionAndRecovers) {
   std::atomic<int> reported = 0;
