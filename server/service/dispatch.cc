@@ -198,7 +198,8 @@ ServiceReply reply_to_refusal(const ServiceContext& context, const Error& refusa
   return failure(expired ? Error(Errc::kNotLeader, refusal.message()) : refusal);
 }
 
-// A read keeps its compiled query while it waits. Internal requests were charged on the entry node.
+// A read keeps its compiled query while it waits. The internal pool is too small for that, so
+// Search::query() charges an internal request once it compiles the query.
 Result<void> charge_query(const ServiceContext& context, const Call& call) {
   const wire::Request& request = call.request;
   const std::string& text = (request.has_bulk() ? request.bulk().read() : request.read()).query();

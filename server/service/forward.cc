@@ -70,17 +70,23 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
   if (call.audit) call.audit->state = AuditTicket::State::kHandedOver;
   const Errc no_response_code =
       net::is_mutation(call.request) ? Errc::kUnknownOutcome : Errc::kUnavailable;
+  const bool reads = call.request.has_read() || call.request.has_bulk();
   net::Call inner{.request = std::move(call.request),
                   .payload = std::move(call.payload),
                   .address = std::move(target),
                   .retry = net::Retry::kNever,
                   .cancelled = std::move(call.cancelled)};
-  inner.done = [node, no_response_code,
+  inner.done = [node, no_response_code, memory = reads ? std::move(call.memory) : nullptr,
                 back = std::make_shared<Respond>(std::move(respond))](net::CallResult result) {
     if (result.error && !result.response.has_failure()) {
       return (*back)(
           failure(Error(result.maybe_processed ? no_response_code : code_if_unsent(*result.error),
                         fmt::format("forwarded by node {}: {}", node, result.error->message()))));
+    }
+    // The other node has released the records, and they may wait here for the connection's turn.
+    if (memory) {
+      if (const auto charged = memory->grow(result.payload.size()); !charged)
+        return (*back)(failure(charged.error()));
     }
     ServiceReply reply{.response = std::move(result.response), .payload = {}};
     if (!result.payload.empty()) reply.payload.push_back(std::move(result.payload));

@@ -15,6 +15,7 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/search_request_detection.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
@@ -26,6 +27,7 @@
 #include "server/logql/range_pushdown.h"
 #include "server/search/filter_and_count.h"
 #include "server/search/index_search.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
@@ -92,7 +94,9 @@ Search::Search(const ServiceContext& context, const Call& call)
       account_{.name = search_account(context, call)},
       cancelled_(call.cancelled),
       deadline_(call.deadline),
-      text_(net::read_in(call.request).query()) {}
+      text_(net::read_in(call.request).query()),
+      query_is_charged_(identify(context.router, context.access, call.caller).kind !=
+                        net::Identity::Kind::kInternal) {}
 
 Result<void> Search::check() const {
   if (cancelled_ && *cancelled_) return fail(Errc::kCancelled, "the search was cancelled");
@@ -102,9 +106,13 @@ Result<void> Search::check() const {
 
 std::optional<query::Query> Search::query() {
   const MutexLock lock(mutex_);
-  if (!std::exchange(parsed_, true)) {
-    if (auto parsed = query::Query::parse(text_)) query_ = *std::move(parsed);
+  if (std::exchange(parsed_, true)) return query_;
+  if (!query_is_charged_ && text_.contains('~')) {
+    auto memory = working_memory(*this);
+    if (!memory || !memory->grow(query::Query::memory_bound(text_))) return std::nullopt;
+    query_memory_ = *std::move(memory);
   }
+  if (auto parsed = query::Query::parse(text_)) query_ = *std::move(parsed);
   return query_;
 }
 

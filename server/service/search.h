@@ -57,7 +57,8 @@ class Search {
   }
   // kCancelled or kTimeout if no client waits for the result any more.
   [[nodiscard]] Result<void> check() const;
-  // Parses the query at the first call. Returns nothing if this version does not understand it.
+  // Parses the query at the first call. Returns nothing if this version does not understand it,
+  // or if its patterns exceed the account's share of the memory.
   [[nodiscard]] std::optional<query::Query> query() EXCLUDES(mutex_);
   // The same for the stages of a pipeline, which all steps of the request have in common.
   [[nodiscard]] std::optional<query::Pipeline> pipeline(std::string_view stages) EXCLUDES(mutex_);
@@ -68,7 +69,10 @@ class Search {
   const std::shared_ptr<const std::atomic<bool>> cancelled_;
   const MonotonicTime deadline_;
   const std::string text_;
+  // True if the request's own grant covers the compiled query. Otherwise query_memory_ does.
+  const bool query_is_charged_;
   Mutex mutex_;
+  net::Grant query_memory_ GUARDED_BY(mutex_);
   bool parsed_ GUARDED_BY(mutex_) = false;
   std::optional<query::Query> query_ GUARDED_BY(mutex_);
   bool parsed_stages_ GUARDED_BY(mutex_) = false;

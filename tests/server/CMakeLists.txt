@@ -34,7 +34,7 @@ lignum_test(server_node_tests
   SOURCES service/authorization_test.cc service/bulk_test.cc service/count_read_test.cc
     service/request_validation_test.cc service/listing_test.cc service/node_test.cc
     service/query_read_test.cc access/token_test.cc service/users_test.cc service/watch_test.cc
-    service/catch_up_monitor_test.cc
+    service/catch_up_monitor_test.cc service/request_accounting_test.cc
   LIBRARIES lignum_service lignum_client lignum_query lignum_sim
   LABELS server)
 lignum_test(server_cluster_tests

@@ -1,0 +1,76 @@
+// Tests what a request holds of a node's resources if it is forwarded, or if its client has left.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/forward.h"
+#include "server/service/search.h"
+#include "tests/server/memory_node.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+class RequestAccounting : public testing::NodeTest {
+ protected:
+  void SetUp() override {
+    start();
+    context = std::make_unique<ServiceContext>(
+        ServiceContext{.router = node->host().router(), .info = {}, .address_of = [](NodeId) {
+                         return std::string("peer:1");
+                       }});
+    context->budgets.memory = pool;
+  }
+
+  net::Budget pool = net::Budget({.name = "memory", .units = std::size_t{4} << 20});
+  std::unique_ptr<ServiceContext> context;
+};
+
+TEST_F(RequestAccounting, ForwardedRecordsAreChargedWhenTheyArrive) {
+  static constexpr std::size_t kBytes = std::size_t{3} << 20;
+  node->host().router().set_internal_client([](net::Call call, Duration /*limit*/) {
+    net::CallResult result;
+    result.payload = Payload(std::vector<std::byte>(kBytes));
+    call.done(std::move(result));
+  });
+  std::vector<std::shared_ptr<net::Grant>> grants;
+  for (const Errc expected : {Errc{}, Errc::kOverloaded}) {
+    grants.push_back(std::make_shared<net::Grant>(pool.try_acquire({.name = "eve"}, 0).value()));
+    Call call{.request = testing::read_request(1, 0, 0), .payload = {}, .memory = grants.back()};
+    call.request.set_forward_to("peer:1");
+    std::optional<ServiceReply> reply;
+    forward_request(*context, std::move(call), [&](ServiceReply got) { reply = std::move(got); });
+    EXPECT_EQ(testing::code_of(reply), expected);
+    EXPECT_EQ(pool.usage().held, kBytes);
+  }
+}
+
+TEST_F(RequestAccounting, PatternOfAnInternalSearchIsChargedToItsUser) {
+  Call call{.request = testing::read_request(1, 0, 0), .payload = {}, .caller = Caller::node()};
+  call.request.set_account("eve");
+  call.request.mutable_read()->set_query(R"(path~"a.b")");
+  Search search(*context, call);
+  ASSERT_TRUE(search.query().has_value());
+  EXPECT_EQ(pool.usage(1).largest.at(0).account.name, "eve");
+  net::Grant rest = pool.try_acquire({.name = "ada"}, 0).value();
+  rest.overdraw(pool.options().units);
+  EXPECT_FALSE(Search(*context, call).query().has_value());
+}
+
+}  // namespace
+}  // namespace lignum::server
