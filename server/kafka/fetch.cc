@@ -118,7 +118,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
             .from = std::max(part.next, part.first),
             .close = std::nullopt,
             .confirm_by = job_.now() + Exchange::kCallTimeout,
-            .account = job_.link().account};
+            .account = job_.link().account,
+            .abandoned = job_.link().closed};
   }
 
   // Notes the bounds of the shard, or the error.

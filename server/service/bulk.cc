@@ -260,6 +260,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
           if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
         });
     pending.request.account = call_.account.name;
+    pending.request.abandoned = call_.closed;
     return pending;
   }
 

@@ -158,6 +158,7 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
   request.known_shards = wanted.known_shards();
   request.account = context.account;
   request.canceled = context.cancelled;
+  request.abandoned = context.closed;
   if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
   const auto sent = router.on_group(group, [read](DataGroup& data_group) {
     data_group.read(read->request, std::move(read->reply));

@@ -47,8 +47,9 @@ struct ReadContext {
   std::shared_ptr<net::Grant> memory;
   // The name of the account that is charged.
   std::string account;
-  // See Call::cancelled.
+  // See Call::cancelled and Call::closed.
   std::shared_ptr<const std::atomic<bool>> cancelled;
+  std::shared_ptr<const std::atomic<bool>> closed;
 };
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,

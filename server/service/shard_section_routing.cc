@@ -61,7 +61,8 @@ ReadContext read_context_of(const Call& call) {
   return {.search = call.search,
           .memory = call.memory,
           .account = call.account.name,
-          .cancelled = call.cancelled};
+          .cancelled = call.cancelled,
+          .closed = call.closed};
 }
 
 void serve_here(const Router& router, GroupId group, const wire::Request& request,

@@ -111,6 +111,15 @@ bool has_any_of(const Result<std::vector<Entry>>& batches, const OffsetSet& offs
          });
 }
 
+// The flag is never cleared, so the reactor sees it too if it has made a read thread skip the read.
+bool is_read_abandoned(const ReadRequest& request) {
+  return request.abandoned && *request.abandoned;
+}
+
+std::unexpected<Refusal> read_abandoned() {
+  return refuse(Errc::kCancelled, "the client has canceled the read or disconnected");
+}
+
 Error no_memory_for_read() {
   return {Errc::kOverloaded,
           "the reply exceeds your share of this node's memory pool; retry later, or raise "
@@ -347,6 +356,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
   env_.run<Fetched>(
       Pool::kRead,
       [plan = std::move(plan), request, bounds] {
+        if (is_read_abandoned(request)) return Fetched{};
         Fetched fetched = run(*plan, request, bounds.next);
         hide_erased(bounds.erased, fetched);
         return fetched;
@@ -355,6 +365,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
        reply = std::move(reply)](Result<Fetched> fetched) mutable {
         if (!fetched) return reply(refuse(fetched.error()));
         if (!*alive || replica_.retired()) return reply(shutting_down());
+        if (is_read_abandoned(request)) return reply(read_abandoned());
         fetched->reserved = reserved;
         finish(request, bounds, std::move(*fetched), std::move(reply));
       },
@@ -372,13 +383,14 @@ void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds&
   }
   env_.run<CompactedRead::Batches>(
       Pool::kRead,
-      [read = CompactedRead(replica_.log(), request.shard, bounds, options)]() mutable {
-        return read.read();
+      [read = CompactedRead(replica_.log(), request.shard, bounds, options), request]() mutable {
+        return is_read_abandoned(request) ? CompactedRead::Batches{} : read.read();
       },
       [this, alive = lifetime_.flag(), request, bounds, reserved,
        reply = std::move(reply)](Result<CompactedRead::Batches> found) mutable {
         if (!found) return reply(refuse(found.error()));
         if (!*alive || replica_.retired()) return reply(shutting_down());
+        if (is_read_abandoned(request)) return reply(read_abandoned());
         if (!found->last && !found->error) {
           // Kafka clients would repeat a read without records forever.
           if (request.memory) request.memory->shrink(reserved);

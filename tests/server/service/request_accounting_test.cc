@@ -2,7 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -70,6 +72,25 @@ TEST_F(RequestAccounting, PatternOfAnInternalSearchIsChargedToItsUser) {
   net::Grant rest = pool.try_acquire({.name = "ada"}, 0).value();
   rest.overdraw(pool.options().units);
   EXPECT_FALSE(Search(*context, call).query().has_value());
+}
+
+TEST_F(RequestAccounting, QueuedReadIsDroppedIfItsClientHasLeft) {
+  const std::uint64_t stream = create("app");
+  append(stream, 0, 2);
+  // A batch with erased records is always read on a read thread.
+  ASSERT_TRUE(node->call(testing::erase_request(stream, 0, 1)).value().response.has_erase());
+  for (const bool closed : {false, true}) {
+    std::optional<ServiceReply> reply;
+    dispatch(*context,
+             {.request = testing::read_request(stream, 0, 0),
+              .payload = {},
+              .caller = Caller::node(),
+              .closed = std::make_shared<std::atomic<bool>>(closed)},
+             [&](ServiceReply got) { reply = std::move(got); });
+    node->world.run();
+    EXPECT_EQ(reply.value().payload.size(), closed ? 0U : 1U);
+    EXPECT_EQ(testing::code_of(reply), closed ? Errc::kCancelled : Errc{});
+  }
 }
 
 }  // namespace
