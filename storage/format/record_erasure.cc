@@ -97,10 +97,11 @@ Result<std::vector<std::byte>> assemble_batch(Bytes original, Codec original_cod
 
 }  // namespace
 
-Result<bool> erase_records(Entry& batch, const OffsetSet& erased) {
+Result<bool> erase_records(Entry& batch, const OffsetSet& erased, std::size_t* decoded_bytes) {
   EntryHeader& header = batch.header;
   if (!erased.overlaps(offsets_of(header))) return false;
   TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
+  if (decoded_bytes != nullptr) *decoded_bytes += reader.remaining().size();
   TRY_ASSIGN(replaced, replace_records(reader, erased, kErasedHeader));
   if (!replaced.changed) return false;
   if (replaced.bytes.size() > std::max(kBatchRecordsBytesMax, reader.remaining().size())) {

@@ -32,7 +32,9 @@ inline constexpr std::size_t kEraseRangesMax = 10'000;
 // updates its header (EntryHeader::original). The other records keep their bytes. Returns false if
 // there was nothing to replace. Fails like BatchReader, or with kTooLarge if the records cannot be
 // compressed to kBatchBytesMax again; the entry is then unchanged. That can happen only if they
-// exceed kBatchRecordsBytesMax uncompressed, and only if some of them remain.
-[[nodiscard]] Result<bool> erase_records(Entry& batch, const OffsetSet& erased);
+// exceed kBatchRecordsBytesMax uncompressed, and only if some of them remain. If the batch has to
+// be decoded, its uncompressed size is added to `*decoded_bytes`, unless that is null.
+[[nodiscard]] Result<bool> erase_records(Entry& batch, const OffsetSet& erased,
+                                         std::size_t* decoded_bytes = nullptr);
 
 }  // namespace lignum

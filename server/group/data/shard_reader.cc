@@ -549,8 +549,15 @@ ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest
 void ShardReader::hide_erased(const OffsetSet& erased, Fetched& fetched) {
   if (!fetched.entries) return;
   std::vector<Entry>& batches = *fetched.entries;
+  std::size_t decoded_bytes = 0;
   for (auto batch = batches.begin(); batch != batches.end(); ++batch) {
-    const auto replaced = erase_records(*batch, erased);
+    // The stored batches of one read can expand to gigabytes, which would occupy this thread for
+    // minutes. The reader requests the rest in its next turn.
+    if (decoded_bytes >= kReadBytesMax) {
+      batches.erase(batch, batches.end());
+      return;
+    }
+    const auto replaced = erase_records(*batch, erased, &decoded_bytes);
     if (replaced) continue;
     const OffsetRange offsets = offsets_of(batch->header);
     fetched.error = storage::ReadError{

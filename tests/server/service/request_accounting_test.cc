@@ -1,4 +1,4 @@
-// Tests what a request holds of a node's resources if it is forwarded, or if its client has left.
+// Tests the memory and the work that a node spends on forwarded, abandoned and expensive reads.
 
 #include <gtest/gtest.h>
 
@@ -22,6 +22,8 @@
 #include "server/service/dispatch.h"
 #include "server/service/forward.h"
 #include "server/service/search.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch_builder.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
@@ -91,6 +93,26 @@ TEST_F(RequestAccounting, QueuedReadIsDroppedIfItsClientHasLeft) {
     EXPECT_EQ(reply.value().payload.size(), closed ? 0U : 1U);
     EXPECT_EQ(testing::code_of(reply), closed ? Errc::kCancelled : Errc{});
   }
+}
+
+TEST_F(RequestAccounting, ReadEndsOnceItHasRewrittenFourMebibytes) {
+  const std::uint64_t stream = create("app");
+  const std::vector<std::byte> value(800'000);
+  for (std::uint64_t first = 0; first < 9; first += 3) {
+    BatchBuilder builder;
+    for (int i = 0; i < 3; ++i) {
+      ASSERT_TRUE(
+          builder.add({.timestamp = 1, .key = std::nullopt, .value = Bytes(value), .headers = {}}));
+    }
+    node->call(testing::append_request(stream, 0),
+               builder.build(std::nullopt, Codec::kZstd).value());
+    ASSERT_TRUE(node->call(testing::erase_request(stream, first, 1)).value().response.has_erase());
+  }
+  const auto next_offset = [&](std::uint64_t from) {
+    return node->call(testing::read_request(stream, 0, from)).value().response.read().next_offset();
+  };
+  EXPECT_EQ(next_offset(0), 6U);
+  EXPECT_EQ(next_offset(6), 9U);
 }
 
 }  // namespace
