@@ -22,6 +22,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
@@ -171,6 +172,8 @@ struct HandlerContext {
   AuthorizedClient& client;
   KnownStreams& streams;
   RecentLines& recent_lines;
+  // Divides the append buffer of the cluster client among the users.
+  const net::Budget& append_buffer;
   // The setting elasticsearch.version.
   std::string_view elasticsearch_version;
   // Null if the node receives no syslog.

@@ -14,6 +14,7 @@
 #include <string>
 #include <utility>
 
+#include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
@@ -245,6 +246,7 @@ class HttpService::Impl final : public Application {
         {.client = client,
          .streams = streams_,
          .recent_lines = recent_lines_,
+         .append_buffer = append_buffer_,
          .elasticsearch_version = deps_.elasticsearch_version,
          .syslog = deps_.syslog,
          .cluster = cluster_,
@@ -270,6 +272,8 @@ class HttpService::Impl final : public Application {
   const Authenticator authenticator_{deps_.node, deps_.host_names, &deps_.sso};
   KnownStreams streams_{deps_.log};
   RecentLines recent_lines_;
+  const net::Budget append_buffer_ = net::Budget(
+      {.name = "append buffer", .units = ClientOptions().buffer_bytes_max, .bytes = true});
   Rejections rejections_;
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{deps_.node.router, clients_};

@@ -227,7 +227,7 @@ using Streams = std::map<std::string, KnownStream, std::less<>>;
 
 RequestAppender::Outcome append_new(const HandlerContext& backend,
                                     std::vector<PushRecord> records) {
-  RequestAppender run(backend.client);
+  RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
   ingest::RecordSplitter parts(writer_name());
   for (PushRecord& sent : records) {
     for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);

@@ -298,7 +298,7 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
                         ack.duplicate);
   }
-  RequestAppender run(backend.client);
+  RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
   for (const Record& record : records) run.add(stream, record);
   const RequestAppender::Outcome outcome = run.wait();
   if (outcome.error) {

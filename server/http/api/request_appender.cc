@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <numeric>
 #include <optional>
 #include <span>
 #include <string>
@@ -20,9 +21,11 @@
 #include "net/client/admin/admin_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
+#include "net/client/producer/producer.h"
 #include "net/client/producer/producer_batch.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/hash_ring.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
@@ -43,23 +46,44 @@ std::string writer_name() {
   return fmt::format("{:x}-{:x}-{:x}", now.count(), ::getpid(), ++requests);
 }
 
+RequestAppender::RequestAppender(Client& client, const net::Budget& buffer,
+                                 const std::string& account)
+    : client_(client), grant_(*buffer.try_acquire({.name = account}, 0)) {}
+
+Result<void> RequestAppender::try_add(std::string_view stream, const BorrowedRecord& record,
+                                      std::size_t bytes) {
+  {
+    const MutexLock lock(mutex_);
+    if (open_bytes_ + bytes > grant_.units()) TRY(grant_.grow(std::max(bytes, kGrantStepBytes)));
+    open_bytes_ += bytes;
+  }
+  Result<void> queued = client_.append_view(stream, record, *this, bytes);
+  if (!queued) {
+    const MutexLock lock(mutex_);
+    release(bytes);
+  }
+  return queued;
+}
+
+void RequestAppender::release(std::size_t bytes) {
+  open_bytes_ -= bytes;
+  grant_.shrink(grant_.units() - open_bytes_);
+}
+
 void RequestAppender::add(std::string_view stream, const Record& record) {
   const std::vector<FieldView> fields = net::fields_of(record);
   const BorrowedRecord borrowed = net::borrow(record, fields);
   const auto until = std::chrono::steady_clock::now() + kBufferWait;
-  {
-    const MutexLock lock(mutex_);
-    ++open_;
-  }
+  const std::size_t bytes =
+      net::Producer::kRecordOverhead + bytes_of(record) + (record.key ? record.key->size() : 0);
   while (true) {
-    const auto queued = client_.append_view(stream, borrowed, *this, 0);
+    const auto queued = try_add(stream, borrowed, bytes);
     if (queued) return;
     if (queued.error().code() == Errc::kOverloaded && std::chrono::steady_clock::now() < until) {
       interruptible_sleep(std::chrono::milliseconds(5));
       continue;
     }
     const MutexLock lock(mutex_);
-    --open_;
     if (!outcome_.error) outcome_.error = queued.error();
     return;
   }
@@ -67,14 +91,14 @@ void RequestAppender::add(std::string_view stream, const Record& record) {
 
 RequestAppender::Outcome RequestAppender::wait() {
   const MutexLock lock(mutex_);
-  while (open_ > 0) changed_.wait(mutex_);
+  while (open_bytes_ > 0) changed_.wait(mutex_);
   return std::exchange(outcome_, {});
 }
 
 void RequestAppender::on_appended(std::span<const std::uint64_t> tags,
                                   const Result<AppendAck>& first) {
   const MutexLock lock(mutex_);
-  open_ -= tags.size();
+  release(std::reduce(tags.begin(), tags.end()));
   if (first) {
     outcome_.appended += tags.size();
     const auto before = std::ranges::find_if(outcome_.positions, [&](const Position& known) {
@@ -93,7 +117,7 @@ void RequestAppender::on_appended(std::span<const std::uint64_t> tags,
     outcome_.error = first.error();
   }
   // Under the lock: the run may be destroyed as soon as the last outcome is seen.
-  if (open_ == 0) changed_.notify_all();
+  if (open_bytes_ == 0) changed_.notify_all();
 }
 
 Reply failed_append(const Error& error, std::uint64_t appended) {

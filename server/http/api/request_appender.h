@@ -14,6 +14,7 @@
 
 #include "net/client/admin/admin_client.h"
 #include "net/client/client.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
@@ -47,14 +48,16 @@ class RequestAppender final : public AppendListener {
     std::optional<Error> error;
   };
 
-  // `client` must outlive this object.
-  explicit RequestAppender(Client& client) : client_(client) {}
+  // `client` must outlive this object. The records in its buffer are charged to `account` in
+  // `buffer`, a pool with the size of that buffer.
+  RequestAppender(Client& client, const net::Budget& buffer, const std::string& account);
   ~RequestAppender() override { static_cast<void>(wait()); }
   RequestAppender(const RequestAppender&) = delete;
   RequestAppender& operator=(const RequestAppender&) = delete;
 
-  // Starts to append a record. Blocks while the client's buffer is full, at most for kBufferWait
-  // per call; if it is still full then, the record is dropped with kOverloaded.
+  // Starts to append a record. Blocks while the account's share of the client's buffer is full, at
+  // most for kBufferWait per call; if it is still full then, the record is dropped with
+  // kOverloaded.
   //
   // Errors are reported only by wait(). A failure does not stop later calls from appending, so the
   // appended records need not be a prefix of those that were added.
@@ -63,7 +66,7 @@ class RequestAppender final : public AppendListener {
   [[nodiscard]] Outcome wait() EXCLUDES(mutex_);
 
   // Called by the client with the outcome of tags.size() records of one batch. A tag is a number
-  // that the caller attaches to a record; add() always passes 0, so only the count matters. `first`
+  // that the caller attaches to a record; add() passes its size in the buffer. `first`
   // is the acknowledgement of the first record, which the others follow at consecutive offsets, or
   // an error that applies to all of them.
   void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override
@@ -71,11 +74,20 @@ class RequestAppender final : public AppendListener {
 
  private:
   static constexpr std::chrono::seconds kBufferWait{10};
+  // The grant grows by at least this much, so that small records rarely take the pool's lock.
+  static constexpr std::size_t kGrantStepBytes = std::size_t{16} << 10;
+
+  // Passes a record to the client if the share has space for its `bytes`.
+  [[nodiscard]] Result<void> try_add(std::string_view stream, const BorrowedRecord& record,
+                                     std::size_t bytes) EXCLUDES(mutex_);
+  void release(std::size_t bytes) REQUIRES(mutex_);
 
   Client& client_;
   Mutex mutex_;
   ConditionVariable changed_;
-  std::uint64_t open_ GUARDED_BY(mutex_) = 0;
+  // The size of the records that have no outcome yet, and the grant that covers it.
+  std::size_t open_bytes_ GUARDED_BY(mutex_) = 0;
+  net::Grant grant_ GUARDED_BY(mutex_);
   Outcome outcome_ GUARDED_BY(mutex_);
 };
 

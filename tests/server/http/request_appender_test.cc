@@ -1,0 +1,44 @@
+#include "server/http/api/request_appender.h"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstddef>
+#include <thread>
+
+#include "net/client/asio_client.h"
+#include "net/client/client.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+
+namespace lignum::server::http {
+namespace {
+
+TEST(RequestAppenderTest, StuckRecordsOfOneUserLeaveSpaceForOthers) {
+  // No node listens there, so the records stay in the buffer until the client is canceled.
+  ClientOptions options{.endpoints = {"127.0.0.1:1"}, .connect_later = true};
+  options.buffer_bytes_max = std::size_t{1} << 20;
+  net::AsioClient client(options, "");
+  ASSERT_TRUE(client.start());
+  const net::Budget buffer({.name = "append buffer", .units = options.buffer_bytes_max});
+  Record record;
+  record.value.resize(10'000);
+  RequestAppender eve(client, buffer, "eve");
+  std::thread flood([&] {
+    for (int i = 0; i < 200; ++i) eve.add("stuck", record);
+  });
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
+  while (buffer.usage().refusals == 0 && std::chrono::steady_clock::now() < deadline)
+    std::this_thread::yield();
+  RequestAppender ada(client, buffer, "ada");
+  ada.add("app", record);
+  EXPECT_EQ(buffer.usage(2).largest.size(), 2U);
+  client.cancel();
+  flood.join();
+  EXPECT_NE(ada.wait().error.value().code(), Errc::kOverloaded);
+  EXPECT_EQ(eve.wait().appended, 0U);
+  EXPECT_EQ(buffer.usage().held, 0U);
+}
+
+}  // namespace
+}  // namespace lignum::server::http
