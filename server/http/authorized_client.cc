@@ -195,13 +195,19 @@ Result<AppendAck> AuthorizedClient::append_expecting(std::string_view stream, Sh
 
 Result<std::vector<StreamDescription>> AuthorizedClient::visible_streams() {
   listing_.clear();
-  return list_admitted([this](const StreamDescription& stream) {
+  std::size_t listed = 0;
+  // The slot is kept while the next page is requested, because the pages are decoded on the
+  // client's thread, which all users share. Only the first page can wait for the metadata group.
+  auto streams = list_admitted([&](const StreamDescription& stream) -> Result<void> {
+    TRY(watchdog_.pace_listing(++listed));
     // Callers filter the list into a second one, and copy the names.
     std::size_t bytes = 4 * sizeof stream + 3 * stream.name.size() +
                         stream.shards.capacity() * sizeof(StreamDescription::Shard);
     for (const auto& [name, value] : stream.config) bytes += 128 + name.size() + value.size();
     return listing_.add(bytes);
   });
+  watchdog_.release_slot();
+  return streams;
 }
 
 Result<std::vector<StreamDescription>> AuthorizedClient::list_streams() {

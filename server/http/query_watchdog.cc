@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <future>
 #include <memory>
 #include <optional>
@@ -43,6 +44,14 @@ const Result<void>& QueryWatchdog::poll() {
   if (now < poll_at_) return guard_.status();
   poll_at_ = now + kQueryPollEvery;
   return guard_.poll();
+}
+
+Result<void> QueryWatchdog::pace_listing(std::size_t streams) {
+  // This many take a few milliseconds.
+  constexpr std::size_t kStreamsPerCheck = 256;
+  if (streams % kStreamsPerCheck != 0) return {};
+  TRY(check_wanted());
+  return slot_ ? Result<void>() : wait_for_slot();
 }
 
 Duration QueryWatchdog::charge() {

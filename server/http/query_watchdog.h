@@ -19,6 +19,7 @@
 // HTTP request and its connection.
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -52,6 +53,9 @@ class QueryWatchdog {
   // Like status(), but first checks the clock and the connection if a check is due. Blocks while
   // the user is above its --search-cpu quota, or while waiting for a slot.
   [[nodiscard]] const Result<void>& poll();
+  // Call this for each stream of a listing, with the number of streams so far. A long listing waits
+  // for a slot, which the caller must release, and fails like poll().
+  [[nodiscard]] Result<void> pace_listing(std::size_t streams);
   // Releases the search pool slot. Call it before anything that may block; a later check acquires a
   // new one if matching continues. Returns false if the handler held none.
   bool release_slot();

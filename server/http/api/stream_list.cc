@@ -126,7 +126,9 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
   page = page.first(std::min<std::size_t>(listing.limit.value_or(page.size()), page.size()));
   if (listing.counters && !listing.by_size) backend.client.measure_streams(page);
   body += R"("streams":[)";
+  std::size_t listed = 0;
   for (const StreamDescription& stream : page) {
+    TRY(backend.client.watchdog().pace_listing(++listed));
     if (!body.ends_with('[')) body += ',';
     if (listing.names) {
       body += boost::json::serialize(boost::json::string(stream.name));
@@ -137,6 +139,7 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
     }
     TRY(backend.memory.scratch(2 * body.size()));
   }
+  backend.client.watchdog().release_slot();
   body += "]}\n";
   return Reply{.body = std::move(body)};
 }

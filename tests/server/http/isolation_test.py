@@ -172,6 +172,24 @@ class FewConnections(IsolationCase):
         self.assert_serves_others()
 
 
+class Listings(IsolationCase):
+    @classmethod
+    def flags(cls):
+        return ["--streams-shards", "1"]
+
+    def test_long_listings_wait_for_search_slots(self):
+        creations = [self.connect(head("PUT", f"/v1/streams/s{n}", self.admin, Content_Length=0)) for n in range(500)]
+        self.assertLessEqual({status_of(each) for each in creations}, {200, 201})
+
+        def some_have_waited():
+            listings = [self.connect(head("GET", "/v1/streams", self.admin)) for _ in range(100)]
+            self.assertEqual({status_of(each) for each in listings}, {200})
+            for each in listings:
+                each.close()
+            return self.pool("searches")["waits"] > 0
+        wait_until(some_have_waited, "a listing to wait for a slot")
+
+
 class WithoutUsers(IsolationCase):
     has_users = False
 
