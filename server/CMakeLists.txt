@@ -137,6 +137,7 @@ lignum_library(lignum_service
     service/bulk.cc
     service/call.cc
     service/catch_up_monitor.cc
+    service/removal_monitor.cc
     service/cluster.cc
     service/consumers.cc
     service/cursor_commit.cc

@@ -65,6 +65,7 @@
 #include "server/service/catch_up_monitor.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_handlers.h"
+#include "server/service/removal_monitor.h"
 #include "server/service/request_handlers.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
@@ -177,6 +178,7 @@ class App::Impl {
   BootReport report_;
   std::unique_ptr<ServiceContext> services_;
   std::unique_ptr<CatchUpMonitor> catch_up_;
+  std::unique_ptr<RemovalMonitor> removal_;
   std::unique_ptr<FrontEnds> front_ends_;
   std::unique_ptr<net::RpcServer> server_;
   std::unique_ptr<syslog::SyslogService> syslog_;
@@ -224,6 +226,7 @@ void App::Impl::watch_directory() {
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
     if (syslog_) syslog_->on_tick();
+    if (const auto needed = removal_->on_tick(); !needed) end(needed.error());
     watch_catch_up();
     if (http_) http_->on_tick();
     if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);
@@ -274,7 +277,9 @@ void App::Impl::watch_catch_up() {
     if (std::exchange(catch_up_ticks_, 0) < kTicksToReport) return;
     logging_.write(Severity::kInfo, "this node has caught up with the cluster");
   } else if (++catch_up_ticks_ % kTicksPerReport == kTicksToReport) {
-    logging_.write(Severity::kInfo, "not ready yet: " + pending);
+    logging_.write(
+        Severity::kInfo,
+        "not ready yet: " + (removal_->pending().empty() ? pending : removal_->pending()));
   }
 }
 
@@ -309,6 +314,7 @@ Result<void> App::Impl::start(const std::function<bool()>& stopping) {
   TRY(open_groups(joined));
   if (!listening_) TRY(server_->start());
   links_->announce();
+  removal_ = std::make_unique<RemovalMonitor>(*services_);
   catch_up_ = std::make_unique<CatchUpMonitor>(*services_, peer_addresses(settings_.options));
   catch_up_->on_tick();
   TRY(open_syslog());

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -44,12 +43,9 @@ net::KnownAddress address_of_route(const net::NodeRoute& route) {
   return {.node = route.replica.node, .address = route.address, .start = route.start};
 }
 
-// Node IDs are assigned in ascending order. An ID above those of all members may belong to a node
-// that the local metadata does not list yet, but a lower one was removed or replaced.
-bool is_former_member(NodeId node, const std::vector<net::NodeRoute>& members) {
-  if (members.empty() || members.back().replica.node < node) return false;
-  return std::ranges::none_of(
-      members, [node](const net::NodeRoute& member) { return member.replica.node == node; });
+bool is_former_member(NodeId node, GroupHost& host) {
+  const auto table = host.router().table();
+  return table != nullptr && table->is_former_member(node);
 }
 
 }  // namespace
@@ -110,6 +106,11 @@ PeerTransport::PeerTransport(const Deps& deps)
   };
   inbound_->greeted = [this](const net::NodeRoute& node) {
     if (node.replica.node == self_.replica.node) return;
+    // It is not refused, because a group may still need its vote. See RemovalMonitor.
+    if (is_former_member(node.replica.node, host_)) {
+      inbound_->report(fmt::format("node {} at {} was removed from the cluster, but is running",
+                                   node.replica.node.value(), node.address));
+    }
     {
       // The node may have restarted and lost its address table.
       const MutexLock lock(mutex_);
@@ -163,7 +164,7 @@ void PeerTransport::review_token() {
   report_(
       "most nodes of the cluster have a different token, so this node no longer accepts its own. "
       "If the token was rotated, copy the file 'token' from one of them to this data directory, "
-      "and restart this node");
+      "and restart this node, unless it was removed from the cluster");
 }
 
 Result<std::shared_ptr<const net::TlsClient>> PeerTransport::protection(const DialedNode& to) {
@@ -205,7 +206,7 @@ void PeerTransport::learn(const net::KnownAddress& reported) {
   // The address of a former member is stored too. Otherwise the hashes of the tables would differ,
   // and every gossip message would contain all addresses.
   if (!address_table_.learn(reported)) return;
-  if (!is_former_member(reported.node, members_of(host_))) peers_.greet(reported.node);
+  if (!is_former_member(reported.node, host_)) peers_.greet(reported.node);
 }
 
 net::PeerMessage PeerTransport::gossip(NodeId to) {

@@ -146,6 +146,29 @@ class Membership(ClusterCase):
         self.kill(2)
         self.assertEqual(self.logctl("read", "app", "-o", "cat"), "one\ntwo\n")
 
+    def test_a_removed_node_votes_while_it_is_needed_and_then_exits(self):
+        self.start(1)
+        self.grow(2, 3)
+        self.kill(3)
+        wait_for(lambda: subprocess.run(self.command("nodes", "rm", 3, "--yes"), capture_output=True,
+                                        timeout=60, check=False).returncode == 0)
+        shutil.copytree(self.directory / "data3", self.directory / "unaware")
+        self.kill(2)
+        self.start(3)
+        removed = self.nodes.pop(3)
+        self.logctl("append", "app", "--create", "--timeout", "60s", text="one\n")
+        self.start(2)
+        self.assertIsNone(removed.poll(), self.text("log3"))
+        self.grow(4)
+        self.assertEqual(removed.wait(60), 7)
+
+        # This copy has not applied its removal, and no longer receives the log.
+        shutil.rmtree(self.directory / "data3")
+        (self.directory / "unaware").rename(self.directory / "data3")
+        self.start(3)
+        self.assertEqual(self.nodes[3].wait(60), 7)
+        self.assertIn("node 3 was removed from the cluster. To add", self.text("log3"))
+
     def test_a_drain_names_the_node_that_it_waits_for(self):
         self.start(1)
         # Node 4 joins after the first three have become voters, so the replicas must move to it.

@@ -704,18 +704,11 @@ std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
 
 void MetaGroup::report_unavailable(const Now& now) {
   constexpr Duration kLeaderless = 10 * kSecond;
-  const ClusterMap& map = state_->map();
-  const ReplicaId self = replica_.core().self();
-  // A node that joins finds its id unassigned until it has applied its own entry.
-  const bool removed =
-      self.node < map.next_node() && !map.nodes().empty() &&
-      std::ranges::none_of(
-          map.nodes(),
-          [&self](const net::NodeRoute& node) { return node.replica.node == self.node; });
+  const bool removed = state_->table()->is_former_member(replica_.core().self().node);
   if (removed && !std::exchange(reported_removed_, true)) {
     env_.report(Severity::kWarn,
-                "this node was removed from the cluster; stop it, or start it with an empty data "
-                "directory and --peers or --join");
+                "this node was removed from the cluster; it keeps running while a group may need "
+                "its vote, and then exits");
   }
   if (replica_.core().leader() || replica_.halted()) {
     leaderless_since_.reset();

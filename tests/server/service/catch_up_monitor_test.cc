@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,6 +14,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/types.h"
+#include "server/service/removal_monitor.h"
 
 namespace lignum::server {
 namespace {
@@ -117,6 +119,39 @@ TEST_F(CatchUp, FormationNeedsAnAnswerFromEveryFounderAndThreeVoters) {
   EXPECT_EQ(pending_formation(table_, reports_), "the new cluster is adding the voters of group 1");
   reports_.pop_back();
   EXPECT_EQ(pending_formation(table_, reports_), "the new cluster is waiting for n5:1");
+}
+
+using Removal = CatchUp;
+
+TEST_F(Removal, IsProvedOnlyByANodeThatHasSeenTheJoin) {
+  table_ = net::RoutingTable(Epoch(7), {}, {});
+  configure({1, 2, 4}, {1, 2, 4});
+  table_.set_next_node(NodeId(5));
+  wire::ClusterReply members;
+  members.set_epoch(8);
+  members.add_nodes()->set_node(1);
+  EXPECT_FALSE(proves_removal(members, table_, NodeId(1)));
+  EXPECT_TRUE(proves_removal(members, table_, NodeId(3)));
+  EXPECT_TRUE(proves_removal(members, table_, NodeId(4)));
+  EXPECT_FALSE(proves_removal(members, table_, NodeId(5)));
+  members.set_epoch(6);
+  EXPECT_FALSE(proves_removal(members, table_, NodeId(4)));
+}
+
+TEST_F(Removal, NodeIsNeededUntilAllVotersAgreeThatItIsNot) {
+  const auto needed_after = [this](const auto& change) {
+    configure({1, 2, 4}, {1, 2, 4});
+    change();
+    return group_that_may_need(NodeId(3), table_, reports_);
+  };
+  EXPECT_EQ(needed_after([] {}), std::nullopt);
+  EXPECT_EQ(needed_after([&] { configure({1, 2, 3}, {1, 2, 3}); }), GroupId(0));
+  EXPECT_EQ(needed_after([&] { reports_.clear(); }), GroupId(0));
+  EXPECT_EQ(needed_after([&] { reports_.pop_back(); }), GroupId(0));
+  EXPECT_EQ(needed_after([&] { data_group_of(0).set_role("follower"); }), GroupId(1));
+  EXPECT_EQ(needed_after([&] { data_group_of(0).add_learners(3); }), GroupId(1));
+  EXPECT_EQ(needed_after([&] { data_group_of(1).set_voters(2, 3); }), GroupId(1));
+  EXPECT_EQ(needed_after([&] { data_group_of(2).set_reconfiguring(true); }), GroupId(1));
 }
 
 }  // namespace
