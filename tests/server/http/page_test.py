@@ -461,6 +461,12 @@ def check_queries(page):
     page.expect_texts("#saved li", [])
     page.click("#recent li:nth-child(2) button")
     page.expect_filter("status=500")
+    page.expect_records(120)
+    page.expect("JSON.stringify(localStorage).includes('status%3D500')", False)
+    page.expect("JSON.stringify(sessionStorage).includes('status%3D500')", True)
+    page.click("#queries-button")
+    page.click("#recent-clear")
+    page.expect_texts("#recent li", [])
 
 
 def check_phone(page):
@@ -690,7 +696,7 @@ def run_checks(page, names):
             page.expect("spy.errors", [])
         except (Finding, RuntimeError) as finding:
             findings.append(f"{name}: {finding}")
-        page.run("localStorage.clear()")
+        page.run("localStorage.clear(); sessionStorage.removeItem('recent')")
     return findings
 
 

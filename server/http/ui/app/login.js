@@ -6,7 +6,7 @@ import {
 import {cluster} from '../lib/cluster.js';
 import {$, make, makeMenu, showToast, updateChildren} from '../lib/dom.js';
 import {basicAuthorization, logIn, me} from '../lib/session.js';
-import {tabSetting} from '../lib/storage.js';
+import {forgetRecentQueries, tabSetting} from '../lib/storage.js';
 import {fullTime} from '../lib/time.js';
 
 // A new tab obtains the key from the open ones.
@@ -15,6 +15,7 @@ tabs.onmessage = ({data}) => {
   if (data === 'ask') {
     if (authorization) tabs.postMessage(authorization);
   } else if (data === 'forget') {
+    forgetRecentQueries();
     setAuthorization(null);
     location.reload();
   } else if ($('login').open && !$('login-name').value) {
@@ -133,6 +134,7 @@ async function logOut() {
     if (error.status !== 401) return showToast(`Not logged out: ${errorMessageOf(error)}`);
   }
   tabs.postMessage('forget');
+  forgetRecentQueries();
   setAuthorization(null);
   location.reload();
 }

@@ -10,10 +10,10 @@ export function localSetting(name, value) {
   }
 }
 
-// Loads a list from localStorage and drops invalid items.
-export function loadList(name, isValid = item => typeof item === 'string') {
+// Loads a list from localStorage, or with another `setting`, and drops invalid items.
+export function loadList(name, isValid = item => typeof item === 'string', setting = localSetting) {
   try {
-    return JSON.parse(localSetting(name)).filter(isValid);
+    return JSON.parse(setting(name)).filter(isValid);
   } catch {
     return [];
   }
@@ -27,5 +27,16 @@ export function tabSetting(name, value) {
     return sessionStorage.getItem(name);
   } catch {
     return null;
+  }
+}
+
+// Removes the recent queries of all users from 'sessionStorage' or 'localStorage'.
+export function forgetRecentQueries(storage = 'sessionStorage') {
+  try {
+    for (const name of Object.keys(window[storage])) {
+      if (/^recent( |$)/.test(name)) window[storage].removeItem(name);
+    }
+  } catch {
+    // A browser that blocks the storage has none.
   }
 }

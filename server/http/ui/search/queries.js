@@ -2,7 +2,7 @@
 
 import {$, iconButton, make, makeMenu, showToast} from '../lib/dom.js';
 import {me} from '../lib/session.js';
-import {loadList, localSetting} from '../lib/storage.js';
+import {forgetRecentQueries, loadList, localSetting, tabSetting} from '../lib/storage.js';
 import {addressOf, go, kSpan, showAddress, state} from './state.js';
 
 const kRecentMax = 15; // queries; older ones are dropped
@@ -11,8 +11,13 @@ const kSavedMax = 100; // queries; saving more fails
 // A query is {address, name}. Queries are stored per user and reloaded on each use, because another
 // tab may have changed them.
 const queriesKey = kind => (me.user ? `${kind} ${me.user}` : kind);
-const queriesOf = kind => loadList(queriesKey(kind), item => /^#/.test(item?.address));
-const storeQueries = (kind, queries) => localSetting(queriesKey(kind), JSON.stringify(queries));
+// Recent queries end with the tab, because the search for a leaked secret contains that secret.
+const settingOf = kind => (kind === 'recent' ? tabSetting : localSetting);
+const queriesOf = kind =>
+  loadList(queriesKey(kind), item => /^#/.test(item?.address), settingOf(kind));
+const storeQueries = (kind, queries) => settingOf(kind)(queriesKey(kind), JSON.stringify(queries));
+// Version 1.0 kept them there.
+forgetRecentQueries('localStorage');
 
 // Called when the server has accepted the filter.
 export function recordRecentQuery() {
@@ -60,9 +65,14 @@ function showQueries() {
     $(kind).replaceChildren(...queriesOf(kind).map(query => queryLine(kind, query)));
   }
   $('recent-none').hidden = $('recent').children.length > 0;
+  $('recent-clear').hidden = !$('recent-none').hidden;
 }
 
 makeMenu($('queries'), $('queries-button'), showQueries);
+$('recent-clear').addEventListener('click', () => {
+  forgetRecentQueries();
+  showQueries();
+});
 $('save-form').addEventListener('submit', event => {
   event.preventDefault();
   const name = $('save-name').value.trim() || state.query || state.streams;
