@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <optional>
 #include <set>
 #include <span>
@@ -440,6 +441,26 @@ std::optional<MonotonicTime> Coordinator::on_timer(const Now& now) {
   return due_at_;
 }
 
+namespace {
+
+std::set<StreamId> streams_to_forget(const StoredConsumers& stored,
+                                     const std::function<bool(StreamId)>& is_deleted) {
+  std::set<StreamId> deleted;
+  std::optional<StreamId> last;
+  std::size_t streams = 0;
+  for (const auto& [shard, committed] : stored.offsets) {
+    if (std::exchange(last, shard.stream) == shard.stream) continue;
+    ++streams;
+    if (is_deleted(shard.stream)) deleted.insert(shard.stream);
+  }
+  // Without offsets, the consumer group would vanish, and `logctl tail --group` would take its next
+  // run for its first and skip records of a recreated stream. No listing shows the kept offsets.
+  if (last && deleted.size() == streams && stored.members.empty()) deleted.erase(*last);
+  return deleted;
+}
+
+}  // namespace
+
 bool Coordinator::cleanup() {
   if (state_.consumers().groups().empty()) return true;
   const std::optional<WallTime> with_offsets = hooks_.appended_before(kOffsetRetentionMs);
@@ -454,12 +475,7 @@ bool Coordinator::cleanup() {
       idle.emplace_back(key, *idle_since);
       continue;
     }
-    std::set<StreamId> deleted;
-    std::optional<StreamId> last;
-    for (const auto& [shard, committed] : stored.offsets) {
-      const bool first = std::exchange(last, shard.stream) != shard.stream;
-      if (first && hooks_.is_deleted(shard.stream)) deleted.insert(shard.stream);
-    }
+    const std::set<StreamId> deleted = streams_to_forget(stored, hooks_.is_deleted);
     if (!deleted.empty()) commands.emplace_back(key.home, encode_forget_streams(key, deleted));
   }
   for (const auto& [key, idle_since] : idle) expire(key, idle_since);

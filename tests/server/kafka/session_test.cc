@@ -271,6 +271,17 @@ TEST_F(KafkaSessions, OffsetsExpireAfterSevenIdleDays) {
   EXPECT_THAT(*audited, ::testing::ElementsAre("expire consumer group"));
 }
 
+TEST_F(KafkaSessions, GroupWithoutMembersOutlivesItsLastTopicUntilItExpires) {
+  ASSERT_EQ(first_of(client->call(commit_of(4))).error, Code::kNone);
+  ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
+  ASSERT_EQ(client->call(creation_of(kTopic, 2)).topics.at(0).error, Code::kNone);
+  pass_hours(2);
+  EXPECT_EQ(committed(), -1);
+  EXPECT_EQ(client->call(ListGroups{}).groups.size(), 1U);
+  pass_hours(7 * 24);
+  EXPECT_EQ(client->call(ListGroups{}).groups.size(), 0U);
+}
+
 TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
   const IncrementalAlterConfigs two_days{
       .resources = {{.type = kTopicResource,
