@@ -433,10 +433,15 @@ std::string describe_rule_change(const schema::AlertRule& rule, const schema::Al
     const std::string value = setting_text(&setting.value());
     const std::string was = setting_text(old.if_contains(setting.key()));
     if (value == was) continue;
+    // Free text often repeats what the query searches for.
+    if (setting.key() == "labels" || setting.key() == "annotations") {
+      changes.push_back("new " + std::string(setting.key()));
+      continue;
+    }
     changes.push_back(fmt::format("{}={}{}", std::string(setting.key()), value,
                                   before != nullptr ? fmt::format(" (was {})", was) : ""));
   }
-  // Long labels must not push other changes out of the event.
+  // Long lists must not push other changes out of the event.
   std::ranges::sort(changes, {},
                     [](const std::string& change) { return std::pair(change.size(), change); });
   return fmt::to_string(fmt::join(changes, ", "));

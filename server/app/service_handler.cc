@@ -304,6 +304,12 @@ bool is_refusal(const wire::Response& response) {
          (code == Errc::kPermissionDenied || code == Errc::kUnauthenticated);
 }
 
+std::string logged_reason(const wire::Response& response, bool has_query) {
+  const auto error = net::failure_of(response);
+  return error && has_query && !is_refusal(response) ? withheld_reason(error->code())
+                                                     : response.failure().message();
+}
+
 Caller caller_of(const net::RequestContext& context, std::string acts_for) {
   return {.address = context.peer,
           .name = context.client,
@@ -390,6 +396,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
   if (request.has_users()) respond = sso_.warn_if_forbidden(call, std::move(respond));
   if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
+                   has_query = request.has_alerts(),
                    respond = std::move(respond)](ServiceReply result) mutable {
     if (append_from != MonotonicTime()) {
       latencies_.append.add(to_micros(context_.router.now().monotonic - append_from));
@@ -404,7 +411,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
       log_.note(caller, {.action = audited.action,
                          .name = audited.name,
                          .detail = audited.detail,
-                         .failure = result.response.failure().message(),
+                         .failure = logged_reason(result.response, has_query),
                          .refused = refused,
                          .frequent = audited.frequent || failed});
     }

@@ -141,6 +141,13 @@ void set_origin(const Router& router, const Caller& caller, wire::Request& reque
   *request.mutable_origin() = origin_of_caller(*users, caller);
 }
 
+std::string withheld_reason(Errc code) {
+  return fmt::format("{}: {}", errc_name(code),
+                     code == Errc::kInvalidArgument
+                         ? "the query or a setting is invalid, or exceeds a limit"
+                         : "only the client was told the reason, which can quote a query");
+}
+
 AuditLog::AuditLog(const Router& router, Options options)
     : router_(router),
       options_(std::move(options)),
@@ -231,12 +238,14 @@ Respond AuditLog::track_change(Call& call, const AuditedChange& change, Respond 
     const auto& login = call.request.users().log_in();
     call.audit->account = fmt::format("{} {}", login.provider(), login.subject());
   }
-  return [this, ticket = call.audit, respond = std::move(respond)](ServiceReply reply) mutable {
-    finish_change(*ticket, std::move(reply), std::move(respond));
+  return [this, ticket = call.audit, withholds_reason = call.request.has_alerts(),
+          respond = std::move(respond)](ServiceReply reply) mutable {
+    finish_change(*ticket, withholds_reason, std::move(reply), std::move(respond));
   };
 }
 
-void AuditLog::finish_change(const AuditTicket& ticket, ServiceReply reply, Respond respond) {
+void AuditLog::finish_change(const AuditTicket& ticket, bool withholds_reason, ServiceReply reply,
+                             Respond respond) {
   const TicketState state = ticket.state;
   if (state == TicketState::kHandedOver || !is_active()) return respond(std::move(reply));
   if (state == TicketState::kInCommand && !reply.response.create_stream().existed()) {
@@ -248,10 +257,14 @@ void AuditLog::finish_change(const AuditTicket& ticket, ServiceReply reply, Resp
     const bool is_final = !error->may_retry() && !net::may_have_been_applied(*error) &&
                           error->code() != Errc::kPermissionDenied &&
                           error->code() != Errc::kUnauthenticated;
-    if (is_final || state == TicketState::kStarted) note_failure(ticket, error->describe());
+    const std::string reason =
+        withholds_reason ? withheld_reason(error->code()) : error->describe();
+    if (is_final || state == TicketState::kStarted) note_failure(ticket, reason);
     return respond(std::move(reply));
   }
-  if (state != TicketState::kOpen || reply.response.create_stream().existed()) {
+  // An erasure may have to be proven, and "started" without a best-effort "failed" is no proof.
+  const bool ends_erasure = state == TicketState::kStarted && reply.response.has_erase();
+  if ((state != TicketState::kOpen && !ends_erasure) || reply.response.create_stream().existed()) {
     return respond(std::move(reply));
   }
   // The steps of a shard move must not wait for the metadata group.
@@ -260,6 +273,11 @@ void AuditLog::finish_change(const AuditTicket& ticket, ServiceReply reply, Resp
     return respond(std::move(reply));
   }
   schema::AuditEvent event = ticket.event;
+  if (ends_erasure) {
+    event.set_time_us(to_micros(router_.now().wall));
+    // This suffices to find the first event, and spares the user's quota.
+    event.set_detail(cut_text(event.detail(), kAuditWordBytesMax));
+  }
   // The change has been made.
   event.set_never_refused(true);
   commit(

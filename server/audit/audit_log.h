@@ -27,6 +27,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
+#include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -57,6 +58,10 @@ struct AuditedChange {
 // Names `caller` as the origin of a request that the node's internal client sends on its behalf.
 // Does nothing for appends and reads.
 void set_origin(const Router& router, const Caller& caller, wire::Request& request);
+
+// Returns what the audit log and the access log record for a failed change of an alert, a metric or
+// a receiver. The error's own message can quote the query, which may be the search for a secret.
+[[nodiscard]] std::string withheld_reason(Errc code);
 
 // Owned by the ServiceContext, and must outlive all requests. Thread-safe; no method blocks.
 // Callbacks run on any thread.
@@ -157,7 +162,8 @@ class AuditLog {
   void charge(RateLimits::Flow flow, const std::string& account, const schema::AuditEvent& event)
       EXCLUDES(mutex_);
   void commit_and_proceed(Call call, Respond respond, std::function<void(Call, Respond)> proceed);
-  void finish_change(const AuditTicket& ticket, ServiceReply reply, Respond respond);
+  void finish_change(const AuditTicket& ticket, bool withholds_reason, ServiceReply reply,
+                     Respond respond);
   // Has the leader commit one event. If that fails, an event that is never refused is queued, and
   // `reply` gets no error.
   void commit(schema::AuditEvent event, Duration limit, Reply<Done> reply) EXCLUDES(mutex_);

@@ -120,6 +120,7 @@ class Coverage(audit_test.Case):
         run("change_stream", "change stream", "app", "streams set app --retention 1h")
         run("trim", "trim shard", "app/0", "streams trim app/0 --before 1 -y", "started")
         run("erase", "erase records", "app/0", "erase app --query hunter2 -y", "started")
+        self.expect("erase", who, "native", "erase records", "app/0")
         run("consumers.set_offsets", "seek consumer group", "billing", "consumers seek billing app --from end", "started")
         run("consumers.forget", "delete consumer group", "billing", "consumers delete billing -y", "started")
         run("set_log_level", "set log level", "error", "nodes log-level error", "started")
@@ -282,9 +283,10 @@ class Coverage(audit_test.Case):
         for who in "__token", "ada":
             self.change_nodes(who)
 
-        # The name of a join is an address, and the steps of a shard move are recorded best effort.
+        # The name of a join is an address, and purges and the steps of a shard move are recorded best effort.
         found = [(*event[:3], "" if event[2] == "join node" else event[3] or "", event[4])
-                 for event in self.changes(self.node) if not (event[0] == "__node" and event[2].endswith("section"))]
+                 for event in self.changes(self.node)
+                 if not (event[0] == "__node" and event[2].endswith(("section", "purge records")))]
         self.assertEqual(found, self.wanted)
         self.assertLessEqual({"retention=1h (was 7d)", "records=1, offset 2", "app/0 to offset 3",
                               "records before offset 1",

@@ -128,6 +128,19 @@ class Events(Case):
         self.assertEqual(("via" in direct, "via" in relayed), (False, True))
         self.assertEqual([event["user"] for event in self.events(first, 'action="join node"')], ["__token"])
 
+    def test_no_log_quotes_the_text_of_a_rule(self):
+        node = self.start()
+        ada = node.add_user("ada", "--admin")
+        node.logctl("streams", "create", "app")
+        self.assertIn("hunter2", node.run("alerts", "add", "native", "app", '"hunter2').stderr)
+        for name, status, members in [("http", 400, {"query": '"hunter2'}),
+                                      ("valid", 201, {"query": "hunter2", "annotations": {"summary": "hunter2 seen"}})]:
+            body = json.dumps({"name": name, "streams": ["app"], **members})
+            self.assertEqual(self.http(node, ada, "POST", "/v1/alerts", body)[0], status)
+        wait_for(lambda: len(self.events(node, 'action:alert')) == 3)
+        self.assertIn("is invalid", self.events(node, "name=native")[0]["detail"])
+        self.assertNotIn("hunter2", str(self.events(node)) + node.log())
+
     def test_repeated_rules_cannot_hide_a_permission(self):
         node = self.start()
         ada = node.add_user("ada", "--admin")

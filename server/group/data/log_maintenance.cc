@@ -1,15 +1,19 @@
 #include "server/group/data/log_maintenance.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -20,6 +24,7 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/log.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -29,7 +34,10 @@ void LogMaintenance::on_restored() {
 
 void LogMaintenance::on_command(ShardKey key) {
   const Shard* const shard = deps_.state.find(key);
-  if (shard == nullptr) return;
+  if (shard == nullptr) {
+    erased_.erase(key);
+    return;
+  }
   if (shard->compaction) {
     deps_.replica.log().set_compacted(key);
     deps_.replica.log().set_compacted(net::compacted_log_of(key));
@@ -39,6 +47,9 @@ void LogMaintenance::on_command(ShardKey key) {
   }
   if (shard->erased.empty()) return;
   deps_.replica.log().set_erased(key, shard->erased);
+  if (std::exchange(erased_[key], shard->erased) != shard->erased) {
+    unaudited_.insert(net::shard_of(key));
+  }
   begin_purge();
 }
 
@@ -75,6 +86,7 @@ void LogMaintenance::on_tick(const Now& now) {
     begin_purge();
   }
   if (purging_) continue_purge(now.monotonic);
+  audit_purge(now.monotonic);
   reclaim_space(now.monotonic);
   if (std::exchange(unpublished_, false)) publish();
   run_next();
@@ -146,6 +158,30 @@ void LogMaintenance::continue_purge(MonotonicTime now) {
   purging_ = backlog.segments > 0;
   if (backlog.in_active) deps_.replica.seal_segment();
   hurry(backlog.snapshot_file, now);
+}
+
+void LogMaintenance::audit_purge(MonotonicTime now) {
+  // Without the pause, a user's erasures could use up the node's budget of events, and so displace
+  // the report of an eviction.
+  if (purging_ || unaudited_.empty() || now < next_audit_) return;
+  const auto table = deps_.router.table();
+  if (!table) return;
+  next_audit_ = now + kReportInterval;
+  std::vector<std::string> shards;
+  for (const ShardKey key : std::exchange(unaudited_, {})) {
+    const net::StreamRoute* const stream = table->find(key.stream);
+    const std::string name =
+        stream != nullptr ? stream->name : fmt::format("stream {}", key.stream.value());
+    shards.push_back(fmt::format("{}/{}", name, key.shard.value()));
+  }
+  // A replica that lags does not know of later erasures, so the event says how far it has come.
+  deps_.router.audit(
+      {.action = "purge records",
+       .name = fmt::format("group {}", deps_.replica.group().value()),
+       .detail =
+           fmt::format("node {} has removed from its disk the records erased until {} in {}",
+                       deps_.replica.core().self().node.value(),
+                       rfc3339(deps_.replica.closed_time(), Zone::kUtc), fmt::join(shards, ", "))});
 }
 
 void LogMaintenance::hurry(Index snapshot_file, MonotonicTime now) {

@@ -202,6 +202,25 @@ class EraseTest : public ::testing::Test {
   std::uint64_t stream = 0;
 };
 
+TEST_F(EraseTest, FollowerAuditsEachPurgeOnceAndOnlyAfterTheBytesAreGone) {
+  serve();
+  append(3, "secret");
+  const std::size_t node = follower();
+  std::vector<std::string> events;
+  cluster.node(node).host().router().set_auditor([&](const auto& event) {
+    events.push_back(event.action + ": " + event.detail);
+    EXPECT_THAT(files_with(node, fmt::format("secret{}", events.size())), IsEmpty());
+  });
+  erase(1);
+  advance(kPurge);
+  trim(1);
+  advance(kMinute);
+  EXPECT_THAT(events, ElementsAre(::testing::MatchesRegex("purge records: node .* in app/0")));
+  erase(2);
+  advance(kPurge);
+  EXPECT_EQ(events.size(), 2U);
+}
+
 TEST_F(EraseTest, ReadsSearchesAndCountsOmitErasedRecordsBeforeAndAfterThePurge) {
   ASSERT_NO_FATAL_FAILURE(serve());
   append(3, "old word");
