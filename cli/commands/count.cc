@@ -106,7 +106,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
     if (!item) return std::unexpected(with_advice(item.error()));
     if (std::holds_alternative<Tail::End>(*item)) break;
     if (const auto* gap = std::get_if<Gap>(&*item)) {
-      session.terminal.status(gap_text(*gap));
+      session.terminal.notice(gap_text(*gap));
     }
     TRY(table.add(counts_in(table.request(), *item)));
     progress.update(**opened, table.total());

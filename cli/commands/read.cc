@@ -589,7 +589,7 @@ class Reader {
     if (!opened) return std::unexpected(explain(opened.error()));
     const std::unique_ptr<Tail> tail =
         pipeline_ ? pipeline_->attach(std::move(*opened)) : std::move(*opened);
-    TRY(store_.begin(stored_cursor(*tail)));
+    TRY(store_.begin(options_.has_cursor() ? cursor(*tail) : ""));
     progress_.begin(*tail, where_, options_.until);
     Outcome outcome = follow(*tail);
     const bool interrupted = outcome == ExitCode::kInterrupted;
@@ -635,8 +635,7 @@ class Reader {
       TRY_ASSIGN(begins, net::parse_cursor(*cursor));
       begins_ = std::move(begins);
       wanted.start = {.kind = TailStart::Kind::kCursor, .cursor = *cursor};
-      // A pattern may match different streams than when the cursor was saved.
-      if (has_pattern(options_.streams)) wanted.start = start_after(*cursor, chosen);
+      if (has_pattern(options_.streams)) wanted.start = resume_pattern(*cursor, chosen);
       keep_last_ = false;
       resumed_ = true;
     } else if (options_.event_since) {
@@ -651,6 +650,13 @@ class Reader {
     return wanted;
   }
 
+  // A pattern may match different streams than when the cursor was saved.
+  TailStart resume_pattern(const std::string& cursor, const SelectedStreams& chosen) {
+    const auto warning = dropped_streams_warning(cursor, chosen);
+    if (warning) session_.terminal.notice(fmt::format("-- {} --", *warning));
+    return start_after(cursor, chosen);
+  }
+
   [[nodiscard]] bool follows_pattern() const {
     return options_.follow && has_pattern(options_.streams);
   }
@@ -660,7 +666,10 @@ class Reader {
     if (options_.reverse) return tail_backwards(std::move(wanted));
     if (!follows_pattern()) return session_.client.tail(std::move(wanted));
     return PatternTail::open(session_.client, options_.streams, std::move(wanted),
-                             [this](std::string_view line) { session_.terminal.status(line); });
+                             [&terminal = session_.terminal](std::string_view text, bool is_loss) {
+                               const std::string line = fmt::format("-- {} --", text);
+                               is_loss ? terminal.notice(line) : terminal.status(line);
+                             });
   }
 
   // The last N records are read from the newest one, and printed in reverse.
@@ -716,7 +725,7 @@ class Reader {
       if (!item) return outcome_of(item.error());
       if (std::holds_alternative<Tail::End>(*item)) return ExitCode::kOk;
       if (const auto* gap = std::get_if<Gap>(&*item)) {
-        session_.terminal.status(gap_text(*gap));
+        session_.terminal.notice(gap_text(*gap));
       } else if (const auto* record = std::get_if<ReadRecord>(&*item)) {
         if (keep_last_ && is_new(*record) && caught_up(tail)) release_kept();
         if (show(*record)) return ExitCode::kOk;

@@ -97,13 +97,23 @@ Result<std::optional<std::string>> CursorStore::load(const std::vector<std::stri
 }
 
 Result<void> CursorStore::begin(const std::string& cursor) {
-  if (!group_) return {};
+  if (options_.has_cursor() && !resumed_ && !has_streams_) {
+    session_.terminal.notice("-- no position is stored until a stream matches --");
+  }
+  if (!group_) return save_file(cursor);
   if (const auto committed = group_->commit(cursor); !committed) {
     return std::unexpected(commit_error(committed.error()));
   }
   saved_at_ = Clock::now();
+  if (const std::vector<std::string>& added = group_->new_streams(); !added.empty()) {
+    session_.terminal.notice(fmt::format(
+        "-- {} has no offsets in {}{} (new or recreated); starting there with the first record --",
+        group_text_, added.front(),
+        added.size() > 1 ? fmt::format(" and {} more", added.size() - 1) : ""));
+  }
+  // This may not be the first run: a consumer group that has expired leaves no trace.
   if (!resumed_ && has_streams_) {
-    session_.terminal.status(fmt::format("-- {} has no offsets in these streams; starting {} --",
+    session_.terminal.notice(fmt::format("-- {} has no offsets in these streams; starting {} --",
                                          group_text_,
                                          first_start_text(options_, session_.global.zone)));
   }

@@ -34,7 +34,7 @@ class CursorStore {
 
   // Returns the saved cursor, if there is one. That of a consumer group covers only `streams`.
   [[nodiscard]] Result<std::optional<std::string>> load(const std::vector<std::string>& streams);
-  // Call this before the first record is printed. Commits the start position, because a start such
+  // Call this before the first record is printed. Stores the start position, because a start such
   // as "the last 10 records" would skip records if it were resolved again after a crash. `cursor`
   // is empty if the position is not known yet.
   [[nodiscard]] Result<void> begin(const std::string& cursor);

@@ -140,11 +140,6 @@ struct StreamsDeleteOptions {
 namespace json = boost::json;
 using std::chrono::milliseconds;
 
-bool is_compacted_stream(const StreamDescription& stream) {
-  const auto policy = stream.config.find("cleanup.policy");
-  return policy != stream.config.end() && policy->second == "compact";
-}
-
 std::string retention_text(const StreamDescription& stream) {
   if (is_compacted_stream(stream)) return "newest per key";
   std::string text = stream.retention ? human_duration(*stream.retention) : "forever";

@@ -100,7 +100,10 @@ void Terminal::sync() {
 }
 
 void Terminal::status(std::string_view text) {
-  if (quiet_) return;
+  if (!quiet_) notice(text);
+}
+
+void Terminal::notice(std::string_view text) {
   flush();
   end_progress();
   write_status(fmt::format("{}\n", text));

@@ -64,6 +64,8 @@ class Terminal {
   void sync();
   // Prints a line to stderr, unless --quiet is set.
   void status(std::string_view text);
+  // Like status(), but even with --quiet. For a line that says that records may have been missed.
+  void notice(std::string_view text);
   // Prints a line to stderr that the next one replaces. Does nothing if stderr is not a terminal,
   // or if the line could overwrite data: after an incomplete line, and once data has gone to a
   // pipe, whose reader may print it at any time.

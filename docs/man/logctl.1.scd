@@ -80,7 +80,7 @@ is not a terminal, they change nothing without it, and exit with status 2.
 *--color* _auto|always|never_
 	When to use color. With *auto*, *NO_COLOR* disables it.
 *-q*, *--quiet*
-	Print only errors to standard error.
+	Print only errors, and notices that records may have been missed, to standard error.
 *--utc*
 	Use UTC instead of local time for output, and for times without a zone in flags and input lines.
 *-h*, *--help*
@@ -260,7 +260,8 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	writable, no record is printed and the exit status is 7.
 *--group* _NAME_
 	Resume at the offsets of this consumer group, and commit new ones once per second, after writing
-	the output. Without offsets in these streams, start as the other options say. Use one name for
+	the output. If the consumer group does not exist, start as the other options say; otherwise
+	read streams without offsets from their first record. Use one name for
 	each reader. The exit status is 6 while Kafka clients are members, or if a seek or another
 	reader moves the offsets. An end time requires *--range-by append-time*.
 *--show-cursor*
@@ -325,6 +326,10 @@ produces such filters.
 Readers no longer get erased records, Kafka clients get placeholders, every node removes them from
 its disk, and later backups omit them. Earlier backups still have them. Erasing needs the
 permissions read and manage. *stat* shows whether a node still has segments to rewrite.
+
+A long record that was stored in parts is erased with all of them. If a stream cannot be searched or
+erased, for example because it is compacted, *erase* says why, continues with the others, and then
+fails.
 
 *--text* _TEXT_
 	Select only records that contain exactly _TEXT_, in the message, the key, or the name or value of

@@ -59,11 +59,34 @@ net::TailPositions committed_positions(const wire::ConsumerGroupInfo& group,
   return positions;
 }
 
+// Adds offset 0 for those of `streams` that have no position and were created at or after `since`.
+// Returns their names.
+Result<std::vector<std::string>> add_new_streams(Client& client,
+                                                 std::span<const std::string> streams,
+                                                 WallTime since, net::TailPositions& positions) {
+  const std::set<std::string_view> wanted(streams.begin(), streams.end());
+  std::set<StreamId> placed;
+  for (const auto& [shard, position] : positions) placed.insert(shard.stream);
+  std::vector<std::string> added;
+  if (placed.size() == wanted.size()) return added;
+  TRY_ASSIGN(known, client.list_streams());
+  for (const StreamDescription& stream : known) {
+    if (!wanted.contains(stream.name) || placed.contains(stream.id) || stream.created < since)
+      continue;
+    added.push_back(stream.name);
+    for (const StreamDescription::Shard& shard : stream.shards) {
+      positions.try_emplace({.stream = stream.id, .shard = shard.number});
+    }
+  }
+  return added;
+}
+
 }  // namespace
 
 Result<std::optional<std::string>> ConsumerCursor::load(std::span<const std::string> streams) {
   TRY_ASSIGN(admin, client_for_consumer_cursor(client_, name_));
   committed_.clear();
+  new_streams_.clear();
   cursor_.reset();
   TRY_ASSIGN(home, net::find_home(*admin, name_, {}));
   if (!home) return std::nullopt;
@@ -80,7 +103,13 @@ Result<std::optional<std::string>> ConsumerCursor::load(std::span<const std::str
     return std::unexpected(net::unexpected_reply());
   }
   if (page.groups().empty()) return std::nullopt;
-  const net::TailPositions positions = committed_positions(page.groups(0), streams);
+  net::TailPositions positions = committed_positions(page.groups(0), streams);
+  // Offsets are stored by stream ID, so a recreated stream has none. The reader has run before, and
+  // must not fall back to a start such as "the last 10 records". If it has other offsets, a stream
+  // from before its last commit was merely added to its list, and begins with what is retained.
+  const WallTime since = positions.empty() ? WallTime() : wall_time(page.groups(0).active_us());
+  TRY_ASSIGN(added, add_new_streams(client_, streams, since, positions));
+  new_streams_ = std::move(added);
   if (positions.empty()) return std::nullopt;
   return net::format_cursor(positions);
 }

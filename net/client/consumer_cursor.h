@@ -20,6 +20,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
@@ -40,9 +41,12 @@ class ConsumerCursor {
                  std::chrono::milliseconds renew_after = std::chrono::hours(1))
       : client_(client), name_(std::move(name)), renew_after_(renew_after) {}
 
-  // Returns the committed offsets in the named streams as a cursor, or nothing if there are none. A
-  // tail that starts from it reads shards without an offset from their first record.
+  // Returns the committed offsets in the named streams as a cursor, or nothing if the consumer
+  // group does not exist. A tail that starts from it reads shards without an offset from their
+  // first record, such as those of a stream that was deleted and created again.
   [[nodiscard]] Result<std::optional<std::string>> load(std::span<const std::string> streams);
+  // The streams without offsets that the last load() has placed at offset 0.
+  [[nodiscard]] const std::vector<std::string>& new_streams() const { return new_streams_; }
 
   // Stores the positions in `cursor`, and creates the consumer group if necessary. Offsets in other
   // shards are kept, and positions in deleted streams are ignored. An empty cursor stores nothing,
@@ -72,6 +76,7 @@ class ConsumerCursor {
   const std::chrono::milliseconds renew_after_;
   // The shard that stores the consumer group, once it is known.
   std::optional<ShardKey> home_;
+  std::vector<std::string> new_streams_;
   // The positions that the cluster has acknowledged.
   std::map<ShardKey, Position> committed_;
   // The cursor of the last commit, if that succeeded.

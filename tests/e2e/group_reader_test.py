@@ -22,6 +22,7 @@ import sys
 import threading
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
 
 from node_case import NodeCase, main
@@ -156,6 +157,56 @@ class Resuming(GroupCase):
         self.assertEqual(tail.wait(60), EXIT_INTERRUPTED)
         self.create("svc-a", "a2", "a3")
         self.assertEqual(self.read("all", "svc-*", "-n", "0", command="tail"), ["a2", "a3"])
+
+    def test_recreated_stream_is_read_from_its_first_record(self):
+        self.create("again", "old")
+        self.assertEqual(self.read("again", "again"), ["old"])
+        self.logctl("streams", "delete", "--yes", "again")
+        self.create("again", "a", "b")
+        for streams in "again", "agai*":
+            self.assertEqual(self.read_page(streams, "again", "&last=0")[0], ["a", "b"])
+        done = self.run_logctl("-q", "tail", "again", "--group", "again", "-n", "0", "-o", "cat")
+        self.assertEqual(done.stdout, "a\nb\n")
+        self.assertIn("new or recreated", done.stderr)
+
+    def test_records_trimmed_from_a_new_stream_or_shard_are_a_gap(self):
+        self.create("late-a", "a")
+        stores = ["--group", "late"], ["--cursor-file", self.directory / "late"]
+        for store in stores:
+            self.logctl("read", "late-*", *store)
+        for shard, *change in [("late-b/0", "create", "late-b"), ("late-a/1", "set", "late-a")]:
+            self.logctl("streams", *change, "--shards", "2")
+            self.logctl("append", shard, "--expect-offset", "0", stdin="lost\nkept\n")
+            self.logctl("streams", "trim", shard, "--before", "1", "--yes")
+            for store in stores:
+                self.refused(EXIT_CONFLICT, "--skip-gaps", "read", "late-*", *store)
+                done = self.run_logctl("-q", "read", "late-*", *store, "--skip-gaps", "-o", "cat")
+                self.assertEqual(done.stdout, "kept\n")
+                self.assertIn(f"of {shard} are gone", done.stderr)
+
+    def test_pattern_reports_a_stream_that_it_has_lost(self):
+        for name in "lost-a", "lost-b", "lost-c":
+            self.create(name)
+        cursor = self.directory / "lost"
+        self.logctl("read", "lost-*", "--cursor-file", cursor)
+        self.logctl("streams", "delete", "--yes", "lost-a")
+        after = urllib.parse.quote(cursor.read_text().strip())
+        with urllib.request.urlopen(f"{self.node.address}/v1/streams/lost-*/records?follow=true&after={after}",
+                                    timeout=60) as reply:
+            self.assertIn("1 of the cursor's streams", json.loads(reply.readline())["warning"]["message"])
+            self.logctl("streams", "delete", "--yes", "lost-b")
+            self.assertIn("lost-b was deleted", json.loads(reply.readline())["warning"]["message"])
+        self.assertIn("2 of the cursor's streams", self.run_logctl("-q", "read", "lost-*", "--cursor-file", cursor).stderr)
+
+    def test_start_is_stored_in_a_file_and_while_records_are_held_back(self):
+        self.create("held", "a")
+        readers = ["--cursor-file", self.directory / "held"], ["--group", "held", "--since", "1h"]
+        with open("/dev/full", "wb") as full:
+            for flags in readers:
+                self.assertEqual(self.start_logctl("tail", "held", "-n", "1", *flags, stdout=full).wait(60), 7)
+        self.append("held", "b")
+        for flags in readers:
+            self.assertEqual(self.logctl("tail", "held", "-n", "1", "-o", "cat", *flags), "a\nb\n")
 
     def test_seek_stops_a_running_reader(self):
         self.create("moved", "one", "two")

@@ -40,7 +40,7 @@ Result<std::unique_ptr<PatternTail>> PatternTail::open(Client& client,
   TRY_ASSIGN(streams, selected_streams(client, tail->names_));
   tail->streams_ = std::move(streams);
   if (tail->streams_.empty()) {
-    tail->report_("-- no stream matches yet; waiting for one --");
+    tail->report_("no stream matches yet; waiting for one", false);
   } else {
     TRY(tail->open_tail());
   }
@@ -60,12 +60,12 @@ void PatternTail::report_changes(const SelectedStreams& now) const {
   for (const auto& [name, id] : streams_) {
     const auto still = now.find(name);
     if (still == now.end() || still->second != id)
-      report_(fmt::format("-- {} was deleted --", name));
+      report_(fmt::format("{} was deleted or is no longer readable", name), true);
   }
   for (const auto& [name, id] : now) {
     const auto before = streams_.find(name);
     if (before == streams_.end() || before->second != id) {
-      report_(fmt::format("-- {} was created --", name));
+      report_(fmt::format("{} was created", name), false);
     }
   }
 }

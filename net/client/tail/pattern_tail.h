@@ -25,8 +25,9 @@ namespace lignum {
 // second, so a new stream's first record can be delayed by about that long. Not thread-safe.
 class PatternTail final : public Tail {
  public:
-  // Receives a message for each stream that is added or removed.
-  using ReportCallback = std::function<void(std::string_view line)>;
+  // Receives a message for each stream that is added or removed. `is_loss` is true for a removal,
+  // which drops the records that the tail has not returned yet.
+  using ReportCallback = std::function<void(std::string_view message, bool is_loss)>;
 
   // `names` holds stream names and patterns; `options.streams` is ignored. The client must outlive
   // the tail.

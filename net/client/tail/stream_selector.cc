@@ -123,11 +123,35 @@ TailStart start_after(const std::string& cursor, const SelectedStreams& streams)
   // The tail itself resumes from a time cursor, and reports a malformed one.
   if (!positions) return {.kind = TailStart::Kind::kCursor, .cursor = cursor};
   std::set<StreamId> ids;
-  for (const auto& [name, id] : streams) ids.insert(id);
+  const StreamId newest = positions->empty() ? StreamId() : positions->rbegin()->first.stream;
+  for (const auto& [name, id] : streams) {
+    ids.insert(id);
+    // The tail then starts the other shards of the stream at offset 0, too.
+    if (id > newest) positions->try_emplace({.stream = id, .shard = ShardNumber(0)});
+  }
   std::erase_if(*positions,
                 [&](const auto& position) { return !ids.contains(position.first.stream); });
   if (positions->empty()) return {.kind = TailStart::Kind::kEarliest};
   return {.kind = TailStart::Kind::kCursor, .cursor = net::format_cursor(*positions)};
+}
+
+std::optional<std::string> dropped_streams_warning(const std::string& cursor,
+                                                   const SelectedStreams& streams) {
+  const auto positions = net::parse_cursor(cursor);
+  if (!positions) return std::nullopt;
+  std::set<StreamId> dropped;
+  for (const auto& [shard, position] : *positions) dropped.insert(shard.stream);
+  for (const auto& [name, id] : streams) dropped.erase(id);
+  if (dropped.empty()) return std::nullopt;
+  return fmt::format(
+      "skipping any unread records in {} of the cursor's streams: deleted, no longer readable, or "
+      "not requested",
+      dropped.size());
+}
+
+bool is_compacted_stream(const StreamDescription& stream) {
+  const auto policy = stream.config.find("cleanup.policy");
+  return policy != stream.config.end() && policy->second == "compact";
 }
 
 namespace {

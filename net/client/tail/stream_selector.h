@@ -52,8 +52,15 @@ using SelectedStreams = std::map<std::string, StreamId>;
 
 // Returns the start of a tail of `streams` that continues after `cursor`, which is a saved position
 // from Tail::cursor() or is empty. Other streams in the cursor are left out. Streams that the
-// cursor does not name are read from their beginning.
+// cursor does not name are read from their beginning. For those that are newer than all of its
+// streams, that is offset 0, so that records which were deleted meanwhile are reported as a gap.
 [[nodiscard]] TailStart start_after(const std::string& cursor, const SelectedStreams& streams);
+// Returns a warning if start_after() leaves out a stream of the cursor.
+[[nodiscard]] std::optional<std::string> dropped_streams_warning(const std::string& cursor,
+                                                                 const SelectedStreams& streams);
+
+// True if only compaction deletes the stream's records.
+[[nodiscard]] bool is_compacted_stream(const StreamDescription& stream);
 
 // Return query conditions for event times at or after `time`, and before `time`.
 [[nodiscard]] std::string since_text(WallTime time);

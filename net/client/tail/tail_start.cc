@@ -37,6 +37,11 @@ namespace {
 // Tokens of the tail's own requests have an empty upper half.
 constexpr std::uint64_t kResolveToken = 0xFFFFFFFFU;
 
+bool has_position_in(const TailPositions& positions, StreamId stream) {
+  const auto first = positions.lower_bound({.stream = stream, .shard = ShardNumber(0)});
+  return first != positions.end() && first->first.stream == stream;
+}
+
 }  // namespace
 
 Result<void> TailReader::check_options() const {
@@ -576,8 +581,12 @@ Result<TailPosition> TailReader::start_of(std::size_t shard) const {
   TailPosition wanted{.offset = start.offset};
   if (start.kind == TailStart::Kind::kCursor) {
     CHECK(cursor_.has_value());
-    const auto found = cursor_->find(shards_[shard].key());
-    wanted = found == cursor_->end() ? TailPosition{.offset = bounds.start} : found->second;
+    const ShardKey key = shards_[shard].key();
+    // The reader of a whole stream has missed whatever was deleted from a shard that was added
+    // since.
+    const bool is_added = !options_.tail.shard && has_position_in(*cursor_, key.stream);
+    wanted.offset = is_added ? Offset(0) : bounds.start;
+    if (cursor_->contains(key)) wanted = cursor_->at(key);
   }
   const auto tail_position = [&] {
     return "offset " + std::to_string(wanted.offset.value()) + " of " + shards_[shard].stream() +

@@ -120,6 +120,12 @@ Result<void> set_start(const Request& request, std::optional<WallTime> since,
   return {};
 }
 
+PatternTail::ReportCallback collect_losses(std::vector<std::string>* warnings) {
+  return [warnings](std::string_view message, bool is_loss) {
+    if (is_loss && warnings != nullptr) warnings->emplace_back(message);
+  };
+}
+
 Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection selection,
                                              net::MemoryMeter& memory) {
   // Lists omit internal streams, and a reverse tail reports errors only after the reply has begun.
@@ -201,12 +207,13 @@ Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordSelection selectio
     selection.options.streams.erase(repeated.begin(), repeated.end());
   } else {
     TRY_ASSIGN(chosen, selected_streams(client, selection.names));
-    if (selection.options.start.kind == TailStart::Kind::kCursor) {
-      selection.options.start = start_after(selection.options.start.cursor, chosen);
-    }
+    const PatternTail::ReportCallback report = collect_losses(selection.warnings);
+    TailStart& start = selection.options.start;
+    if (const auto warning = dropped_streams_warning(start.cursor, chosen)) report(*warning, true);
+    if (start.kind == TailStart::Kind::kCursor) start = start_after(start.cursor, chosen);
     if (selection.options.follow) {
-      TRY_ASSIGN(tail, PatternTail::open(client, selection.names, std::move(selection.options),
-                                         [](std::string_view /*line*/) {}));
+      TRY_ASSIGN(tail,
+                 PatternTail::open(client, selection.names, std::move(selection.options), report));
       return std::move(tail);
     }
     if (chosen.empty()) {
@@ -278,6 +285,7 @@ void RecordSender::run() {
   if (options_.events)
     exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
   while (!enough() && exchange_.is_open()) {
+    send_stream_warnings();
     const auto item = tail_.next(chunk_.empty() ? kIdleWait : std::chrono::milliseconds(0));
     if (!item) return fail_with(item.error());
     if (std::holds_alternative<Tail::End>(*item)) break;
@@ -295,6 +303,7 @@ void RecordSender::run() {
 
 void RecordSender::finish() {
   flush(tail_.short_cursor());
+  send_stream_warnings();
   send_warnings();
   if (options_.summary) exchange_.write(options_.summary());
   if (options_.cursor) {
@@ -362,12 +371,21 @@ void RecordSender::send_warnings() {
   if (options_.pipeline == nullptr || has_warned_) return;
   const query::PipelineReport report = options_.pipeline->report();
   has_warned_ = !report.warnings.empty();
-  for (const std::string& warning : report.warnings) {
-    // A cell of a table is never an object, so this line cannot be mistaken for a row.
-    const std::string body = json::serialize(json::object{{"message", warning}});
-    send_event("warning", body);
-    if (!options_.events) exchange_.write(fmt::format("{{\"warning\":{}}}\n", body));
-  }
+  for (const std::string& warning : report.warnings) send_warning(warning);
+}
+
+void RecordSender::send_stream_warnings() {
+  if (options_.warnings == nullptr || options_.warnings->empty()) return;
+  // The ID of the event is past the buffered records.
+  flush(tail_.short_cursor());
+  for (const std::string& warning : std::exchange(*options_.warnings, {})) send_warning(warning);
+}
+
+void RecordSender::send_warning(const std::string& message) {
+  // A cell of a table is never an object, so this line cannot be mistaken for a row.
+  const std::string body = json::serialize(json::object{{"message", message}});
+  send_event("warning", body);
+  if (!options_.events) exchange_.write(fmt::format("{{\"warning\":{}}}\n", body));
 }
 
 void RecordSender::rest(const Tail::Idle& idle) {
@@ -468,8 +486,8 @@ Result<void> set_order(const Request& request, RecordSelection& selection) {
   return {};
 }
 
-// Sets `after` to the offsets of the consumer group in the parameter `group`, if it has any in the
-// requested streams. A cursor in the request is newer, and takes precedence.
+// Sets `after` to the offsets of the consumer group in the parameter `group`, if it exists.
+// A cursor in the request is newer, and takes precedence.
 Result<void> resume_from_group(const HandlerContext& backend, Request& request, TimeOf by) {
   // The memory of a position while the offsets are loaded.
   constexpr std::size_t kLoadedPositionBytes = 256;
@@ -601,11 +619,14 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   TRY(set_order(request, selection));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
+  std::vector<std::string> warnings;
+  selection.warnings = &warnings;
   const RecordSender::Options options{.events = events,
                                       .cursor = cursor && !events,
                                       .full_cursor = request.parameter("group").has_value(),
                                       .limit = limit,
-                                      .memory = &backend.memory};
+                                      .memory = &backend.memory,
+                                      .warnings = &warnings};
   if (auto pipeline = std::exchange(selection.pipeline, std::nullopt)) {
     return send_rows(backend, exchange, std::move(selection), *std::move(pipeline), options);
   }

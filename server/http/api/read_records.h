@@ -42,6 +42,8 @@ struct RecordSelection {
   std::optional<EventTimeTail::Order> event_order = std::nullopt;
   // Set if the query has stages. open_tail() applies only the filter before them.
   std::optional<query::Pipeline> pipeline = std::nullopt;
+  // If set, receives a message whenever a pattern loses a stream. Must outlive the tail.
+  std::vector<std::string>* warnings = nullptr;
 };
 
 // Reads the parameter tz. The default is UTC.
@@ -82,6 +84,8 @@ class RecordSender {
     const PipelineReader* pipeline = nullptr;
     // Optional, and for the line format only. Returns a line to send after the records.
     std::function<std::string()> summary = nullptr;
+    // Optional: RecordSelection::warnings. The sender removes those that it has sent.
+    std::vector<std::string>* warnings = nullptr;
   };
 
   // `exchange` and `tail` must outlive this object.
@@ -99,6 +103,8 @@ class RecordSender {
   // Sends the buffered records. A client that loses the connection resumes after `cursor`.
   void flush(std::string_view cursor);
   void send_event(std::string_view event, std::string_view data);
+  void send_warning(const std::string& message);
+  void send_stream_warnings();
   // Sends the warnings of the pipeline, unless that has been done.
   void send_warnings();
   // Sends the remaining records and the warnings, then the summary and the cursor if they were

@@ -61,7 +61,7 @@ Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const LokiQu
   std::vector<std::string> names = query.streams;
   if (names.empty()) names.emplace_back("*");
   return PatternTail::open(client, std::move(names), std::move(options),
-                           [](std::string_view /*line*/) {});
+                           [](std::string_view /*message*/, bool /*is_loss*/) {});
 }
 
 // Returns the newest lines before the start of `live`, the oldest first. So no line is sent twice.

@@ -267,8 +267,9 @@ TEST_F(SearchTest, CountByTimeIncludesEmptyBuckets) {
 TEST_F(SearchTest, PatternFollowsStreamsCreatedLater) {
   add("one", {}, Level::kInfo, "pod-1");
   std::vector<std::string> reported;
-  const auto tail = PatternTail::open(client_, {"pod-*"}, {.follow = true},
-                                      [&](std::string_view line) { reported.emplace_back(line); });
+  const auto tail = PatternTail::open(
+      client_, {"pod-*"}, {.follow = true},
+      [&](std::string_view line, bool /*is_loss*/) { reported.emplace_back(line); });
   ASSERT_TRUE(tail);
   add("two", {}, Level::kInfo, "pod-2");
   add("other", {}, Level::kInfo, "web");
@@ -278,7 +279,7 @@ TEST_F(SearchTest, PatternFollowsStreamsCreatedLater) {
     if (const auto* record = std::get_if<ReadRecord>(&*item)) streams.emplace_back(record->stream);
   }
   EXPECT_THAT(streams, ElementsAre("pod-1", "pod-2"));
-  EXPECT_THAT(reported, ElementsAre("-- pod-2 was created --"));
+  EXPECT_THAT(reported, ElementsAre("pod-2 was created"));
 }
 
 // The records are appended long after their event times.
@@ -303,7 +304,7 @@ TEST_F(SearchTest, TimeRangesUseEventTimeByDefault) {
 TEST_F(SearchTest, CursorOmitsDeletedStreams) {
   const TailStart start = start_after("v2:1:0=5;2:0=7", {{"b", StreamId(2)}, {"c", StreamId(3)}});
   EXPECT_EQ(start.kind, TailStart::Kind::kCursor);
-  EXPECT_EQ(start.cursor, "v2:2:0=7");
+  EXPECT_EQ(start.cursor, "v2:2:0=7;3:0=0");
   EXPECT_EQ(start_after("", {{"b", StreamId(2)}}).kind, TailStart::Kind::kEarliest);
   EXPECT_EQ(start_after("v2:1:0=5", {}).kind, TailStart::Kind::kEarliest);
 }
