@@ -7,39 +7,36 @@
 #include <CLI/App.hpp>
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/commands/erase_alerts.h"
+#include "cli/commands/erase_search.h"
 #include "cli/commands/read.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/output/record_printer.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/stream_selector.h"
-#include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"
-#include "storage/query/json_normalization.h"
-#include "storage/query/matching.h"
 #include "storage/query/phrase.h"
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"
@@ -56,6 +53,8 @@ longer get them, every node removes them from its disk, and later backups omit t
 Other records keep their offsets. The filters are those of 'count'; at least one is required.
 A filter that is empty or matches blank text is refused, because an unset variable produces one.
 For a secret, use --text: it has no syntax, and also searches keys and field names.
+A long record that was stored in parts is erased with all of them. If a stream cannot be searched
+or erased, the command says why, continues with the others, and then fails.
 
 Examples:
   logctl erase app --text 'pa$$word' --dry-run      # only shows the records
@@ -64,11 +63,20 @@ Examples:
 
 Needs the permissions read and manage. Earlier backups still have the records.)";
 
-constexpr const char* kRemainingCopies = R"(copies remain:
+// Printed even if nothing matches, because most of these copies outlive their records.
+constexpr const char* kRemainingCopies = R"(copies can remain (docs/operating/erasing.md):
   - on each node's disk until it has rewritten the affected segments; 'logctl stat' shows that
   - on nodes that are down or cut off, until they have caught up
   - in earlier backups, until they expire; restoring one brings the records back
-  - wherever a reader has stored them
+  - in trimmed or expired records, which stay on disk until the next purge (purge_interval), and
+    in a batch that a trim has cut, until you trim past it
+  - in alerts, metrics and their history; an administrator removes them with
+    'logctl erase __alerts --text TEXT'
+  - in streams that you did not name or may not read
+  - in your searches: clear the web UI's recent and saved queries, and the history of your browser
+    and shell
+  - outside the cluster: in the original log files, in notifications that were sent, in scraped
+    metrics, and wherever a reader has stored them
 if the records held a password or a key, change it)";
 
 struct EraseOptions {
@@ -80,8 +88,6 @@ struct EraseOptions {
   bool dry_run = false;
 };
 
-// How often an idle search checks for an interruption.
-constexpr std::chrono::milliseconds kEraseWait{200};
 constexpr std::uint64_t kExamplesMax = 10;
 // The matches are erased whenever this many have been found.
 constexpr std::size_t kPendingErasuresMax = 100'000;
@@ -90,136 +96,233 @@ std::string records_text(std::uint64_t count) {
   return fmt::format("{} record{}", grouped(count), count == 1 ? "" : "s");
 }
 
-// Collects the positions of matches, and erases them shard by shard.
-class Eraser {
+// One search of all streams, which either shows its first matches or erases all of them. A stream
+// or shard that fails is reported and skipped. Otherwise every run would stop at the same place,
+// and the secret would stay in all streams after it.
+class ErasePass {
  public:
-  explicit Eraser(Session& session) : session_(session) {}
+  enum class Mode : std::uint8_t { kPreview, kErase };
 
-  [[nodiscard]] std::uint64_t erased() const { return erased_; }
+  ErasePass(Session& session, const EraseOptions& options, Mode mode)
+      : session_(session), options_(options), mode_(mode) {}
 
-  Result<void> add(const ReadRecord& record) {
-    pending_[{std::string(record.stream), record.shard}].push_back(
-        {.offset = record.offset, .append_time = record.append_time});
-    return ++pending_count_ < kPendingErasuresMax ? Result<void>() : flush();
-  }
-
-  Result<void> flush() {
-    pending_count_ = 0;
-    for (auto& [shard, records] : std::exchange(pending_, {})) {
-      const auto& [stream, number] = shard;
-      const std::size_t count = records.size();
-      if (const auto done = session_.client.erase(stream, number, std::move(records)); !done) {
-        return explain(done.error(),
-                       {.what = fmt::format("the selection in {}/{}", stream, number.value()),
-                        .done = "erased"});
-      }
-      erased_ += count;
-      session_.terminal.progress(records_text(erased_) + " erased");
+  // Fails only before the first stream is searched.
+  Result<void> run() {
+    const ReadOptions& records = options_.records;
+    const std::string since = records.event_since ? since_text(*records.event_since) : "";
+    TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
+    TailOptions where{
+        .start = records.start, .until = records.until, .skip_gaps = records.skip_gaps};
+    TRY(select_streams(session_.client, records.streams, where));
+    const std::vector<std::string> streams = std::exchange(where.streams, {});
+    TRY(classify(streams));
+    for (const std::string& stream : streams) {
+      if (session_.interrupted.load()) break;
+      where.streams = {stream};
+      search(where, wanted);
+    }
+    session_.terminal.flush();
+    if (matches_ == 0 && !failure_ && !session_.interrupted.load()) {
+      const auto hint = search_hint(session_.client, {.streams = streams, .shard = where.shard},
+                                    wanted.queried_fields());
+      if (hint) session_.terminal.status(*hint);
     }
     return {};
   }
 
+  // The matches outside compacted streams, and how many of them were shown and erased.
+  [[nodiscard]] std::uint64_t matches() const { return matches_; }
+  [[nodiscard]] std::uint64_t shown() const { return shown_; }
+  [[nodiscard]] std::uint64_t erased() const { return erased_; }
+  // Set if matching records may remain. The reasons have been printed.
+  [[nodiscard]] std::optional<Errc> failure() const { return failure_; }
+  // True if one of those reasons may be gone in another run.
+  [[nodiscard]] bool is_worth_repeating() const { return is_worth_repeating_; }
+
  private:
-  Session& session_;
-  std::map<std::pair<std::string, ShardNumber>, std::vector<RecordPosition>> pending_;
-  std::size_t pending_count_ = 0;
-  std::uint64_t erased_ = 0;
-};
+  Result<void> classify(const std::vector<std::string>& streams) {
+    TRY_ASSIGN(known, session_.client.list_streams());
+    std::set<std::string> unlisted(streams.begin(), streams.end());
+    for (const StreamDescription& stream : known) {
+      if (is_compacted_stream(stream)) compacted_.insert(stream.name);
+      if (unlisted.erase(stream.name) > 0 || !stream.unreadable) continue;
+      const auto covers = [&](const std::string& name) {
+        return matches_pattern(name, stream.name);
+      };
+      if (std::ranges::none_of(options_.records.streams, covers)) continue;
+      report({Errc::kPermissionDenied,
+              fmt::format("stream '{}' was not searched, because you may not read it; ask an "
+                          "administrator to erase there",
+                          stream.name)});
+    }
+    // A word that was meant as a filter names a stream. Without it, too many records would match.
+    for (const std::string& name : unlisted) TRY(session_.client.describe_stream(name));
+    return {};
+  }
 
-// True if a name or a value of the record contains `text`, as it is or with JSON escapes.
-bool has_text(const ReadRecord& record, std::string_view text) {
-  bool found = false;
-  std::string buffer;
-  const auto visit = [&](std::string_view each) {
-    found = found || each.contains(text) || query::unescaped(each, buffer).contains(text);
-  };
-  for (const FieldView& field : record.fields) visit(field.name);
-  query::each_value(record,
-                    [&](std::string_view /*name*/, std::string_view value) { visit(value); });
-  return found;
-}
+  void search(const TailOptions& where, const query::Query& wanted) {
+    stream_ = where.streams.front();
+    unerasable_ = 0;
+    const auto searched =
+        search_to_erase(session_, {.where = where,
+                                   .wanted = wanted,
+                                   .text = options_.text,
+                                   .on_match = std::bind_front(&ErasePass::on_match, this),
+                                   .on_gap = std::bind_front(&ErasePass::on_gap, this)});
+    flush();
+    if (!searched) {
+      report({searched.error().code(), fmt::format("cannot search all of stream '{}': {}", stream_,
+                                                   with_advice(searched.error()).message())});
+    }
+    if (unerasable_ == 0) return;
+    report(
+        {Errc::kInvalidArgument,
+         fmt::format("{} of stream '{}' cannot be erased, because it is compacted "
+                     "(cleanup.policy=compact). Append a tombstone for each key and wait for the "
+                     "next compaction; if a key is secret or missing, copy the other records to "
+                     "a new stream and delete this one",
+                     records_text(unerasable_), stream_)});
+  }
 
-// No query covers the names of fields, so the nodes cannot skip records for the text.
-void require_text(const std::string& text, TailOptions& options) {
-  options.filter = [text, others = options.filter](const ReadRecord& record) {
-    return (!others || others(record)) && has_text(record, text);
-  };
-}
-
-// Returns the number of matches. Passes them to `eraser` or, if that is null, prints the first.
-Result<std::uint64_t> find_matches(Session& session, const EraseOptions& options, Eraser* eraser) {
-  const ReadOptions& records = options.records;
-  const std::string since = records.event_since ? since_text(*records.event_since) : "";
-  TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
-  TailOptions what{.start = records.start, .until = records.until, .skip_gaps = records.skip_gaps};
-  apply_query(wanted, what);
-  if (options.text) require_text(*options.text, what);
-  TRY(select_streams(session.client, records.streams, what));
-  const TailOptions where{.streams = what.streams, .shard = what.shard};
-  TRY_ASSIGN(tail, session.client.tail(std::move(what)));
-  const PrintOptions print{
-      .zone = session.global.zone,
-      .escaping = session.terminal.data_is_tty() ? Escaping::kVisible : Escaping::kNone};
-  std::uint64_t matches = 0;
-  while (!session.interrupted.load()) {
-    TRY_ASSIGN(item, tail->next(kEraseWait));
-    if (std::holds_alternative<Tail::End>(item)) break;
-    if (const auto* gap = std::get_if<Gap>(&item)) session.terminal.status(gap_text(*gap));
-    const auto* const record = std::get_if<ReadRecord>(&item);
-    if (record == nullptr) continue;
-    ++matches;
-    if (eraser != nullptr) {
-      TRY(eraser->add(*record));
-    } else if (matches <= kExamplesMax) {
-      session.terminal.data(print_record(*record, print));
+  void on_match(std::span<const EraseTarget> targets, const std::function<std::string()>& show) {
+    if (compacted_.contains(stream_)) {
+      unerasable_ += targets.size();
+      return;
+    }
+    matches_ += targets.size();
+    if (mode_ == Mode::kErase) {
+      for (const EraseTarget& each : targets) pending_[each.shard].push_back(each.position);
+      pending_count_ += targets.size();
+      if (pending_count_ >= kPendingErasuresMax) flush();
+    } else if (shown_ < kExamplesMax) {
+      shown_ += targets.size();
+      session_.terminal.data(show());
     }
   }
-  session.terminal.flush();
-  if (matches == 0 && !session.interrupted.load()) {
-    const auto hint = search_hint(session.client, where, wanted.queried_fields());
-    if (hint) session.terminal.status(*hint);
-  }
-  if (eraser != nullptr && !session.interrupted.load()) TRY(eraser->flush());
-  return matches;
-}
 
-// Reports a search that failed, was interrupted or found nothing. Returns nullopt for any other.
-std::optional<Outcome> early_outcome(Session& session, const Result<std::uint64_t>& matches) {
-  if (!matches) return Outcome(std::unexpected(with_advice(matches.error())));
+  void on_gap(const Gap& gap) {
+    if (gap.reason == Errc::kTrimmed) return session_.terminal.notice(gap_text(gap));
+    report({gap.reason,
+            fmt::format("offsets {} to {} of {}/{} are unreadable and were not searched; erase "
+                        "again after their repair",
+                        gap.from.value(), gap.to.value() - 1, gap.stream, gap.shard.value())});
+  }
+
+  void flush() {
+    pending_count_ = 0;
+    for (auto& [shard, records] : std::exchange(pending_, {})) {
+      std::ranges::sort(records, {}, &RecordPosition::offset);
+      erase(shard, records);
+    }
+  }
+
+  void erase(ShardNumber shard, std::span<const RecordPosition> records) {
+    if (session_.interrupted.load()) return;
+    const auto done = session_.client.erase(stream_, shard, {records.begin(), records.end()});
+    if (done) {
+      erased_ += records.size();
+      return session_.terminal.progress(records_text(erased_) + " erased");
+    }
+    const Error& error = done.error();
+    // A batch that would no longer fit fails its whole request, so bisect to erase the others. Only
+    // the message tells this from the limit on ranges. The records of a batch have one append time.
+    const WallTime first = records.front().append_time;
+    const WallTime last = records.back().append_time;
+    if (first < last && error.message().contains("cannot erase only some of the offsets")) {
+      const auto middle = std::ranges::upper_bound(records, first + (last - first) / 2, {},
+                                                   &RecordPosition::append_time);
+      erase(shard, {records.begin(), middle});
+      return erase(shard, {middle, records.end()});
+    }
+    report(
+        {error.code(),
+         fmt::format("the selection in {}/{} {} erased: {}", stream_, shard.value(),
+                     error.outcome_unknown() ? "may or may not be" : "is not", error.message())});
+  }
+
+  void report(const Error& error) {
+    session_.terminal.flush();
+    session_.terminal.error(error.message());
+    if (!failure_ || error.outcome_unknown()) failure_ = error.code();
+    is_worth_repeating_ = is_worth_repeating_ || error.may_retry() || error.outcome_unknown() ||
+                          error.code() == Errc::kOtherHistory;
+  }
+
+  Session& session_;
+  const EraseOptions& options_;
+  const Mode mode_;
+  std::set<std::string> compacted_;
+  // The stream that is being searched, and its matches that cannot be erased or are not yet.
+  std::string stream_;
+  std::uint64_t unerasable_ = 0;
+  std::map<ShardNumber, std::vector<RecordPosition>> pending_;
+  std::size_t pending_count_ = 0;
+  std::uint64_t matches_ = 0;
+  std::uint64_t shown_ = 0;
+  std::uint64_t erased_ = 0;
+  std::optional<Errc> failure_;
+  bool is_worth_repeating_ = false;
+};
+
+// Reports the result of the last pass.
+Outcome conclude_erase(Session& session, const EraseOptions& options, const ErasePass& pass) {
+  if (pass.erased() > 0) {
+    // A call that has failed may have erased some of its records.
+    session.terminal.status(fmt::format("erased {}{}\n{}",
+                                        pass.erased() < pass.matches() ? "at least " : "",
+                                        records_text(pass.erased()), kRemainingCopies));
+  }
   if (session.interrupted.load()) {
-    session.terminal.status("interrupted: not all records were searched");
-    return Outcome(ExitCode::kInterrupted);
+    session.terminal.notice("interrupted: not all records were searched; repeat the command");
+    return ExitCode::kInterrupted;
   }
-  if (*matches > 0) return std::nullopt;
+  if (const auto failure = pass.failure()) {
+    return fail(
+        *failure,
+        fmt::format("the erasure is incomplete, for the reasons above{}",
+                    pass.is_worth_repeating() ? "; the same command is safe to repeat" : ""));
+  }
+  if (pass.matches() > 0) return ExitCode::kOk;
   session.terminal.status("nothing to erase: no record matches");
-  return Outcome(ExitCode::kOk);
-}
-
-Outcome erase_matches(Session& session, const EraseOptions& options) {
-  Eraser eraser(session);
-  const auto matches = find_matches(session, options, &eraser);
-  if ((!matches || session.interrupted.load()) && eraser.erased() > 0) {
-    session.terminal.error(fmt::format("stopped after erasing {}; repeat the command to continue",
-                                       records_text(eraser.erased())));
+  if (options.text && options.text->find_first_of("=:") != std::string::npos) {
+    session.terminal.status(
+        "-- the name and the value of a field are stored separately; try the value alone --");
   }
-  if (const auto outcome = early_outcome(session, matches)) return *outcome;
-  session.terminal.status(fmt::format("erased {}\n{}", records_text(*matches), kRemainingCopies));
+  session.terminal.status(kRemainingCopies);
   return ExitCode::kOk;
 }
 
+Outcome erase_matches(Session& session, const EraseOptions& options) {
+  ErasePass pass(session, options, ErasePass::Mode::kErase);
+  if (const auto ran = pass.run(); !ran) return std::unexpected(with_advice(ran.error()));
+  return conclude_erase(session, options, pass);
+}
+
 Outcome run_erase(Session& session, const EraseOptions& options) {
+  // The lines are not searched one by one, because "-----END KEY-----" would match other records.
+  if (options.text && options.text->contains('\n')) {
+    session.terminal.notice(
+        "-- the text has a line break, so it is not found where each line is a record; also erase "
+        "each secret line by itself --");
+  }
   if (options.yes && !options.dry_run) return erase_matches(session, options);
-  const auto matches = find_matches(session, options, nullptr);
-  if (const auto outcome = early_outcome(session, matches)) return *outcome;
-  if (*matches > kExamplesMax) {
-    session.terminal.status(fmt::format("-- only the first {} records are shown --", kExamplesMax));
+  ErasePass preview(session, options, ErasePass::Mode::kPreview);
+  if (const auto ran = preview.run(); !ran) return std::unexpected(with_advice(ran.error()));
+  if (preview.matches() == 0 || session.interrupted.load()) {
+    return conclude_erase(session, options, preview);
+  }
+  if (preview.matches() > preview.shown()) {
+    session.terminal.status(
+        fmt::format("-- only the first {} records are shown --", preview.shown()));
   }
   const std::string streams = fmt::format("{}", fmt::join(options.records.streams, " "));
-  const std::string what =
-      fmt::format("This permanently erases {} of {}", records_text(*matches), streams);
+  // The second search may get further than one that has failed.
+  const std::string what = fmt::format("This permanently erases {}{} of {}",
+                                       preview.is_worth_repeating() ? "at least " : "",
+                                       records_text(preview.matches()), streams);
   if (options.dry_run) {
     session.terminal.status(what + " (not done: --dry-run)");
-    return ExitCode::kOk;
+    return preview.failure().transform(exit_code).value_or(ExitCode::kOk);
   }
   TRY(confirm(session.terminal, what, streams));
   // The preview keeps no positions, because their number has no limit.

@@ -266,7 +266,10 @@ Result<Offset> FakeClient::trim(std::string_view stream, ShardNumber shard, Offs
 
 Result<void> FakeClient::erase(std::string_view stream, ShardNumber shard,
                                std::vector<RecordPosition> records) {
-  if (erase_error) return std::unexpected(*erase_error);
+  for (const RecordPosition& record : records) {
+    const auto error = erase_error ? erase_error(stream, record.offset) : std::nullopt;
+    if (error) return std::unexpected(*error);
+  }
   for (const RecordPosition& record : records) {
     calls.push_back(fmt::format("erase {}/{} {}", stream, shard.value(), record.offset.value()));
   }

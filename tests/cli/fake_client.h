@@ -48,8 +48,8 @@ class FakeClient final : public Client {
   // A tail reports `gaps` before its records, and `stalled` when it becomes idle.
   std::vector<Gap> gaps;
   std::optional<Error> stalled;
-  // If set, erase() fails with this error.
-  std::optional<Error> erase_error;
+  // If this returns an error for one of its records, erase() fails with it.
+  std::function<std::optional<Error>(std::string_view stream, Offset)> erase_error;
   Balance balance_state;
   NodeStat node;
   // The HOST:PORT of `node`.

@@ -48,6 +48,7 @@ Result<bool> erase_from_large_batches(std::vector<Entry> batches, const OffsetSe
     const auto erased = erase_records(batch, offsets);
     if (erased) continue;
     const OffsetRange range = offsets_of(batch.header);
+    // `logctl erase` recognizes the beginning of this message.
     return fail(erased.error().code(),
                 fmt::format("cannot erase only some of the offsets {} to {}: {}",
                             range.from.value(), range.to.value() - 1, erased.error().message()));

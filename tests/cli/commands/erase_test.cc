@@ -4,11 +4,14 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
@@ -28,6 +31,26 @@ class EraseCommandTest : public testing::Test {
     std::vector<std::string> calls = client_.calls;
     std::erase_if(calls, [](const std::string& call) { return !call.starts_with("erase"); });
     return calls;
+  }
+
+  void add(const std::string& stream, const std::string& value,
+           const std::vector<Field>& fields = {}) {
+    if (!client_.streams.contains(stream)) client_.make(stream);
+    EXPECT_TRUE(client_.append_wait(stream, {.value = to_bytes(value), .fields = fields}));
+  }
+
+  // Appends a part to the stream "long". `mark` is its ID, its ordinal, and '$' if it is the last.
+  void add_part(const std::string& mark, const std::string& value) {
+    add("long", value,
+        {{.name = "partial_id", .value = mark.substr(0, 1)},
+         {.name = "partial_ordinal", .value = mark.substr(1, 1)},
+         {.name = "partial_last", .value = mark.ends_with('$') ? "true" : "false"}});
+  }
+
+  [[nodiscard]] std::string erased_offsets() const {
+    std::string offsets;
+    for (const std::string& call : erasures()) offsets += call.substr(call.rfind(' '));
+    return offsets;
   }
 
   FakeClient client_;
@@ -121,10 +144,97 @@ TEST_F(EraseCommandTest, AcceptsFiltersThatRequireSomeText) {
 }
 
 TEST_F(EraseCommandTest, ReportsAnUnknownOutcome) {
-  client_.erase_error = Error(Errc::kUnknownOutcome, "no reply");
+  client_.erase_error = [](std::string_view, Offset) {
+    return Error(Errc::kUnknownOutcome, "no reply");
+  };
   const CommandResult result = run_logctl(client_, {"erase", "app", "--query", "secret", "--yes"});
   ASSERT_FALSE(result.outcome);
-  EXPECT_THAT(result.outcome.error().message(), testing::HasSubstr("may or may not be erased"));
+  EXPECT_EQ(result.outcome.error().code(), Errc::kUnknownOutcome);
+  EXPECT_THAT(result.outcome.error().message(), testing::HasSubstr("safe to repeat"));
+  EXPECT_THAT(result.err, testing::HasSubstr("may or may not be erased"));
+}
+
+TEST_F(EraseCommandTest, FindsATextAcrossPartsInAnyOrder) {
+  const std::string dots(1000, '.');
+  add_part("a1", dots + "hu\\u00");
+  add_part("b1", dots + "hun");
+  add_part("a3$", "r2" + dots);
+  add_part("a2", "6ete");
+  add_part("b2$", "gry" + dots + "ter2");
+  // The ID is used again.
+  add_part("a1", "fine");
+  add_part("a2$", "too");
+  add_part("c1", dots + "hunter2" + dots);
+  add_part("c2$", "rest");
+  const CommandResult result = run_logctl(client_, {"erase", "long", "--text=hunter2", "--yes"});
+  EXPECT_EQ(erased_offsets(), " 0 2 3 7 8");
+  EXPECT_THAT(result.err, testing::Not(testing::HasSubstr("missing")));
+}
+
+TEST_F(EraseCommandTest, QueryErasesAllPartsOfAMatchAndWarnsOfMissingOnes) {
+  add_part("a1", "address");
+  add_part("b1", "bob");
+  add_part("a2$", "of ann");
+  add_part("c2$", "ann");
+  const CommandResult result = run_logctl(client_, {"erase", "long", "--query=ann", "--yes"});
+  EXPECT_EQ(erased_offsets(), " 0 2 3");
+  EXPECT_THAT(result.err, testing::HasSubstr("parts are missing from 1 of"));
+}
+
+TEST_F(EraseCommandTest, FindsATextWithColorsOrInAnUndecodableMessage) {
+  add("odd", "key=\x1b[1mab\x1b[0m");
+  add("odd", "", {{.name = "undecodable", .value = "a2V5PWFi"}});
+  add("odd", "key=cd");
+  EXPECT_TRUE(run_logctl(client_, {"erase", "odd", "--text=key=ab", "--yes"}).outcome);
+  EXPECT_EQ(erased_offsets(), " 0 1");
+}
+
+TEST_F(EraseCommandTest, ContinuesAfterStreamsThatCannotBeErasedAndNamesThem) {
+  for (const char* const name : {"s-compact", "s-denied", "s-hidden", "s-z"}) add(name, "secret");
+  client_.streams["s-compact"].description.config["cleanup.policy"] = "compact";
+  client_.streams["s-hidden"].description.unreadable = true;
+  client_.erase_error = [](std::string_view stream, Offset) {
+    return stream == "s-denied" ? std::optional(Error(Errc::kPermissionDenied, "no"))
+                                : std::nullopt;
+  };
+  EXPECT_THAT(run_logctl(client_, {"erase", "s-*", "--text=secret", "--dry-run"}).err,
+              testing::HasSubstr("erases 2 records"));
+  const CommandResult result = run_logctl(client_, {"erase", "s-*", "--text=secret", "--yes"});
+  EXPECT_THAT(erasures(), testing::ElementsAre("erase s-z/0 0"));
+  for (const char* const text : {"'s-compact' cannot be erased", "s-denied/0 is not erased",
+                                 "'s-hidden' was not searched", "in earlier backups"}) {
+    EXPECT_THAT(result.err, testing::HasSubstr(text));
+  }
+  ASSERT_FALSE(result.outcome);
+  EXPECT_THAT(result.outcome.error().message(), testing::Not(testing::HasSubstr("repeat")));
+}
+
+TEST_F(EraseCommandTest, ErasesAroundABatchThatWouldNotFit) {
+  client_.erase_error = [](std::string_view, Offset offset) {
+    const Error error(Errc::kTooLarge, "cannot erase only some of the offsets 5 to 6");
+    return offset == Offset(5) ? std::optional(error) : std::nullopt;
+  };
+  EXPECT_FALSE(run_logctl(client_, {"erase", "app", "--text=secret", "--yes"}).outcome);
+  EXPECT_EQ(erased_offsets(), " 1 3 7 9 11 13 15 17 19 21 23");
+}
+
+TEST_F(EraseCommandTest, ErasesNothingIfANamedStreamDoesNotExist) {
+  EXPECT_FALSE(run_logctl(client_, {"erase", "app", "secret", "-S", "@0", "--yes"}).outcome);
+  EXPECT_THAT(erasures(), testing::IsEmpty());
+}
+
+TEST_F(EraseCommandTest, FailsAtTheEndIfItSkippedUnreadableRecords) {
+  client_.gaps = {
+      {.stream = "app", .from = Offset(30), .to = Offset(40), .reason = Errc::kCorrupt}};
+  EXPECT_FALSE(run_logctl(client_, {"erase", "app", "--text=secret", "--skip-gaps", "-y"}).outcome);
+  EXPECT_EQ(erasures().size(), 12U);
+}
+
+TEST_F(EraseCommandTest, WithoutAMatchExplainsWhereTheTextCanStillBe) {
+  const CommandResult result = run_logctl(client_, {"erase", "app", "--text=a:\nb", "--yes"});
+  for (const char* const text : {"line break", "value alone", "purge_interval", "erase __alerts"}) {
+    EXPECT_THAT(result.err, testing::HasSubstr(text));
+  }
 }
 
 }  // namespace

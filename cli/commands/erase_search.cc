@@ -1,0 +1,276 @@
+#include "cli/commands/erase_search.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/config/session.h"
+#include "cli/output/record_printer.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_query.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/parse/line_parser.h"
+#include "storage/query/json_normalization.h"
+#include "storage/query/matching.h"
+#include "storage/query/query.h"
+#include "storage/text/encoding.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// How often an idle search checks for an interruption.
+constexpr std::chrono::milliseconds kEraseWait{200};
+// The parts of a split record are expected within this append time of each other.
+constexpr Duration kPartSpreadMax = kHour;
+// The memory for split records whose remaining parts are awaited. A writer can forge any number.
+constexpr std::size_t kOpenPartBytesMax = std::size_t{128} << 20;
+
+// True if `value` contains `text` as it is, with JSON escapes, or with color codes, which a text
+// that was copied from a terminal lacks.
+bool contains_in_any_form(std::string_view value, std::string_view text) {
+  const auto contains = [text](std::string_view form) {
+    return form.contains(text) ||
+           (storage::may_have_colors(form) && storage::without_colors(form).contains(text));
+  };
+  if (contains(value)) return true;
+  if (!value.contains('\\')) return false;
+  // JSON inside a JSON string is escaped twice.
+  std::array<std::string, 2> buffers;
+  const std::string_view once = query::unescaped(value, buffers[0]);
+  return contains(once) || contains(query::unescaped(once, buffers[1]));
+}
+
+// True if a name or a value of the record contains `text`.
+bool has_text(const ReadRecord& record, std::string_view text) {
+  bool found = false;
+  const auto visit = [&](std::string_view each) {
+    found = found || contains_in_any_form(each, text);
+  };
+  for (const FieldView& field : record.fields) {
+    visit(field.name);
+    // The Loki and OpenTelemetry inputs keep a malformed message in this field.
+    if (field.name.ends_with("undecodable")) visit(decode_base64(field.value).value_or(""));
+  }
+  query::each_value(record,
+                    [&](std::string_view /*name*/, std::string_view value) { visit(value); });
+  return found;
+}
+
+struct PartMark {
+  std::string_view id;
+  std::uint64_t ordinal = 0;
+  bool is_last = false;
+};
+
+std::optional<PartMark> part_mark_of(const ReadRecord& record) {
+  PartMark mark;
+  for (const FieldView& field : record.fields) {
+    const std::string_view value = field.value;
+    if (field.name == "partial_id") mark.id = value;
+    if (field.name == "partial_last") mark.is_last = value == "true";
+    if (field.name == "partial_ordinal") {
+      (void)std::from_chars(value.data(), value.data() + value.size(), mark.ordinal);
+    }
+  }
+  return mark.id.empty() || mark.ordinal == 0 ? std::nullopt : std::optional(mark);
+}
+
+EraseTarget erase_target_of(const ReadRecord& record) {
+  return {.shard = record.shard,
+          .position = {.offset = record.offset, .append_time = record.append_time}};
+}
+
+// Joins the parts of split records, and reports those that match. Parts can arrive in any order,
+// because a shipper may spread them over the shards, and more than once.
+class PartJoiner {
+ public:
+  explicit PartJoiner(const EraseSearch& search) : search_(search) {}
+
+  // `selected` is true if the part is in the range, and matches the query.
+  void add(const ReadRecord& record, const PartMark& mark, bool selected) {
+    constexpr std::size_t kOverheadBytes = 256;
+    const std::string id(mark.id);
+    const std::string edges = edges_of(record);
+    SplitRecord& split = open_[id];
+    // Another record has had this ID, and its writer did not finish it.
+    const auto known = split.edges.find(mark.ordinal);
+    if (known != split.edges.end() && known->second != edges) close(std::exchange(split, {}));
+    split.edges[mark.ordinal] = edges;
+    split.parts.push_back(erase_target_of(record));
+    if (mark.is_last) split.count = mark.ordinal;
+    split.selected = split.selected || selected;
+    split.has_text = split.has_text || (search_.text && has_text(record, *search_.text));
+    const std::size_t bytes = kOverheadBytes + id.size() + edges.size();
+    split.bytes += bytes;
+    bytes_ += bytes;
+    // With a remainder, a second copy of the record has begun.
+    if (split.is_complete() && split.parts.size() % split.count == 0) {
+      close(split);
+      open_.erase(id);
+    }
+    if (bytes_ > kOpenPartBytesMax) close_all();
+  }
+
+  void close_all() {
+    for (const auto& [id, split] : std::exchange(open_, {})) close(split);
+  }
+
+  // The number of selected records that were closed without all of their parts.
+  [[nodiscard]] std::uint64_t incomplete() const { return incomplete_; }
+
+ private:
+  struct SplitRecord {
+    std::vector<EraseTarget> parts;
+    // The result of edges_of() for each ordinal.
+    std::map<std::uint64_t, std::string> edges;
+    // The ordinal of the last part; 0 until that has arrived.
+    std::uint64_t count = 0;
+    std::size_t bytes = 0;
+    bool selected = false;
+    bool has_text = false;
+
+    [[nodiscard]] bool is_complete() const { return count > 0 && edges.size() == count; }
+  };
+
+  // Returns the value without its middle, which a text that crosses a cut cannot reach. A NUL takes
+  // its place, because no command-line argument contains one.
+  [[nodiscard]] std::string edges_of(const ReadRecord& record) const {
+    // A byte takes 7 if it is escaped twice. The remainder is for color codes.
+    const std::size_t reach = 256 + 8 * (search_.text ? search_.text->size() : 0);
+    const std::string_view value(reinterpret_cast<const char*>(record.value.data()),
+                                 record.value.size());
+    if (value.size() <= 2 * reach) return std::string(value);
+    return fmt::format("{}{}{}", value.substr(0, reach), '\0', value.substr(value.size() - reach));
+  }
+
+  void close(const SplitRecord& split) {
+    constexpr std::size_t kShownBytes = 200;
+    bytes_ -= split.bytes;
+    if (!split.selected) return;
+    if (!split.is_complete()) ++incomplete_;
+    std::string joined;
+    for (const auto& [ordinal, edges] : split.edges) {
+      if (ordinal > 1 && !split.edges.contains(ordinal - 1)) joined += '\0';
+      joined += edges;
+    }
+    if (search_.text && !split.has_text && !contains_in_any_form(joined, *search_.text)) return;
+    search_.on_match(split.parts, [&] {
+      const EraseTarget& first = split.parts.front();
+      const std::string_view start = split.edges.begin()->second;
+      return fmt::format("{}/{} from offset {}, in {} parts: {}...\n",
+                         search_.where.streams.front(), first.shard.value(),
+                         first.position.offset.value(), split.parts.size(),
+                         visible(start.substr(0, utf8_boundary(start, kShownBytes))));
+    });
+  }
+
+  const EraseSearch& search_;
+  std::map<std::string, SplitRecord> open_;
+  std::size_t bytes_ = 0;
+  std::uint64_t incomplete_ = 0;
+};
+
+Result<void> scan_to_erase(Session& session, TailOptions what,
+                           const std::function<void(const Gap&)>& on_gap,
+                           const std::function<void(const ReadRecord&)>& on_record) {
+  TRY_ASSIGN(tail, session.client.tail(std::move(what)));
+  while (!session.interrupted.load()) {
+    TRY_ASSIGN(item, tail->next(kEraseWait));
+    if (std::holds_alternative<Tail::End>(item)) break;
+    if (const auto* gap = std::get_if<Gap>(&item)) on_gap(*gap);
+    if (const auto* record = std::get_if<ReadRecord>(&item)) on_record(*record);
+  }
+  return {};
+}
+
+// The first and the last part in each shard that the range and the query select.
+using SelectedParts = std::map<ShardNumber, std::pair<RecordPosition, RecordPosition>>;
+
+// Reads all parts around the selected ones, because the query and the range may have left out some
+// that belong to the same records.
+Result<void> search_split_records(Session& session, const EraseSearch& search,
+                                  const SelectedParts& selected) {
+  WallTime first = WallTime::max();
+  WallTime last;
+  for (const auto& [shard, range] : selected) {
+    first = std::min(first, range.first.append_time);
+    last = std::max(last, range.second.append_time);
+  }
+  TailOptions what = search.where;
+  what.start = {.kind = TailStart::Kind::kTime, .time = first - kPartSpreadMax};
+  what.until = last + kPartSpreadMax;
+  // A gap outside the selected offsets at most leaves a record incomplete.
+  what.skip_gaps = true;
+  TRY_ASSIGN(parts, query::Query::parse("partial_id:*"));
+  apply_query(parts, what);
+  const auto overlaps = [&](ShardNumber shard, Offset from, Offset to) {
+    const auto range = selected.find(shard);
+    return range != selected.end() && to > range->second.first.offset &&
+           from <= range->second.second.offset;
+  };
+  const auto on_gap = [&](const Gap& gap) {
+    if (overlaps(gap.shard, gap.from, gap.to)) search.on_gap(gap);
+  };
+  PartJoiner joiner(search);
+  TRY(scan_to_erase(session, std::move(what), on_gap, [&](const ReadRecord& record) {
+    const auto mark = part_mark_of(record);
+    const bool in_range = overlaps(record.shard, record.offset, record.offset.next());
+    if (mark) joiner.add(record, *mark, in_range && search.wanted.matches(record));
+  }));
+  if (session.interrupted.load()) return {};
+  joiner.close_all();
+  if (joiner.incomplete() > 0) {
+    session.terminal.notice(fmt::format(
+        "-- parts are missing from {} of the split records of {}, so a piece of a match "
+        "may remain; the query 'partial_id:*' shows the parts --",
+        joiner.incomplete(), search.where.streams.front()));
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<void> search_to_erase(Session& session, const EraseSearch& search) {
+  TailOptions what = search.where;
+  apply_query(search.wanted, what);
+  if (search.text) {
+    // No query covers the names of fields, so the nodes cannot skip records for the text.
+    what.filter = [text = *search.text, others = what.filter](const ReadRecord& record) {
+      return (!others || others(record)) && (part_mark_of(record) || has_text(record, text));
+    };
+  }
+  const PrintOptions print{
+      .zone = session.global.zone,
+      .escaping = session.terminal.data_is_tty() ? Escaping::kVisible : Escaping::kNone};
+  SelectedParts parts;
+  TRY(scan_to_erase(session, std::move(what), search.on_gap, [&](const ReadRecord& record) {
+    const EraseTarget target = erase_target_of(record);
+    if (part_mark_of(record)) {
+      auto& range = parts.try_emplace(record.shard, target.position, target.position).first->second;
+      range.second = target.position;
+    } else {
+      search.on_match({&target, 1}, [&] { return print_record(record, print); });
+    }
+  }));
+  if (parts.empty() || session.interrupted.load()) return {};
+  return search_split_records(session, search, parts);
+}
+
+}  // namespace lignum::cli
