@@ -45,6 +45,7 @@ struct SsoChangeOptions {
   net::ProviderSettings provider;
   // An empty path clears the setting.
   std::optional<std::string> secret_file;
+  std::optional<std::string> device_secret_file;
   std::optional<std::string> jwks_file;
   bool adds = false;
 };
@@ -73,7 +74,10 @@ Outcome run_sso_change(Session& session, const SsoChangeOptions& options) {
   net::ProviderSettings provider = options.provider;
   TRY_ASSIGN(secret, flag_value("--client-secret-file", read_provider_file(options.secret_file)));
   TRY_ASSIGN(jwks, flag_value("--jwks-file", read_provider_file(options.jwks_file)));
+  TRY_ASSIGN(device_secret, flag_value("--device-client-secret-file",
+                                       read_provider_file(options.device_secret_file)));
   provider.client_secret = std::move(secret);
+  provider.device_client_secret = std::move(device_secret);
   provider.jwks = std::move(jwks);
   const std::string done = options.adds ? "added" : "changed";
   const auto changed = options.adds ? net::add_provider(session.client, provider)
@@ -99,11 +103,14 @@ boost::json::object json_provider(const net::ProviderSettings& provider) {
   };
   add("issuer", provider.issuer);
   add("client_id", provider.client_id);
+  add("client_auth", provider.client_auth);
+  add("device_client_id", provider.device_client_id);
   add("audience", provider.audience);
   add("scopes", provider.scopes);
   add("display_name", provider.display_name);
   out["session_ms"] = provider.session.value_or(std::chrono::milliseconds(0)).count();
   out["has_client_secret"] = provider.confidential;
+  out["has_device_client_secret"] = provider.device_confidential;
   out["has_jwks"] = provider.static_keys;
   return out;
 }
@@ -195,6 +202,9 @@ class SsoCommand final : public Command {
     net::ProviderSettings& provider = options.provider;
     for (const auto& [flag, value] : {std::pair{"--client-id", &provider.client_id},
                                       {"--client-secret-file", &options.secret_file},
+                                      {"--client-auth", &provider.client_auth},
+                                      {"--device-client-id", &provider.device_client_id},
+                                      {"--device-client-secret-file", &options.device_secret_file},
                                       {"--scopes", &provider.scopes},
                                       {"--display-name", &provider.display_name},
                                       {"--audience", &provider.audience},
@@ -216,6 +226,12 @@ class SsoCommand final : public Command {
                        "Let people log in, as this OAuth client");
     command.add_option("--client-secret-file", change_.secret_file,
                        "File with the client's secret, if it has one");
+    command.add_option("--client-auth", provider.client_auth,
+                       "Send secrets as basic (header) or post (form) [as offered]");
+    command.add_option("--device-client-id", provider.device_client_id,
+                       "The client for 'logctl login --sso' [that of --client-id]");
+    command.add_option("--device-client-secret-file", change_.device_secret_file,
+                       "File with that client's secret, if it has one");
     command.add_option("--scopes", provider.scopes,
                        "Scopes to request [openid profile email, and groups if offered]");
     command.add_option("--display-name", provider.display_name,

@@ -483,10 +483,12 @@ Once the first user exists, all clients must authenticate.
 
 # SINGLE SIGN-ON
 
-*sso add* _PROVIDER_ *--issuer* _URL_ [*--client-id* _ID_] [*--client-secret-file* _FILE_] [*--scopes* _SCOPES_] [*--display-name* _TEXT_] [*--session-duration* _DURATION_] [*--audience* _AUDIENCE_] [*--jwks-file* _FILE_]
+*sso add* _PROVIDER_ *--issuer* _URL_ [*--client-id* _ID_] [*--client-secret-file* _FILE_] [*--client-auth* *basic*|*post*] [*--device-client-id* _ID_] [*--device-client-secret-file* _FILE_] [*--scopes* _SCOPES_] [*--display-name* _TEXT_] [*--session-duration* _DURATION_] [*--audience* _AUDIENCE_] [*--jwks-file* _FILE_]
 	Trust an OpenID Connect provider. With *--client-id*, people can log in, for 12 hours by default.
 	With *--audience*, programs can present its JWTs. *--jwks-file* replaces the keys that the
-	issuer publishes.
+	issuer publishes. *--client-auth* sends a client's ID and secret only in the header (*basic*) or
+	only in the form (*post*). With *--device-client-id*, *login --sso* uses that client, and no secret
+	other than that of *--device-client-secret-file*.
 *sso set* _PROVIDER_ [the same flags, except *--issuer*]
 	Change the specified settings. An empty value clears one.
 *sso ls*

@@ -51,7 +51,8 @@ Result<void> check_provider(const Provider& provider) {
   }
   for (const std::string* const setting :
        {&provider.issuer, &provider.client_id, &provider.client_secret, &provider.audience,
-        &provider.scopes, &provider.display_name}) {
+        &provider.scopes, &provider.display_name, &provider.device_client_id,
+        &provider.device_client_secret}) {
     if (is_printable_line(*setting, kProviderSettingBytesMax)) continue;
     return fail(Errc::kInvalidArgument,
                 fmt::format("each setting of a provider must be one line of at most {} bytes",
@@ -61,6 +62,14 @@ Result<void> check_provider(const Provider& provider) {
     return fail(Errc::kInvalidArgument,
                 "a provider needs --issuer, and --client-id (for people) or --audience (for "
                 "programs)");
+  }
+  if (!provider.client_auth.empty() && provider.client_auth != "basic" &&
+      provider.client_auth != "post") {
+    return fail(Errc::kInvalidArgument, "--client-auth must be basic or post");
+  }
+  if (provider.device_client_id.empty() && !provider.device_client_secret.empty()) {
+    return fail(Errc::kInvalidArgument,
+                "--device-client-secret-file needs --device-client-id; set or clear both");
   }
   // Otherwise the issuer is only compared, and need not be a URL.
   const bool is_contacted = !provider.client_id.empty() || provider.jwks.empty();

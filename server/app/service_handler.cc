@@ -100,6 +100,9 @@ std::string detail_of(const wire::Provider& provider) {
   add(provider.has_issuer(), "issuer " + provider.issuer());
   add(provider.has_client_id(), "client ID " + provider.client_id());
   add(provider.has_client_secret(), "client secret");
+  add(provider.has_client_auth(), "client authentication " + provider.client_auth());
+  add(provider.has_device_client_id(), "device client ID " + provider.device_client_id());
+  add(provider.has_device_client_secret(), "device client secret");
   add(provider.has_audience(), "audience " + provider.audience());
   add(provider.has_jwks(), "keys");
   add(provider.has_scopes(), "scopes " + provider.scopes());

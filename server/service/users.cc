@@ -31,6 +31,7 @@
 #include "server/service/request_handlers.h"
 #include "server/sso/jwt.h"
 #include "server/state/meta/user_table.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -80,6 +81,9 @@ void encode_provider(const Provider& provider, wire::Provider& out) {
   out.set_session_ms(static_cast<std::uint64_t>(to_millis(provider.session)));
   out.set_confidential(!provider.client_secret.empty());
   out.set_static_keys(!provider.jwks.empty());
+  out.set_client_auth(provider.client_auth);
+  out.set_device_client_id(provider.device_client_id);
+  out.set_device_confidential(!provider.device_client_secret.empty());
 }
 
 // Returns `provider` with the settings that are present in `given`.
@@ -92,6 +96,10 @@ Result<Provider> decode_provider(const wire::Provider& given, Provider provider)
   if (given.has_scopes()) provider.scopes = given.scopes();
   if (given.has_jwks()) provider.jwks = given.jwks();
   if (given.has_label()) provider.display_name = given.label();
+  if (given.has_client_auth()) provider.client_auth = given.client_auth();
+  if (given.has_device_client_id()) provider.device_client_id = given.device_client_id();
+  if (given.has_device_client_secret())
+    provider.device_client_secret = given.device_client_secret();
   if (given.has_session_ms()) {
     const auto too_long = static_cast<std::uint64_t>(to_millis(kSessionMax)) + 1;
     provider.session = std::chrono::milliseconds(std::min(given.session_ms(), too_long));
@@ -160,22 +168,28 @@ Result<Change> role_change(const wire::UsersRequest& request) {
   return Change{.command = adds ? encode_add_role(role) : encode_set_role(role), .user = role.name};
 }
 
-Result<Change> provider_change(const wire::UsersRequest& request, const AccessTable& users) {
+Result<Change> provider_change(const wire::UsersRequest& request, const Router& router) {
   if (request.has_remove_provider()) {
     TRY(check_name("provider", request.remove_provider()));
     return Change{.command = encode_remove_provider(request.remove_provider()), .user = {}};
   }
+  const wire::Provider& given =
+      request.has_add_provider() ? request.add_provider() : request.set_provider();
+  if (!given.client_auth().empty() || !given.device_client_id().empty()) {
+    TRY(router.require_feature_level(kSsoExtensionsLevel, "--client-auth or --device-client-id"));
+  }
   if (request.has_add_provider()) {
-    TRY_ASSIGN(provider, decode_provider(request.add_provider(), {}));
+    TRY_ASSIGN(provider, decode_provider(given, {}));
     return Change{.command = encode_add_provider(provider), .user = {}};
   }
-  const std::string& name = request.set_provider().name();
+  const std::string& name = given.name();
   TRY(check_name("provider", name));
-  const auto before = users.providers().find(name);
-  if (before == users.providers().end()) {
+  const auto users = router.users();
+  const auto before = users->providers().find(name);
+  if (before == users->providers().end()) {
     return fail(Errc::kNotFound, fmt::format("there is no provider '{}'", name));
   }
-  TRY_ASSIGN(provider, decode_provider(request.set_provider(), *before->second));
+  TRY_ASSIGN(provider, decode_provider(given, *before->second));
   return Change{.command = encode_set_provider(provider), .user = {}};
 }
 
@@ -265,7 +279,7 @@ Result<Change> change_of(const ServiceContext& context, const Call& call) {
     case Body::kAddProvider:
     case Body::kSetProvider:
     case Body::kRemoveProvider:
-      return provider_change(request, *context.router.users());
+      return provider_change(request, context.router);
     case Body::kLogIn:
       return login_change(request.log_in(), context);
     case Body::kLogOut:

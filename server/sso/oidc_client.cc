@@ -37,11 +37,19 @@ namespace {
 namespace json = boost::json;
 
 constexpr std::size_t kProviderResponseBytesMax = std::size_t{256} << 10;
+// Begins a device code of the form PREFIX VERIFIER "." CODE. Clients return only the device code
+// when they poll, and nodes keep no state, so the PKCE verifier has to travel inside it.
+constexpr std::string_view kPkceCodePrefix = "lignum-pkce.";
 
 std::string random_secret() {
   std::array<unsigned char, 32> bytes{};
   CHECK(RAND_bytes(bytes.data(), bytes.size()) == 1);
   return encode_base64url({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+}
+
+std::string pkce_challenge(std::string_view verifier) {
+  const net::KeyHash hash = net::hash_key(verifier);
+  return encode_base64url({reinterpret_cast<const char*>(hash.data()), hash.size()});
 }
 
 std::string percent_encode(std::string_view text) {
@@ -55,9 +63,11 @@ std::string percent_encode(std::string_view text) {
   return out;
 }
 
+// Omits parameters without a value (RFC 6749, section 3.1).
 std::string encode_form(std::span<const std::pair<std::string_view, std::string_view>> form) {
   std::string out;
   for (const auto& [name, value] : form) {
+    if (value.empty()) continue;
     out += fmt::format("{}{}={}", out.empty() ? "" : "&", name, percent_encode(value));
   }
   return out;
@@ -137,25 +147,40 @@ std::string OidcClient::scopes(const json::object& configuration) const {
              : "openid profile email";
 }
 
-Result<json::object> OidcClient::post_form(const json::object& configuration,
+bool OidcClient::uses_device_client(Flow flow) const {
+  return flow == Flow::kDevice && !provider().device_client_id.empty();
+}
+
+const std::string& OidcClient::client_id(Flow flow) const {
+  return uses_device_client(flow) ? provider().device_client_id : provider().client_id;
+}
+
+Result<json::object> OidcClient::post_form(const json::object& configuration, Flow flow,
                                            std::string_view endpoint_name, Form form) const {
   TRY_ASSIGN(url, endpoint(configuration, endpoint_name));
   OutboundRequest request = provider_request(std::move(url));
-  const std::string id = percent_encode(provider().client_id);
-  const std::string secret = percent_encode(provider().client_secret);
-  std::string body = encode_form(form) + "&client_id=" + id;
+  const std::string id = percent_encode(client_id(flow));
+  const std::string secret = percent_encode(
+      uses_device_client(flow) ? provider().device_client_secret : provider().client_secret);
   constexpr std::string_view kMethods = "token_endpoint_auth_methods_supported";
-  const bool posts_secret = member_contains(configuration, kMethods, "client_secret_post") &&
-                            !member_contains(configuration, kMethods, "client_secret_basic");
-  if (!secret.empty() && posts_secret) {
-    body += "&client_secret=" + secret;
-  } else if (!secret.empty()) {
+  const bool offers_only_post = member_contains(configuration, kMethods, "client_secret_post") &&
+                                !member_contains(configuration, kMethods, "client_secret_basic");
+  const std::string& method = provider().client_auth;
+  std::string body = encode_form(form);
+  if (secret.empty() || method == "post" || (method.empty() && offers_only_post)) {
+    body += "&client_id=" + id + (secret.empty() ? "" : "&client_secret=" + secret);
+  } else {
     request.headers.push_back("Authorization: Basic " + encode_base64(id + ":" + secret));
+    // Okta refuses an ID in both places, but Ory's device endpoint reads it only from the form.
+    if (method.empty() && flow == Flow::kDevice) body += "&client_id=" + id;
   }
   request.body = std::move(body);
   const auto response = deps_.send(std::move(request));
   if (!response) return std::unexpected(provider_error(response.error().message()));
   auto object = response->status < 500 ? parse_json_object(response->body) : std::nullopt;
+  // A rate limit is temporary, and must not end a login as a refusal does.
+  if (object && response->status == 429 && string_member(*object, "error") != "slow_down")
+    object.reset();
   if (object && (response->status == 200 || object->contains("error"))) return *std::move(object);
   return std::unexpected(
       provider_error(fmt::format("its {} returned status {}", endpoint_name, response->status)));
@@ -177,9 +202,7 @@ Result<AuthorizationRequest> OidcClient::start_code_flow(std::string_view redire
                                .state = random_secret(),
                                .nonce = random_secret(),
                                .code_verifier = random_secret()};
-  const net::KeyHash hash = net::hash_key(request.code_verifier);
-  const std::string challenge =
-      encode_base64url({reinterpret_cast<const char*>(hash.data()), hash.size()});
+  const std::string challenge = pkce_challenge(request.code_verifier);
   const std::string scope = scopes(*known);
   const Form query = {{"response_type", "code"},      {"client_id", provider().client_id},
                       {"redirect_uri", redirect_uri}, {"scope", scope},
@@ -201,18 +224,35 @@ Result<VerifiedIdentity> OidcClient::redeem_code(const CodeGrant& grant) {
                 fmt::format("the code is not from provider '{}': 'iss' is missing or differs",
                             provider().name));
   }
-  TRY_ASSIGN(tokens, post_form(*known, "token_endpoint",
+  TRY_ASSIGN(tokens, post_form(*known, Flow::kCode, "token_endpoint",
                                {{"grant_type", "authorization_code"},
                                 {"code", grant.code},
                                 {"redirect_uri", grant.redirect_uri},
                                 {"code_verifier", grant.code_verifier}}));
-  return identify(*known, tokens, grant.nonce);
+  return identify(*known, Flow::kCode, tokens, grant.nonce);
 }
 
 Result<json::object> OidcClient::start_device_flow() {
   TRY_ASSIGN(known, configuration());
   const std::string scope = scopes(*known);
-  TRY_ASSIGN(response, post_form(*known, "device_authorization_endpoint", {{"scope", scope}}));
+  constexpr std::string_view kEndpoint = "device_authorization_endpoint";
+  if (!known->contains(kEndpoint)) {
+    return std::unexpected(
+        provider_error("it does not offer the device flow, which a login in a terminal requires"));
+  }
+  TRY_ASSIGN(response, post_form(*known, Flow::kDevice, kEndpoint, {{"scope", scope}}));
+  // RFC 8628 has no PKCE, so the first request omits it. Keycloak demands it if the client is
+  // configured that way, which its discovery document does not reveal.
+  if (string_member(response, "error") == "invalid_request") {
+    const std::string verifier = random_secret();
+    const std::string challenge = pkce_challenge(verifier);
+    const Form form = {
+        {"scope", scope}, {"code_challenge", challenge}, {"code_challenge_method", "S256"}};
+    TRY_ASSIGN(second, post_form(*known, Flow::kDevice, kEndpoint, form));
+    response = std::move(second);
+    response["device_code"] =
+        fmt::format("{}{}.{}", kPkceCodePrefix, verifier, string_member(response, "device_code"));
+  }
   TRY(check_granted(response));
   json::object started;
   for (const std::string_view name : {"device_code", "user_code", "verification_uri",
@@ -229,18 +269,25 @@ Result<json::object> OidcClient::start_device_flow() {
 Result<std::variant<VerifiedIdentity, DevicePending>> OidcClient::poll_device_flow(
     std::string_view device_code) {
   TRY_ASSIGN(known, configuration());
-  TRY_ASSIGN(tokens, post_form(*known, "token_endpoint",
+  std::string_view verifier;
+  const std::size_t dot = device_code.find('.', kPkceCodePrefix.size());
+  if (device_code.starts_with(kPkceCodePrefix) && dot != std::string_view::npos) {
+    verifier = device_code.substr(0, dot).substr(kPkceCodePrefix.size());
+    device_code.remove_prefix(dot + 1);
+  }
+  TRY_ASSIGN(tokens, post_form(*known, Flow::kDevice, "token_endpoint",
                                {{"grant_type", "urn:ietf:params:oauth:grant-type:device_code"},
-                                {"device_code", device_code}}));
+                                {"device_code", device_code},
+                                {"code_verifier", verifier}}));
   std::string error = string_member(tokens, "error");
   if (error == "authorization_pending" || error == "slow_down") {
     return DevicePending{.reason = std::move(error)};
   }
-  TRY_ASSIGN(verified, identify(*known, tokens, std::nullopt));
+  TRY_ASSIGN(verified, identify(*known, Flow::kDevice, tokens, std::nullopt));
   return verified;
 }
 
-Result<VerifiedIdentity> OidcClient::identify(const json::object& configuration,
+Result<VerifiedIdentity> OidcClient::identify(const json::object& configuration, Flow flow,
                                               const json::object& tokens,
                                               std::optional<std::string_view> nonce) {
   TRY(check_granted(tokens));
@@ -250,7 +297,7 @@ Result<VerifiedIdentity> OidcClient::identify(const json::object& configuration,
   TRY(verify_signature(jwt, Source::kProvider));
   TRY_ASSIGN(expires, check_claims(jwt,
                                    {.issuer = provider().issuer,
-                                    .audience = provider().client_id,
+                                    .audience = client_id(flow),
                                     .is_id_token = true,
                                     .nonce = nonce},
                                    deps_.now().wall));

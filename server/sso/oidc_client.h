@@ -79,7 +79,8 @@ class OidcClient {
 
   [[nodiscard]] Result<AuthorizationRequest> start_code_flow(std::string_view redirect_uri);
   [[nodiscard]] Result<VerifiedIdentity> redeem_code(const CodeGrant& grant);
-  // Returns the members of the response of RFC 8628, section 3.2.
+  // Returns the members of the response of RFC 8628, section 3.2. If the provider demands PKCE,
+  // `device_code` also contains the code verifier.
   [[nodiscard]] Result<boost::json::object> start_device_flow();
   [[nodiscard]] Result<std::variant<VerifiedIdentity, DevicePending>> poll_device_flow(
       std::string_view device_code);
@@ -91,6 +92,7 @@ class OidcClient {
   using Form = std::initializer_list<std::pair<std::string_view, std::string_view>>;
   // Where a token comes from. Only one from the provider itself always justifies a key refresh.
   enum class Source : bool { kCaller, kProvider };
+  enum class Flow : bool { kCode, kDevice };
 
   [[nodiscard]] Error provider_error(std::string_view why) const;
   [[nodiscard]] Result<boost::json::object> get_json(const std::string& url) const;
@@ -99,14 +101,17 @@ class OidcClient {
   [[nodiscard]] Result<std::string> endpoint(const boost::json::object& configuration,
                                              std::string_view name) const;
   [[nodiscard]] std::string scopes(const boost::json::object& configuration) const;
-  // Posts a form as this client. An OAuth error response (RFC 6749, section 5.2) is a result.
+  [[nodiscard]] bool uses_device_client(Flow flow) const;
+  [[nodiscard]] const std::string& client_id(Flow flow) const;
+  // Posts a form as the client of `flow`. An OAuth error response (RFC 6749, section 5.2) is a
+  // result.
   [[nodiscard]] Result<boost::json::object> post_form(const boost::json::object& configuration,
-                                                      std::string_view endpoint_name,
+                                                      Flow flow, std::string_view endpoint_name,
                                                       Form form) const;
   // Fails if `response` is an OAuth error response.
   [[nodiscard]] Result<void> check_granted(const boost::json::object& response) const;
   [[nodiscard]] Result<VerifiedIdentity> identify(const boost::json::object& configuration,
-                                                  const boost::json::object& tokens,
+                                                  Flow flow, const boost::json::object& tokens,
                                                   std::optional<std::string_view> nonce);
   // Returns the claims of the UserInfo endpoint; none if the provider does not offer them.
   [[nodiscard]] Result<boost::json::object> user_info(const boost::json::object& configuration,

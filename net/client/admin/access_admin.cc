@@ -16,6 +16,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -26,6 +27,13 @@ Result<CallResult> call_sso(Client& client, wire::UsersRequest body) {
   if (admin == nullptr) return fail(Errc::kUnsupported, "this client cannot manage single sign-on");
   const bool changes = body.change_case() != wire::UsersRequest::CHANGE_NOT_SET;
   wire::Request request;
+  const wire::Provider& provider =
+      body.has_add_provider() ? body.add_provider() : body.set_provider();
+  // Version 1.0 would ignore these settings, and report success.
+  if (provider.has_client_auth() || provider.has_device_client_id() ||
+      provider.has_device_client_secret()) {
+    request.set_min_feature_level(kSsoExtensionsLevel.value());
+  }
   *request.mutable_users() = std::move(body);
   const Retry retry = changes ? Retry::kUnlessStarted : Retry::kIdempotent;
   CallResult result = admin->send_request_async(std::move(request), std::nullopt, retry, {}).get();
@@ -65,6 +73,9 @@ wire::Provider encode_provider(const ProviderSettings& provider) {
   if (provider.issuer) out.set_issuer(*provider.issuer);
   if (provider.client_id) out.set_client_id(*provider.client_id);
   if (provider.client_secret) out.set_client_secret(*provider.client_secret);
+  if (provider.client_auth) out.set_client_auth(*provider.client_auth);
+  if (provider.device_client_id) out.set_device_client_id(*provider.device_client_id);
+  if (provider.device_client_secret) out.set_device_client_secret(*provider.device_client_secret);
   if (provider.audience) out.set_audience(*provider.audience);
   if (provider.scopes) out.set_scopes(*provider.scopes);
   if (provider.jwks) out.set_jwks(*provider.jwks);
@@ -172,7 +183,10 @@ Result<ProviderList> list_providers(Client& client) {
                               .display_name = provider.label(),
                               .session = std::chrono::milliseconds(provider.session_ms()),
                               .confidential = provider.confidential(),
-                              .static_keys = provider.static_keys()});
+                              .static_keys = provider.static_keys(),
+                              .client_auth = provider.client_auth(),
+                              .device_client_id = provider.device_client_id(),
+                              .device_confidential = provider.device_confidential()});
   }
   return list;
 }

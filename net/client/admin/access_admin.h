@@ -44,6 +44,11 @@ struct ProviderSettings {
   std::optional<std::chrono::milliseconds> session{};
   // Set only by list_providers(): whether the provider has a client secret, and a JWK Set.
   bool confidential = false, static_keys = false;
+  // These need feature level 2. `client_auth` is "basic" or "post". The other two replace
+  // `client_id` and `client_secret` in the device flow.
+  std::optional<std::string> client_auth{}, device_client_id{}, device_client_secret{};
+  // Set by list_providers() instead of `device_client_secret`.
+  bool device_confidential = false;
 };
 
 struct ProviderList {

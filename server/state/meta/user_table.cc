@@ -137,6 +137,9 @@ schema::ProviderRecord provider_record(const Provider& provider) {
   record.set_jwks(provider.jwks);
   record.set_label(provider.display_name);
   record.set_session_us(to_micros(provider.session));
+  record.set_client_auth(provider.client_auth);
+  record.set_device_client_id(provider.device_client_id);
+  record.set_device_client_secret(provider.device_client_secret);
   return record;
 }
 
@@ -149,7 +152,10 @@ Result<Provider> read_provider(const schema::ProviderRecord& record) {
                     .scopes = record.scopes(),
                     .jwks = record.jwks(),
                     .display_name = record.label(),
-                    .session = Duration(record.session_us())};
+                    .session = Duration(record.session_us()),
+                    .client_auth = record.client_auth(),
+                    .device_client_id = record.device_client_id(),
+                    .device_client_secret = record.device_client_secret()};
   TRY(check_provider(provider));
   return provider;
 }

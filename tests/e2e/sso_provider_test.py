@@ -1,0 +1,128 @@
+"""Tests single sign-on against a scripted provider, which can send any claims and refuse any request."""
+
+import base64
+import hashlib
+import http.server
+import json
+import shutil
+import sys
+import threading
+import time
+import urllib.parse
+
+import node_case
+from sso_test import REDIRECT_URI, SAME_ORIGIN, SigningKey, SsoCase, base64url, bearer, key_in
+
+
+class ProviderHandler(http.server.BaseHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+    def do_GET(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
+        form = dict(urllib.parse.parse_qsl(body, keep_blank_values=True))
+        scheme, _, credentials = self.headers.get("Authorization", "").partition(" ")
+        if scheme == "Basic":
+            form["basic"] = base64.b64decode(credentials).decode()
+        status, reply = self.server.answer(self.path, form)
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(json.dumps(reply).encode())
+
+    do_POST = do_GET
+
+
+class ScriptedProvider(SsoCase):
+    flags = ("--outbound-allow", "127.0.0.1")
+
+    def setUp(self):
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), ProviderHandler))
+        server.answer = self.answer
+        threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+        self.addCleanup(server.shutdown)
+        self.issuer = f"http://127.0.0.1:{server.server_port}"
+        self.key = SigningKey(self.directory, "first")
+        self.claims, self.user_info, self.forms = {"groups": ["shop"]}, (200, {}), []
+        self.refusal = lambda path, form: None
+        self.logctl("sso", "add", "corp", "--issuer", self.issuer, "--client-id", "web", "--audience", "logs")
+        self.addCleanup(self.logctl, "sso", "rm", "corp", "-y")
+        for team in ("shop", "billing"):
+            self.logctl("roles", "add", team, "--read", f"{team}-*", "--match", f"corp:groups={team}")
+            self.addCleanup(self.logctl, "roles", "rm", team, "-y")
+
+    def answer(self, path, form):
+        if path == "/.well-known/openid-configuration":
+            return 200, {"issuer": self.issuer, "jwks_uri": f"{self.issuer}/keys"} | {
+                f"{name}_endpoint": f"{self.issuer}/{name}" for name in ("token", "userinfo", "device_authorization")}
+        if path == "/keys":
+            return 200, {"keys": [self.key.jwk]}
+        if path == "/userinfo":
+            return self.user_info
+        self.forms.append(form)
+        if refusal := self.refusal(path, form):
+            return refusal
+        if path == "/device_authorization":
+            return 200, {"device_code": "a.b"}
+        client = form.get("client_id") or form["basic"].partition(":")[0]
+        return 200, {"id_token": self.token(aud=client, nonce="n", **self.claims), "access_token": "t"}
+
+    def token(self, key=None, age=0, **claims):
+        now = int(time.time())
+        claims = {"iss": self.issuer, "aud": "logs", "sub": "ada", "iat": now - age, "exp": now + 3600} | claims
+        signed = ".".join(base64url(json.dumps(part).encode()) for part in ({"alg": "ES256"}, claims))
+        return f"{signed}.{base64url((key or self.key).sign('ES256', signed.encode()))}"
+
+    def log_in(self, **claims):
+        self.claims = claims or self.claims
+        code = self.call("/v1/sso/corp/device", body={}).json()["device_code"]
+        return self.call("/v1/sso/corp/token", body={"device_code": code})
+
+    def session(self, **claims):
+        reply = self.log_in(**claims)
+        self.assertEqual(reply.status, 200, reply.text)
+        return bearer(key_in(reply.text))
+
+    def file(self, name, text):
+        (self.directory / name).write_text(text)
+        return self.directory / name
+
+    def test_each_flow_sends_the_configured_credentials(self):
+        basic, post = {"basic": "web:hush1"}, {"client_id": "web", "client_secret": "hush1"}
+        for flags, code_flow, device_flow in (
+                (("--client-secret-file", self.file("one", "hush1")), basic, basic | {"client_id": "web"}),
+                (("--client-auth", "basic"), basic, basic),
+                (("--client-auth", "post"), post, post),
+                (("--device-client-id", "web"), post, {"client_id": "web"}),
+                (("--device-client-id", "tv", "--device-client-secret-file", self.file("two", "hush2")),
+                 post, {"client_id": "tv", "client_secret": "hush2"})):
+            self.logctl("sso", "set", "corp", *flags)
+            self.forms.clear()
+            self.expect(200, "shop", self.call("/v1/sso/corp/code", SAME_ORIGIN, {
+                "code": "c", "nonce": "n", "code_verifier": "v", "redirect_uri": REDIRECT_URI}))
+            self.session()
+            sent = [{name: form[name] for name in basic | post if name in form} for form in self.forms]
+            self.assertEqual(sent, [code_flow, device_flow, device_flow], flags)
+        self.assertEqual(self.logctl_json("sso", "ls")[0]["device_client_id"], "tv")
+        self.assertNotIn("hush", self.logctl("sso", "ls", "-o", "json") + self.logctl("audit"))
+        self.assertIn("basic or post", self.run_logctl("sso", "set", "corp", "--client-auth", "jwt").stderr)
+
+    def test_device_flow_uses_pkce_only_if_the_provider_demands_it(self):
+        self.session()
+        self.assertNotIn("code_", str(self.forms))
+        self.refusal = lambda path, form: (
+            path != "/token" and form.get("code_challenge_method") != "S256" and (400, {"error": "invalid_request"}))
+        self.session()
+        start, poll = self.forms[-2:]
+        self.assertEqual(start["code_challenge"], base64url(hashlib.sha256(poll["code_verifier"].encode()).digest()))
+        self.assertEqual(poll["device_code"], "a.b")
+
+    def test_rate_limit_of_the_provider_is_not_a_refusal(self):
+        self.refusal = lambda path, form: path == "/token" and (429, {"error": "too_many_requests"})
+        self.expect(503, "status 429", self.log_in())
+
+
+if __name__ == "__main__":
+    if not shutil.which("openssl"):
+        print("SKIPPED: openssl is not installed")
+        sys.exit(77)
+    node_case.main()
