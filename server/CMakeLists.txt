@@ -122,6 +122,7 @@ lignum_library(lignum_logql
 # Verifies JSON Web Tokens.
 lignum_library(lignum_jwt FRONT_END
   SOURCES
+    sso/claims.cc
     sso/jwt.cc
   PUBLIC lignum_state Boost::json
   PRIVATE lignum_text OpenSSL::Crypto PkgConfig::CJOSE)

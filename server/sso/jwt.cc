@@ -24,9 +24,9 @@
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/access/external_identity.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::server::sso {
 
@@ -36,9 +36,6 @@ namespace json = boost::json;
 
 // How far the issuer's clock may be ahead of this node's.
 constexpr Duration kIssuerClockLeeway = kMinute;
-// Longer claims are ignored. Together with the count, this bounds what a login sends to the leader.
-constexpr std::size_t kClaimBytesMax = 1024;
-constexpr std::size_t kAllClaimsBytesMax = std::size_t{128} << 10;
 
 std::unexpected<Error> invalid_token(std::string_view why) {
   return fail(Errc::kUnauthenticated, fmt::format("invalid JWT: {}", why));
@@ -75,23 +72,6 @@ Result<std::optional<WallTime>> time_claim(const json::object& claims, std::stri
   return invalid_token(fmt::format("its claim '{}' is not a time", name));
 }
 
-// The parser limits the depth.
-void flatten_claim(const std::string& name, const json::value& value, std::vector<Claim>& claims) {
-  if (name.size() > kClaimBytesMax) return;
-  if (value.is_object()) {
-    for (const auto& member : value.get_object()) {
-      flatten_claim(name + "." + std::string(member.key()), member.value(), claims);
-    }
-  } else if (value.is_array()) {
-    for (const json::value& element : value.get_array()) flatten_claim(name, element, claims);
-  } else if (value.is_string()) {
-    if (value.get_string().size() > kClaimBytesMax) return;
-    claims.push_back({.name = name, .value = std::string(value.get_string())});
-  } else if (value.is_bool() || value.is_int64() || value.is_uint64()) {
-    claims.push_back({.name = name, .value = json::serialize(value)});
-  }
-}
-
 }  // namespace
 
 std::optional<json::object> parse_json_object(std::string_view text) {
@@ -115,11 +95,16 @@ bool member_contains(const json::object& object, std::string_view name, std::str
   return value->is_array() ? std::ranges::any_of(value->get_array(), equals) : equals(*value);
 }
 
+std::string quote_provider(std::string_view text) {
+  constexpr std::size_t kBytesMax = 200;
+  return visible(text.substr(0, utf8_boundary(text, kBytesMax)));
+}
+
 bool looks_like_jwt(std::string_view text) { return std::ranges::count(text, '.') == 2; }
 
-Result<Jwt> Jwt::parse(std::string_view text) {
-  if (text.size() > kJwtBytesMax) {
-    return invalid_token(fmt::format("it has more than {} bytes", kJwtBytesMax));
+Result<Jwt> Jwt::parse(std::string_view text, std::size_t bytes_max) {
+  if (text.size() > bytes_max) {
+    return invalid_token(fmt::format("it has more than {} bytes", bytes_max));
   }
   if (!looks_like_jwt(text)) return invalid_token("it must have three parts, separated by dots");
   const std::size_t first = text.find('.');
@@ -252,32 +237,6 @@ Result<WallTime> check_claims(const Jwt& jwt, const ExpectedClaims& expected, Wa
         fmt::format("it is not valid before {}; check the clocks", rfc3339(*start, Zone::kUtc)));
   }
   return *expires;
-}
-
-Result<ExternalIdentity> identity_of(std::string_view provider, json::object claims) {
-  // Some providers let users enter any address. Amazon Cognito sends the flag as a string.
-  const json::value* const verified = claims.if_contains("email_verified");
-  if (verified != nullptr && *verified != true && *verified != "true") claims.erase("email");
-  ExternalIdentity identity{.provider = std::string(provider),
-                            .subject = string_member(claims, "sub"),
-                            .display_name = {},
-                            .claims = {}};
-  for (const std::string_view name : {"preferred_username", "email", "sub"}) {
-    identity.display_name = string_member(claims, name);
-    if (check_identity(identity)) break;
-  }
-  TRY(check_identity(identity));
-  for (const auto& member : claims) {
-    flatten_claim(std::string(member.key()), member.value(), identity.claims);
-  }
-  std::size_t bytes = 0;
-  for (const Claim& claim : identity.claims) bytes += claim.name.size() + claim.value.size() + 8;
-  if (bytes > kAllClaimsBytesMax) {
-    return fail(Errc::kUnauthenticated, fmt::format("the claims take {} bytes; the limit is {}",
-                                                    bytes, kAllClaimsBytesMax));
-  }
-  std::ranges::sort(identity.claims);
-  return identity;
 }
 
 }  // namespace lignum::server::sso

@@ -13,7 +13,6 @@
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/access/external_identity.h"
 
 namespace lignum::server::sso {
 
@@ -27,6 +26,9 @@ inline constexpr std::size_t kJwtBytesMax = std::size_t{15} << 10;
 // True if the member is the string `wanted`, or an array that contains it.
 [[nodiscard]] bool member_contains(const boost::json::object& object, std::string_view name,
                                    std::string_view wanted);
+
+// Truncates and escapes a provider's text, so that a message can quote it.
+[[nodiscard]] std::string quote_provider(std::string_view text);
 
 // Distinguishes a JWT from a user's key.
 [[nodiscard]] bool looks_like_jwt(std::string_view text);
@@ -42,7 +44,8 @@ struct Jwt {
   boost::json::object claims;
 
   // Fails with kUnauthenticated.
-  [[nodiscard]] static Result<Jwt> parse(std::string_view text);
+  [[nodiscard]] static Result<Jwt> parse(std::string_view text,
+                                         std::size_t bytes_max = kJwtBytesMax);
 };
 
 // The public keys of an issuer. Immutable.
@@ -77,11 +80,5 @@ struct ExpectedClaims {
 // Fails with kUnauthenticated.
 [[nodiscard]] Result<WallTime> check_claims(const Jwt& jwt, const ExpectedClaims& expected,
                                             WallTime now);
-
-// Converts verified claims. Strings, integers and booleans become claims, also within arrays and
-// objects. An e-mail address that the provider marks as unverified is omitted. Fails like
-// check_identity().
-[[nodiscard]] Result<ExternalIdentity> identity_of(std::string_view provider,
-                                                   boost::json::object claims);
 
 }  // namespace lignum::server::sso

@@ -18,6 +18,7 @@
 #include <string_view>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "net/wire/client_credentials.h"
 #include "raft/base/check.h"
@@ -26,9 +27,9 @@
 #include "raft/base/time.h"
 #include "server/access/external_identity.h"
 #include "server/process/outbound_http.h"
+#include "server/sso/claims.h"
 #include "server/sso/jwt.h"
 #include "storage/text/encoding.h"
-#include "storage/text/utf8.h"
 
 namespace lignum::server::sso {
 
@@ -71,12 +72,6 @@ std::string encode_form(std::span<const std::pair<std::string_view, std::string_
     out += fmt::format("{}{}={}", out.empty() ? "" : "&", name, percent_encode(value));
   }
   return out;
-}
-
-// Makes a provider's text safe to quote in a message.
-std::string quote_provider(std::string_view text) {
-  constexpr std::size_t kBytesMax = 200;
-  return visible(text.substr(0, utf8_boundary(text, kBytesMax)));
 }
 
 OutboundRequest provider_request(std::string url) {
@@ -293,7 +288,7 @@ Result<VerifiedIdentity> OidcClient::identify(const json::object& configuration,
   TRY(check_granted(tokens));
   const std::string id_token = string_member(tokens, "id_token");
   if (id_token.empty()) return std::unexpected(provider_error("it returned no ID token"));
-  TRY_ASSIGN(jwt, Jwt::parse(id_token));
+  TRY_ASSIGN(jwt, Jwt::parse(id_token, kProviderResponseBytesMax));
   TRY(verify_signature(jwt, Source::kProvider));
   TRY_ASSIGN(expires, check_claims(jwt,
                                    {.issuer = provider().issuer,
@@ -301,19 +296,22 @@ Result<VerifiedIdentity> OidcClient::identify(const json::object& configuration,
                                     .is_id_token = true,
                                     .nonce = nonce},
                                    deps_.now().wall));
+  std::vector<std::string> omissions;
   // Many providers put the groups only there (OpenID Connect Core, section 5.4).
-  TRY_ASSIGN(more, user_info(configuration, string_member(tokens, "access_token")));
+  TRY_ASSIGN(more, user_info(configuration, string_member(tokens, "access_token"), omissions));
   if (!more.empty() && string_member(more, "sub") != string_member(jwt.claims, "sub")) {
     return std::unexpected(provider_error("its userinfo_endpoint describes another subject"));
   }
-  for (const auto& member : more) jwt.claims.emplace(member.key(), member.value());
-  TRY_ASSIGN(identity, identity_of(provider().name, std::move(jwt.claims)));
-  return VerifiedIdentity{
-      .identity = std::move(identity), .issuer = provider().issuer, .expires = expires};
+  TRY_ASSIGN(identity, identity_of(provider().name, jwt.claims, std::move(more), omissions));
+  return VerifiedIdentity{.identity = std::move(identity),
+                          .issuer = provider().issuer,
+                          .expires = expires,
+                          .omissions = std::move(omissions)};
 }
 
 Result<json::object> OidcClient::user_info(const json::object& configuration,
-                                           const std::string& access_token) const {
+                                           const std::string& access_token,
+                                           std::vector<std::string>& omissions) const {
   const auto is_graphic = [](char c) { return c > ' ' && c <= '~'; };
   if (!configuration.contains("userinfo_endpoint") || access_token.empty() ||
       !std::ranges::all_of(access_token, is_graphic)) {
@@ -329,8 +327,12 @@ Result<json::object> OidcClient::user_info(const json::object& configuration,
     return std::unexpected(
         provider_error(fmt::format("its userinfo_endpoint returned status {}", response->status)));
   }
-  if (response->status != 200) return json::object();
-  return parse_json_object(response->body).value_or(json::object());
+  auto claims = response->status == 200 ? parse_json_object(response->body) : std::nullopt;
+  if (claims) return *std::move(claims);
+  // Some providers, such as AD FS, routinely refuse this request, and the ID token suffices.
+  omissions.push_back(fmt::format("the userinfo_endpoint returned status {} and no claims in JSON",
+                                  response->status));
+  return json::object();
 }
 
 Result<VerifiedIdentity> OidcClient::verify_bearer(const Jwt& jwt) {
@@ -339,9 +341,12 @@ Result<VerifiedIdentity> OidcClient::verify_bearer(const Jwt& jwt) {
              check_claims(jwt, {.issuer = provider().issuer, .audience = provider().audience},
                           deps_.now().wall));
   TRY(verify_signature(jwt, Source::kCaller));
-  TRY_ASSIGN(identity, identity_of(provider().name, jwt.claims));
-  return VerifiedIdentity{
-      .identity = std::move(identity), .issuer = provider().issuer, .expires = expires};
+  std::vector<std::string> omissions;
+  TRY_ASSIGN(identity, identity_of(provider().name, jwt.claims, {}, omissions));
+  return VerifiedIdentity{.identity = std::move(identity),
+                          .issuer = provider().issuer,
+                          .expires = expires,
+                          .omissions = std::move(omissions)};
 }
 
 Result<void> OidcClient::verify_signature(const Jwt& jwt, Source source) {

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -29,6 +30,8 @@ struct VerifiedIdentity {
   // Empty for a proxy.
   std::string issuer{};
   WallTime expires{};
+  // Describes the claims that `identity` lacks although the provider may have them.
+  std::vector<std::string> omissions{};
 };
 
 // The start of a code flow. The browser keeps the last three until it returns from `url`.
@@ -113,9 +116,11 @@ class OidcClient {
   [[nodiscard]] Result<VerifiedIdentity> identify(const boost::json::object& configuration,
                                                   Flow flow, const boost::json::object& tokens,
                                                   std::optional<std::string_view> nonce);
-  // Returns the claims of the UserInfo endpoint; none if the provider does not offer them.
+  // Returns the claims of the UserInfo endpoint; none if the provider does not offer them. If
+  // it withholds them, `omissions` says so.
   [[nodiscard]] Result<boost::json::object> user_info(const boost::json::object& configuration,
-                                                      const std::string& access_token) const;
+                                                      const std::string& access_token,
+                                                      std::vector<std::string>& omissions) const;
   [[nodiscard]] Result<void> verify_signature(const Jwt& jwt, Source source) EXCLUDES(mutex_);
   // Fetches the keys, or waits for the thread that does. Returns false if it is too soon.
   bool refresh_keys(Source source) EXCLUDES(mutex_);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <atomic>
+#include <boost/json/serialize.hpp>
 #include <cstddef>
 #include <expected>
 #include <future>
@@ -36,6 +37,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/forward.h"
+#include "server/sso/claims.h"
 #include "server/sso/jwt.h"
 #include "server/sso/oidc_client.h"
 #include "server/state/meta/user_table.h"
@@ -64,18 +66,39 @@ net::KeyHash cache_key_of(const ExternalIdentity& identity) {
   return net::hash_key(text);
 }
 
-wire::ExternalLogin login_request_of(const VerifiedIdentity& verified) {
+wire::ExternalLogin login_request_of(const VerifiedIdentity& verified,
+                                     const std::vector<Claim>& claims, bool wants_key) {
   wire::ExternalLogin login;
   login.set_provider(verified.identity.provider);
   login.set_issuer(verified.issuer);
   login.set_subject(verified.identity.subject);
   login.set_display_name(verified.identity.display_name);
-  for (const Claim& claim : verified.identity.claims) {
+  login.set_wants_key(wants_key);
+  for (const Claim& claim : claims) {
     wire::ExternalLogin::Claim& out = *login.add_claims();
     out.set_name(claim.name);
     out.set_value(claim.value);
   }
   return login;
+}
+
+// Returns the claims that roles match. Fails if there are none, or too many to store.
+Result<std::vector<Claim>> claims_to_store(const AccessTable& users,
+                                           const VerifiedIdentity& verified) {
+  const ExternalIdentity& identity = verified.identity;
+  const User* const known = users.find_external(identity);
+  User user{.name = known != nullptr ? known->name : identity.user_name(verified.issuer),
+            .rules = {},
+            .keys = {},
+            .kind = UserKind::kExternal,
+            .identity = identity};
+  user.identity.claims = users.matched_claims(identity);
+  if (user.identity.claims.empty()) {
+    return std::unexpected(
+        no_role_error(identity, describe_claims(users, identity, verified.omissions)));
+  }
+  TRY(check_user(user));
+  return std::move(user.identity.claims);
 }
 
 // Calls `start` with a callback, and waits for its argument. Returns nullopt on timeout.
@@ -273,8 +296,11 @@ Result<SsoService::LoginPtr> SsoService::verify_now(const std::string& token) {
     TRY_ASSIGN(verified, client_of(provider)->verify_bearer(jwt));
     return register_user(cache_key_of(token), verified);
   }
-  return fail(Errc::kUnauthenticated,
-              "invalid JWT: no provider has its issuer and audience; see 'logctl sso ls'");
+  return fail(
+      Errc::kUnauthenticated,
+      fmt::format("invalid JWT: no provider has its issuer {} and audience {}; see 'logctl sso ls'",
+                  quote_provider(boost::json::serialize(jwt.claims["iss"])),
+                  quote_provider(boost::json::serialize(jwt.claims["aud"]))));
 }
 
 void SsoService::admit_proxied(const Caller& caller, ExternalIdentity identity, Verified done) {
@@ -296,7 +322,7 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
   const bool is_stored = user != nullptr && !claims.empty() && user->identity.claims == claims;
   net::Login login{.user = {}, .external_user = is_stored ? user->name : std::string()};
   if (!is_stored || now.wall - user->last_login >= kLastLoginStep) {
-    TRY_ASSIGN(reply, commit(login_request_of(verified)));
+    TRY_ASSIGN(reply, store_user(verified, /*wants_key=*/false));
     login.external_user = reply.users(0).name();
     claims = node_.router.users()->matched_claims(verified.identity);
   }
@@ -316,10 +342,18 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
 }
 
 Result<Session> SsoService::open_session(const VerifiedIdentity& verified) {
-  wire::ExternalLogin login = login_request_of(verified);
-  login.set_wants_key(true);
-  TRY_ASSIGN(reply, commit(std::move(login)));
+  TRY_ASSIGN(reply, store_user(verified, /*wants_key=*/true));
   return Session{.user = reply.users(0).name(), .key = reply.key()};
+}
+
+Result<wire::UsersReply> SsoService::store_user(const VerifiedIdentity& verified, bool wants_key) {
+  // All claims may not fit into a request, so this node selects them, and needs the current roles.
+  TRY(await_current_users());
+  const auto users = node_.router.users();
+  TRY_ASSIGN(claims, claims_to_store(*users, verified));
+  TRY_ASSIGN(reply, commit(login_request_of(verified, claims, wants_key)));
+  if (reply.users_size() == 1) return reply;
+  return fail(Errc::kUnavailable, "the user was removed during its login; retry");
 }
 
 Result<wire::UsersReply> SsoService::commit(wire::ExternalLogin login) {
@@ -332,15 +366,21 @@ Result<wire::UsersReply> SsoService::commit(wire::ExternalLogin login) {
   });
   const std::optional<Error> error = result ? result->error : std::nullopt;
   if (error && net::is_refusal(*error)) return std::unexpected(*error);
-  if (!result || error || result->response.users().users_size() != 1) {
+  if (!result || error) {
     return fail(Errc::kUnavailable,
                 "cannot record the login now" + (error ? ": " + error->message() : "; retry"));
   }
+  TRY(await_current_users());
+  return std::move(*result->response.mutable_users());
+}
+
+Result<void> SsoService::await_current_users() {
+  const Router& router = node_.router;
   const auto current = await_callback<Result<void>>(stopping_, [&router](auto done) {
     router.on_meta([deadline = router.now().monotonic + kCommitWithin, done = std::move(done)](
                        MetaGroup& meta) { meta.when_current(deadline, done); });
   });
-  if (current && *current) return std::move(*result->response.mutable_users());
+  if (current && *current) return {};
   return fail(Errc::kUnavailable, "this node cannot reach a quorum of the metadata group; retry");
 }
 

@@ -118,8 +118,13 @@ class SsoService {
   // Stores the user unless the cluster has it with the same claims, and caches its login.
   [[nodiscard]] Result<LoginPtr> register_user(const net::KeyHash& key,
                                                const VerifiedIdentity& verified) EXCLUDES(mutex_);
+  // Stores the user with the claims that roles match. The reply has exactly one user.
+  [[nodiscard]] Result<wire::UsersReply> store_user(const VerifiedIdentity& verified,
+                                                    bool wants_key);
   // Sends `login` to the metadata leader, and waits until this node has applied the change.
   [[nodiscard]] Result<wire::UsersReply> commit(wire::ExternalLogin login);
+  // Waits until this node has applied every committed change of the users.
+  [[nodiscard]] Result<void> await_current_users();
 
   const ServiceContext& node_;
   const OutboundPolicy outbound_;

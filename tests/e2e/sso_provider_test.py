@@ -120,6 +120,22 @@ class ScriptedProvider(SsoCase):
         self.refusal = lambda path, form: path == "/token" and (429, {"error": "too_many_requests"})
         self.expect(503, "status 429", self.log_in())
 
+    def test_refusal_describes_the_claims(self):
+        refused = self.log_in(groups=["/devs"], birthdate="1815-12-10")
+        self.expect(403, "the claim 'groups' is '/devs'; the other claims are 'aud', 'birthdate'", refused)
+        self.assertNotRegex(refused.text, "1815|shop")
+        self.wait_until(lambda: "/devs" in self.logctl("audit"), "the refusal is recorded")
+        self.expect(403, "overage claim '_claim_names'", self.log_in(_claim_names={"groups": "src1"}))
+        self.user_info = 401, {}
+        self.expect(403, "status 401 and no claims in JSON; there is no claim 'groups'", self.log_in(name="Ada"))
+        self.session(groups=["shop"])
+        self.assertRegex((self.directory / "log").read_text(), "outcome=done.*userinfo_endpoint returned status 401")
+        self.expect(401, "elsewhere", self.call("/v1/whoami", bearer(self.token(aud="elsewhere"))))
+
+    def test_id_token_may_be_as_large_as_the_response(self):
+        groups = [f"CN=Team {number},OU=Groups,DC=example,DC=com" for number in range(4000)]
+        self.assertEqual(self.visible(self.session(groups=[*groups, "shop"])), ["shop-web"])
+
 
 if __name__ == "__main__":
     if not shutil.which("openssl"):

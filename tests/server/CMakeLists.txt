@@ -83,7 +83,10 @@ lignum_test(server_backup_tests
   LIBRARIES lignum_service lignum_sim lignum_peer lignum_restore lignum_backup_runner lignum_app
     lignum_text lignum_kafka
   LABELS server stress)
-lignum_test(server_sso_tests SOURCES sso/jwt_test.cc LIBRARIES lignum_jwt LABELS unit)
+lignum_test(server_sso_tests
+  SOURCES sso/claims_test.cc sso/jwt_test.cc
+  LIBRARIES lignum_jwt
+  LABELS unit)
 lignum_test(server_crash_tests
   SOURCES group/crash_test.cc LIBRARIES lignum_service lignum_sim LABELS server stress)
 

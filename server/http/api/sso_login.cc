@@ -1,6 +1,7 @@
 #include "server/http/api/sso_login.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
@@ -132,8 +133,12 @@ struct SsoLoginStep {
     TRY_ASSIGN(session, context.sso.open_session(verified));
     caller.login = std::make_shared<const net::Login>(
         net::Login{.user = session.user, .key = net::hash_key(session.key)});
-    context.log.note(caller,
-                     {.action = "sso login", .name = client->provider().name, .changes = false});
+    // These explain why a person has fewer roles than expected.
+    const std::string omissions = fmt::format("{}", fmt::join(verified.omissions, "; "));
+    context.log.note(caller, {.action = "sso login",
+                              .name = client->provider().name,
+                              .detail = omissions,
+                              .changes = false});
     return session;
   }
 

@@ -16,7 +16,6 @@
 namespace lignum::server::sso {
 namespace {
 
-using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
 // Returns the error for a token with these claims in addition to valid ones.
@@ -41,17 +40,6 @@ TEST(Jwt, IdTokenMustBelongToThisClientAndLogin) {
   EXPECT_THAT(refusal_of_id_token("", "m"), HasSubstr("nonce"));
   EXPECT_THAT(refusal_of_id_token(R"(,"nonce":null)", ""), HasSubstr("nonce"));
   EXPECT_THAT(refusal_of_id_token(R"(,"exp":1)"), HasSubstr("expired"));
-}
-
-TEST(Jwt, NestedClaimsAreFlattened) {
-  const auto claims = parse_json_object(R"({"sub":"s","preferred_username":"a\n",
-      "realm":{"roles":["b","a"]},"level":3,"on":true,"x":null})");
-  const ExternalIdentity identity = identity_of("corp", claims.value()).value();
-  EXPECT_EQ(identity.display_name, "s");
-  EXPECT_THAT(
-      identity.claims,
-      ElementsAre(Claim("level", "3"), Claim("on", "true"), Claim("preferred_username", "a\n"),
-                  Claim("realm.roles", "a"), Claim("realm.roles", "b"), Claim("sub", "s")));
 }
 
 TEST(Provider, PlainHttpIsSecureOnlyOnThisMachine) {
