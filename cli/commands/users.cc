@@ -87,8 +87,8 @@ Examples:
 
 constexpr const char* kRolesHelp = R"(
 A role grants its permissions to the people and programs of a provider ('logctl sso') who satisfy
-any of its matches. A match is PROVIDER:CLAIM=VALUE, and VALUE may end with '*'. Changes to the
-permissions apply immediately; a new match may apply only from the next login on.
+any of its matches. A match is PROVIDER:CLAIM=VALUE, and VALUE may end with '*' or be '*@DOMAIN'.
+Changes to the permissions apply immediately; a new match may apply only from the next login on.
 
 Examples:
   logctl roles add shop-devs --read 'shop-*' --match 'corp:groups=shop-devs'

@@ -496,7 +496,7 @@ Once the first user exists, all clients must authenticate.
 *sso rm* _PROVIDER_ [*-y*, *--yes*]
 	Remove a provider and its users.
 *roles add* _ROLE_ [the permissions and quotas of *users add*] [*--match* _PROVIDER:CLAIM=VALUE_]...
-	Grant permissions to the users who satisfy any match. _VALUE_ may end with _\*_.
+	Grant permissions to the users who satisfy any match. _VALUE_ may end with _\*_, or be _\*@DOMAIN_.
 *roles set* _ROLE_ [the same flags] [*--revoke* _'PERMISSION NAMES'_]... [*--unmatch* _MATCH_]...
 	Change a role.
 *roles ls*

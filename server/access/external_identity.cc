@@ -103,15 +103,32 @@ Result<RoleMatch> RoleMatch::parse(std::string_view text) {
                   .claim = std::string(text.substr(colon + 1, equals - colon - 1)),
                   .pattern = std::string(text.substr(equals + 1))};
   TRY(check_name("provider", match.provider));
-  if (match.pattern.find('*') >= match.pattern.size() - 1) return match;
+  const bool is_valid =
+      match.is_domain()
+          ? match.pattern.size() > 2 && match.pattern.find_first_of("*@", 2) == std::string::npos
+          : match.pattern.find('*') >= match.pattern.size() - 1;
+  if (is_valid) return match;
   return fail(Errc::kInvalidArgument,
-              "in a match, '*' may only be the last character of the value");
+              "in a match, '*' may only be the last character of the value, or precede a domain, "
+              "as in '*@example.com'");
 }
 
 std::string RoleMatch::text() const { return fmt::format("{}:{}={}", provider, claim, pattern); }
 
 const Claim* ExternalIdentity::find_claim(const RoleMatch& match) const {
   if (match.provider != provider) return nullptr;
+  if (match.is_domain()) {
+    const std::string_view suffix = std::string_view(match.pattern).substr(1);
+    const auto values = std::ranges::equal_range(claims, match.claim, {}, &Claim::name);
+    const auto address = std::ranges::find_if(
+        values,
+        [suffix](std::string_view value) {
+          // From the first '@', because mail systems disagree about the domain of "a@b@c".
+          return value.contains('@') && equal_ignoring_case(value.substr(value.find('@')), suffix);
+        },
+        &Claim::value);
+    return address == values.end() ? nullptr : &*address;
+  }
   const bool is_prefix = match.pattern.ends_with('*');
   const std::string_view wanted =
       std::string_view(match.pattern).substr(0, match.pattern.size() - (is_prefix ? 1 : 0));

@@ -158,13 +158,16 @@ Result<std::optional<WallTime>> key_expiry(const wire::UsersRequest& request,
   return router.now().wall + static_cast<std::int64_t>(request.key_lifetime_ms()) * kMillisecond;
 }
 
-Result<Change> role_change(const wire::UsersRequest& request) {
+Result<Change> role_change(const wire::UsersRequest& request, const Router& router) {
   if (request.has_remove_role()) {
     TRY(check_name("role", request.remove_role()));
     return Change{.command = encode_remove_role(request.remove_role()), .user = {}};
   }
   const bool adds = request.has_add_role();
   TRY_ASSIGN(role, decode_user(adds ? request.add_role() : request.set_role(), UserKind::kRole));
+  if (std::ranges::any_of(role.matches, &RoleMatch::is_domain)) {
+    TRY(router.require_feature_level(kSsoExtensionsLevel, "a match of a domain"));
+  }
   return Change{.command = adds ? encode_add_role(role) : encode_set_role(role), .user = role.name};
 }
 
@@ -275,7 +278,7 @@ Result<Change> change_of(const ServiceContext& context, const Call& call) {
     case Body::kAddRole:
     case Body::kSetRole:
     case Body::kRemoveRole:
-      return role_change(request);
+      return role_change(request, context.router);
     case Body::kAddProvider:
     case Body::kSetProvider:
     case Body::kRemoveProvider:

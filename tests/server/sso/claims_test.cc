@@ -90,5 +90,14 @@ TEST_F(Claims, OnlyAnAddressAlsoMatchesInLowercase) {
   EXPECT_FALSE(matches("groups=devs", R"("groups":"Devs")"));
 }
 
+TEST_F(Claims, DomainMatchesOnlyItsOwnAddresses) {
+  EXPECT_TRUE(matches("upn=*@x.com", R"("upn":["a@y.com","b@X.com"])"));
+  EXPECT_FALSE(matches("upn=*@x.com",
+                       R"("upn":["a@b.x.com","a@x.com.y","a@y@x.com","x.com"],"z":"a@x.com")"));
+  for (const char* match : {"c:e=*@", "c:e=*@x*", "c:e=*x.com", "c:e=a*@x"}) {
+    EXPECT_FALSE(RoleMatch::parse(match).has_value()) << match;
+  }
+}
+
 }  // namespace
 }  // namespace lignum::server::sso
