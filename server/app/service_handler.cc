@@ -65,7 +65,7 @@ std::string_view change_of(const wire::UsersRequest& users) {
     case wire::UsersRequest::kRemoveProvider:
       return "remove provider";
     case wire::UsersRequest::kLogIn:
-      return kCreateSessionAction;
+      return users.log_in().claims().empty() ? "end sessions" : kCreateSessionAction;
     case wire::UsersRequest::kLogOut:
       return "logout";
     case wire::UsersRequest::CHANGE_NOT_SET:

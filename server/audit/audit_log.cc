@@ -202,7 +202,10 @@ std::uint64_t AuditLog::quota_rate(const std::string& account) const {
 Duration AuditLog::quota_delay(const AuditTicket& ticket) {
   const schema::AuditEvent& event = ticket.event;
   // The thief of a key must not be able to prevent its revocation by using up the quota.
-  if (event.action() == "remove key" || event.action() == "logout") return Duration::zero();
+  if (event.action() == "remove key" || event.action() == "logout" ||
+      event.action() == "end sessions") {
+    return Duration::zero();
+  }
   // The event is charged later, because its details may be incomplete, and because a request that
   // is redirected to the leader stores nothing.
   return quotas_.admit(ticket.account, RateLimits::Flow::kAuditedChanges,

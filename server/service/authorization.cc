@@ -77,6 +77,18 @@ Result<void> check_expiry(const Router& router, const AccessTable& users, const 
                   owner->name, when));
 }
 
+// Such a user could not log in, so it must not keep what every login allows, such as the metrics.
+bool has_lost_all_roles(const User* user) {
+  return user != nullptr && user->kind == UserKind::kExternal && user->roles.empty();
+}
+
+Result<void> check_has_role(const AccessTable& users, const Caller& caller) {
+  if (caller.login == nullptr || caller.has_token) return {};
+  const User* const user = find_user(users, *caller.login);
+  if (!has_lost_all_roles(user)) return {};
+  return fail(Errc::kUnauthenticated, no_role_error(user->identity).message());
+}
+
 // Checks that this node knows enough about the token and the users to decide about the caller.
 Result<void> check_current(const Router& router, const AccessPolicy& policy,
                            const AccessTable& users, const Caller& caller,
@@ -87,6 +99,7 @@ Result<void> check_current(const Router& router, const AccessPolicy& policy,
   if (is_node && caller.address.empty() && requirement.status_only) return {};
   TRY(check_token(router, caller));
   TRY(check_expiry(router, users, caller));
+  TRY(check_has_role(users, caller));
   if (policy.insecure || (caller.has_token && !caller.acts_for_others)) return {};
   if (users.empty()) {
     // The checkpoint of a node that has just started may predate the first user. The node must not
@@ -177,7 +190,8 @@ bool is_revoked(const Router& router, const net::Login& login) {
   const auto users = router.users();
   const std::optional<WallTime> expires = expiry_of(*users, login);
   if (expires && router.now().wall >= *expires) return true;
-  return router.knows_users() && find_user(*users, login) == nullptr;
+  const User* const user = find_user(*users, login);
+  return router.knows_users() && (user == nullptr || has_lost_all_roles(user));
 }
 
 bool requires_login(const Router& router, const AccessPolicy& policy) {

@@ -196,6 +196,20 @@ Result<Change> provider_change(const wire::UsersRequest& request, const Router& 
   return Change{.command = encode_set_provider(provider), .user = {}};
 }
 
+// Ends the sessions of a user whose latest login has matched no role.
+Result<Change> demotion_change(const wire::ExternalLogin& login, const ExternalIdentity& identity,
+                               const AccessTable& users) {
+  const User* const user = users.find_external(identity);
+  const auto provider = users.providers().find(identity.provider);
+  const std::string issuer = provider == users.providers().end() ? "" : provider->second->issuer;
+  if (user == nullptr || issuer != login.issuer()) return std::unexpected(no_role_error(identity));
+  if (identity.issued)
+    return Change{.command = encode_log_in(identity, issuer, nullptr), .user = {}};
+  // Feature level 1 can only remove the user, and cannot tell whether a JWT predates its sessions.
+  if (!login.wants_key() && !user->keys.empty()) return std::unexpected(no_role_error(identity));
+  return Change{.command = encode_remove_user(user->name), .user = {}};
+}
+
 Result<Change> login_change(const wire::ExternalLogin& login, const ServiceContext& context) {
   ExternalIdentity identity{.provider = login.provider(),
                             .subject = login.subject(),
@@ -207,6 +221,15 @@ Result<Change> login_change(const wire::ExternalLogin& login, const ServiceConte
   }
   std::ranges::sort(identity.claims);
   const auto users = context.router.users();
+  if (context.router.feature_level() >= kSsoExtensionsLevel) {
+    identity.issued = wall_time(login.issued_us());
+    // A person's claims have just come from the provider, so they are the newest whatever its clock
+    // says.
+    const User* const known = users->find_external(identity);
+    if (login.wants_key() && known != nullptr)
+      identity.issued = std::max(identity.issued, known->identity.issued);
+  }
+  if (login.claims().empty()) return demotion_change(login, identity, *users);
   identity.claims = users->matched_claims(identity);
   // Everyone who has an account at the provider gets here, and must not cause a write.
   if (identity.claims.empty()) return std::unexpected(no_role_error(identity));

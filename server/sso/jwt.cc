@@ -239,4 +239,8 @@ Result<WallTime> check_claims(const Jwt& jwt, const ExpectedClaims& expected, Wa
   return *expires;
 }
 
+std::optional<WallTime> issued_at(const Jwt& jwt) {
+  return time_claim(jwt.claims, jwt.claims.contains("iat") ? "iat" : "nbf").value_or(std::nullopt);
+}
+
 }  // namespace lignum::server::sso

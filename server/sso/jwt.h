@@ -81,4 +81,7 @@ struct ExpectedClaims {
 [[nodiscard]] Result<WallTime> check_claims(const Jwt& jwt, const ExpectedClaims& expected,
                                             WallTime now);
 
+// Returns the claim `iat`, or else `nbf`; nullopt if the token has neither.
+[[nodiscard]] std::optional<WallTime> issued_at(const Jwt& jwt);
+
 }  // namespace lignum::server::sso

@@ -303,6 +303,9 @@ Result<VerifiedIdentity> OidcClient::identify(const json::object& configuration,
     return std::unexpected(provider_error("its userinfo_endpoint describes another subject"));
   }
   TRY_ASSIGN(identity, identity_of(provider().name, jwt.claims, std::move(more), omissions));
+  // The login supersedes the JWTs of the same second. One of them is its own access token, which
+  // often lacks the groups.
+  identity.issued = issued_at(jwt).value_or(deps_.now().wall) + kMillisecond;
   return VerifiedIdentity{.identity = std::move(identity),
                           .issuer = provider().issuer,
                           .expires = expires,
@@ -343,6 +346,7 @@ Result<VerifiedIdentity> OidcClient::verify_bearer(const Jwt& jwt) {
   TRY(verify_signature(jwt, Source::kCaller));
   std::vector<std::string> omissions;
   TRY_ASSIGN(identity, identity_of(provider().name, jwt.claims, {}, omissions));
+  identity.issued = issued_at(jwt).value_or(WallTime());
   return VerifiedIdentity{.identity = std::move(identity),
                           .issuer = provider().issuer,
                           .expires = expires,

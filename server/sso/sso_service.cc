@@ -74,6 +74,7 @@ wire::ExternalLogin login_request_of(const VerifiedIdentity& verified,
   login.set_subject(verified.identity.subject);
   login.set_display_name(verified.identity.display_name);
   login.set_wants_key(wants_key);
+  login.set_issued_us(to_micros(verified.identity.issued.value_or(WallTime())));
   for (const Claim& claim : claims) {
     wire::ExternalLogin::Claim& out = *login.add_claims();
     out.set_name(claim.name);
@@ -99,6 +100,15 @@ Result<std::vector<Claim>> claims_to_store(const AccessTable& users,
   }
   TRY(check_user(user));
   return std::move(user.identity.claims);
+}
+
+// Returns the claims that the stored user must have for a JWT or a proxy's statement to be
+// accepted. They are empty if it must be refused.
+std::vector<Claim> expected_claims(const AccessTable& users, const ExternalIdentity& identity) {
+  const Result<bool> superseded = check_superseded(users, identity);
+  if (!superseded) return {};
+  return *superseded ? users.find_external(identity)->identity.claims
+                     : users.matched_claims(identity);
 }
 
 // Calls `start` with a callback, and waits for its argument. Returns nullopt on timeout.
@@ -318,13 +328,13 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
   const Now now = node_.router.now();
   const auto users = node_.router.users();
   const User* const user = users->find_external(verified.identity);
-  std::vector<Claim> claims = users->matched_claims(verified.identity);
+  std::vector<Claim> claims = expected_claims(*users, verified.identity);
   const bool is_stored = user != nullptr && !claims.empty() && user->identity.claims == claims;
   net::Login login{.user = {}, .external_user = is_stored ? user->name : std::string()};
   if (!is_stored || now.wall - user->last_login >= kLastLoginStep) {
     TRY_ASSIGN(reply, store_user(verified, /*wants_key=*/false));
     login.external_user = reply.users(0).name();
-    claims = node_.router.users()->matched_claims(verified.identity);
+    claims = expected_claims(*node_.router.users(), verified.identity);
   }
   if (!verified.issuer.empty()) login.jwt_expires = verified.expires;
   auto shared = std::make_shared<const net::Login>(std::move(login));
@@ -350,8 +360,20 @@ Result<wire::UsersReply> SsoService::store_user(const VerifiedIdentity& verified
   // All claims may not fit into a request, so this node selects them, and needs the current roles.
   TRY(await_current_users());
   const auto users = node_.router.users();
-  TRY_ASSIGN(claims, claims_to_store(*users, verified));
-  TRY_ASSIGN(reply, commit(login_request_of(verified, claims, wants_key)));
+  const auto claims = claims_to_store(*users, verified);
+  // The state machine checks this again. Here it keeps an old token from causing writes.
+  const Result<bool> superseded =
+      wants_key ? Result<bool>(false) : check_superseded(*users, verified.identity);
+  if (!claims) {
+    const User* const known = users->find_external(verified.identity);
+    if (known != nullptr && !known->identity.claims.empty() && !superseded.value_or(true)) {
+      const auto demoted = commit(login_request_of(verified, {}, wants_key));
+      if (!demoted && !net::is_refusal(demoted.error())) return std::unexpected(demoted.error());
+    }
+    return std::unexpected(claims.error());
+  }
+  if (!superseded) return std::unexpected(superseded.error());
+  TRY_ASSIGN(reply, commit(login_request_of(verified, *claims, wants_key)));
   if (reply.users_size() == 1) return reply;
   return fail(Errc::kUnavailable, "the user was removed during its login; retry");
 }

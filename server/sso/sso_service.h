@@ -118,7 +118,8 @@ class SsoService {
   // Stores the user unless the cluster has it with the same claims, and caches its login.
   [[nodiscard]] Result<LoginPtr> register_user(const net::KeyHash& key,
                                                const VerifiedIdentity& verified) EXCLUDES(mutex_);
-  // Stores the user with the claims that roles match. The reply has exactly one user.
+  // Stores the user with the claims that roles match. The reply has exactly one user. If the
+  // claims are refused, a known user loses its roles and sessions.
   [[nodiscard]] Result<wire::UsersReply> store_user(const VerifiedIdentity& verified,
                                                     bool wants_key);
   // Sends `login` to the metadata leader, and waits until this node has applied the change.

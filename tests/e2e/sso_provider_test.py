@@ -136,6 +136,41 @@ class ScriptedProvider(SsoCase):
         groups = [f"CN=Team {number},OU=Groups,DC=example,DC=com" for number in range(4000)]
         self.assertEqual(self.visible(self.session(groups=[*groups, "shop"])), ["shop-web"])
 
+    def test_login_without_a_role_ends_the_sessions_for_good(self):
+        session, token = self.session(sub="cy", groups=["shop"]), bearer(self.token(sub="cy", groups=["shop"]))
+        self.assertEqual(self.visible(token), ["shop-web"])
+        for _ in range(2):
+            self.expect(403, "has no role", self.log_in(sub="cy", groups=[]))
+        self.expect(401, "get a new token", self.call("/v1/whoami", token))
+        self.assertEqual(len(self.logctl_json("audit", 'action="end sessions"', "name=cy")), 1)
+        self.assertEqual(self.visible(self.session(sub="cy", groups=["shop"])), ["shop-web"])
+        self.assertEqual(self.call("/v1/whoami", session).status, 401)
+
+    def test_login_with_too_many_matched_claims_ends_the_sessions(self):
+        session = self.session()
+        self.logctl("roles", "set", "billing", *(f"--match=corp:groups={letter}*" for letter in "abcde"))
+        self.expect(403, "the limit is", self.log_in(groups=[letter * 1000 for letter in "abcde"]))
+        self.assertEqual(self.call("/v1/whoami", session).status, 401)
+
+    def test_older_token_neither_changes_nor_gains_roles(self):
+        both, billing, none = (bearer(self.token(age=60, groups=groups))
+                               for groups in (["shop", "billing"], ["billing"], []))
+        self.assertEqual(self.visible(both), ["billing-db", "shop-web"])
+        self.assertEqual(self.visible(bearer(self.token(age=30, groups=["shop"]))), ["shop-web"])
+        self.assertEqual(self.visible(both), ["shop-web"])
+        session = self.session()
+        self.expect(401, "get a new token", self.call("/v1/whoami", billing))
+        self.expect(403, "has no role", self.call("/v1/whoami", none))
+        self.assertEqual(self.visible(session), ["shop-web"])
+        self.assertEqual(self.visible(bearer(self.token(age=-50, groups=["billing"]))), ["billing-db"])
+        self.assertEqual(self.visible(self.session()), ["shop-web"], "a login is always the newest")
+
+    def test_session_without_a_role_is_locked_out(self):
+        session = self.session()
+        self.logctl("roles", "set", "shop", "--unmatch", "corp:groups=shop")
+        for path in ("/metrics", "/v1/cluster", "/v1/whoami"):
+            self.expect(401, "has no role", self.call(path, session))
+
 
 if __name__ == "__main__":
     if not shutil.which("openssl"):

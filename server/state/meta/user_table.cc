@@ -107,6 +107,7 @@ void put_identity(const ExternalIdentity& identity, schema::IdentityRecord& out)
   out.set_provider(identity.provider);
   out.set_subject(identity.subject);
   out.set_display_name(identity.display_name);
+  if (identity.issued) out.set_issued_us(to_micros(*identity.issued));
   for (const Claim& claim : identity.claims) {
     schema::IdentityRecord::Claim& record = *out.add_claims();
     record.set_name(claim.name);
@@ -123,6 +124,7 @@ ExternalIdentity read_identity(const schema::IdentityRecord& record) {
     identity.claims.push_back({.name = claim.name(), .value = claim.value()});
   }
   std::ranges::sort(identity.claims);
+  if (record.has_issued_us()) identity.issued = wall_time(record.issued_us());
   return identity;
 }
 
@@ -355,6 +357,22 @@ Error no_role_error(const ExternalIdentity& identity, std::string_view reason) {
                       identity.provider)};
 }
 
+Result<bool> check_superseded(const AccessTable& users, const ExternalIdentity& identity) {
+  const User* const user = users.find_external(identity);
+  if (user == nullptr || !identity.issued || identity.issued >= user->identity.issued) return false;
+  // The pods of one service account present tokens of many ages, so age alone is no reason to
+  // refuse.
+  const auto is_matched = [&](const std::string& role) {
+    return role_matches(users.at(role), identity);
+  };
+  if (!user->roles.empty() && std::ranges::all_of(user->roles, is_matched)) return true;
+  return fail(
+      Errc::kUnauthenticated,
+      fmt::format(
+          "a newer token or login has changed the roles of '{}'; get a new token from the provider",
+          user->name));
+}
+
 Result<void> UserTable::apply(const schema::MetaCommand& command, WallTime now) {
   if (command.has_add_user()) return add(command.add_user(), now);
   if (command.has_set_user()) return set(command.set_user().user());
@@ -559,9 +577,16 @@ Result<void> UserTable::log_in(const schema::LogIn& command, WallTime now) {
                             .keys = {},
                             .kind = UserKind::kExternal}
                      : *known;
-  user.identity = std::move(identity);
+  TRY_ASSIGN(is_superseded, check_superseded(users_, identity));
+  if (!is_superseded) user.identity = std::move(identity);
   user.last_login = now;
   derive_from_roles(users_.roles(), user);
+  if (!is_new && user.identity.issued && user.identity.claims.empty()) {
+    // The user is kept for its time of issue, without which an older token would bring it back.
+    user.keys.clear();
+    put(std::move(user));
+    return {};
+  }
   if (user.roles.empty()) return std::unexpected(no_role_error(user.identity));
   TRY(check_user(user));
   if (!command.key_hash().empty()) {

@@ -346,6 +346,22 @@ TEST_F(ExternalUsers, AreIdentifiedBySubjectAndIssuer) {
   EXPECT_EQ(log_in(person("1")).code, Errc::kUnauthenticated);
 }
 
+TEST_F(ExternalUsers, AreDemotedOnlyByClaimsWithATimeOfIssue) {
+  ExternalIdentity member = person("1");
+  ExternalIdentity former = member;
+  former.claims.clear();
+  log_in(member);
+  EXPECT_EQ(log_in(former).code, Errc::kPermissionDenied) << "as in version 1.0";
+  EXPECT_EQ(find("1")->keys.size(), 1U);
+  former.issued = WallTime(2 * kSecond);
+  EXPECT_EQ(log_in(former).code, Errc{});
+  EXPECT_TRUE(find("1")->keys.empty() && find("1")->roles.empty());
+  member.issued = WallTime(kSecond);
+  EXPECT_EQ(log_in(member).code, Errc::kUnauthenticated);
+  member.issued = WallTime(3 * kSecond);
+  EXPECT_EQ(log_in(member).code, Errc{});
+}
+
 TEST_F(ExternalUsers, GetNoPermanentAccess) {
   User admins = role("admins", "corp:groups=*");
   admins.rules = {kAdministrator};
