@@ -341,6 +341,9 @@ const User* find_user(const AccessTable& users, const net::Login& login) {
 }
 
 std::optional<WallTime> expiry_of(const AccessTable& users, const net::Login& login) {
+  if (login.jwt_expires && login.jwt_trusted_until != nullptr) {
+    return std::min(*login.jwt_expires, login.jwt_trusted_until->load());
+  }
   const User* const owner = find_key_owner(users, login);
   const auto* const key = owner == nullptr ? nullptr : find_key(*owner, login);
   return key == nullptr ? login.jwt_expires : key->expires;

@@ -225,6 +225,7 @@ void App::Impl::watch_directory() {
     services_->audit->on_tick();
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
+    front_ends_->sso().on_tick();
     if (syslog_) syslog_->on_tick();
     if (const auto needed = removal_->on_tick(); !needed) end(needed.error());
     watch_catch_up();

@@ -53,7 +53,7 @@ void note_in_audit_log(const ServiceContext& node, const Caller& caller,
 FrontEnds::FrontEnds(Deps deps)
     : access_log_(deps.logging, std::bind_front(key_owner_of, std::cref(deps.node.router)),
                   std::bind_front(note_in_audit_log, std::cref(deps.node))),
-      sso_(deps.node, std::move(deps.outbound)),
+      sso_(deps.node, deps.logging, std::move(deps.outbound)),
       handler_(deps.node, access_log_, deps.latencies, sso_),
       broker_{.node = deps.node,
               .is_open = [this] { return handler_.is_open(); },

@@ -63,6 +63,13 @@ Result<void> check_expiry(const Router& router, const AccessTable& users, const 
   if (!expires || router.now().wall - grace < *expires) return {};
   const std::string when = rfc3339(*expires, Zone::kUtc);
   const User* const owner = find_key_owner(users, *caller.login);
+  if (owner == nullptr && expires != caller.login->jwt_expires) {
+    return fail(
+        Errc::kUnauthenticated,
+        fmt::format(
+            "the signing key or the audience of the JWT was withdrawn at {}; get a new token",
+            when));
+  }
   if (owner == nullptr) return fail(Errc::kUnauthenticated, "the JWT expired at " + when);
   if (owner->kind == UserKind::kExternal) {
     return fail(Errc::kUnauthenticated,

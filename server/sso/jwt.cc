@@ -128,6 +128,8 @@ struct KeySet::Key {
   bool is_rsa = false;
   std::size_t signature_bytes = 0;
   std::shared_ptr<cjose_jwk_t> jwk{};
+  // The JSON from which `jwk` was imported.
+  std::string text{};
 
   // Returns null if the key is unsuitable.
   static std::shared_ptr<const Key> import(const json::object& given) {
@@ -155,8 +157,8 @@ struct KeySet::Key {
       if (value.empty()) return nullptr;
       parameters[name] = value;
     }
-    const std::string text = json::serialize(parameters);
-    cjose_jwk_t* const jwk = cjose_jwk_import(text.data(), text.size(), nullptr);
+    key.text = json::serialize(parameters);
+    cjose_jwk_t* const jwk = cjose_jwk_import(key.text.data(), key.text.size(), nullptr);
     ERR_clear_error();
     if (jwk == nullptr) return nullptr;
     key.jwk.reset(jwk, cjose_jwk_release);
@@ -188,23 +190,33 @@ Result<KeySet> KeySet::parse(std::string_view text) {
                             "entries",
                             kKeysMax));
   }
-  KeySet set;
-  for (const json::value& given : keys->get_array()) {
-    auto key = given.is_object() ? Key::import(given.get_object()) : nullptr;
-    if (key != nullptr) set.keys_.push_back(std::move(key));
-  }
+  KeySet set = from_array(keys->get_array());
   if (!set.keys_.empty()) return set;
   return fail(Errc::kInvalidArgument,
               "the key set has no signature key that is RSA with at least 2048 bits or P-256");
+}
+
+KeySet KeySet::from_array(const json::array& keys) {
+  KeySet set;
+  for (const json::value& given : keys) {
+    auto key = given.is_object() ? Key::import(given.get_object()) : nullptr;
+    if (key != nullptr) set.keys_.push_back(std::move(key));
+    if (set.keys_.size() == kKeysMax) break;
+  }
+  return set;
+}
+
+bool KeySet::contains(std::string_view key) const {
+  return std::ranges::any_of(keys_, [key](const auto& each) { return each->text == key; });
 }
 
 bool KeySet::has_key_for(const Jwt& jwt) const {
   return std::ranges::any_of(keys_, [&jwt](const auto& key) { return key->fits(jwt); });
 }
 
-Result<void> KeySet::verify(const Jwt& jwt) const {
-  if (std::ranges::any_of(keys_, [&jwt](const auto& key) { return key->has_signed(jwt); })) {
-    return {};
+Result<std::string> KeySet::verify(const Jwt& jwt) const {
+  for (const auto& key : keys_) {
+    if (key->has_signed(jwt)) return key->text;
   }
   return invalid_token(has_key_for(jwt) ? "its signature is wrong"
                                         : "the provider has no key with its key ID and algorithm");

@@ -3,6 +3,7 @@
 // Parses and verifies JSON Web Tokens (RFC 7519), following the best practices of RFC 8725. Error
 // messages never quote a token. The functions read no clock and are thread-safe.
 
+#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <cstddef>
 #include <memory>
@@ -56,11 +57,16 @@ class KeySet {
   // Parses a JWK Set (RFC 7517), and keeps the signature keys that are RSA with 2048 to 8192 bits
   // or P-256. Fails with kInvalidArgument if there is none, or more than kKeysMax.
   [[nodiscard]] static Result<KeySet> parse(std::string_view text);
+  // Keeps the first kKeysMax such keys of the member "keys" of a JWK Set. The result may be empty.
+  [[nodiscard]] static KeySet from_array(const boost::json::array& keys);
 
   // True if the set has a key with the token's key ID, if any, for the token's algorithm.
   [[nodiscard]] bool has_key_for(const Jwt& jwt) const;
-  // Checks the signature. Fails with kUnauthenticated.
-  [[nodiscard]] Result<void> verify(const Jwt& jwt) const;
+  // Checks the signature, and returns the public parameters of the key that made it. Unlike a key
+  // ID, they cannot be absent or reused. Fails with kUnauthenticated.
+  [[nodiscard]] Result<std::string> verify(const Jwt& jwt) const;
+  // `key` is a result of verify(), possibly of another set.
+  [[nodiscard]] bool contains(std::string_view key) const;
 
  private:
   struct Key;

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <array>
 #include <boost/json/object.hpp>
-#include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 #include <chrono>
 #include <cstddef>
@@ -38,6 +37,7 @@ namespace {
 namespace json = boost::json;
 
 constexpr std::size_t kProviderResponseBytesMax = std::size_t{256} << 10;
+constexpr Duration kFetchWaitMax = kSecond;
 // Begins a device code of the form PREFIX VERIFIER "." CODE. Clients return only the device code
 // when they poll, and nodes keep no state, so the PKCE verifier has to travel inside it.
 constexpr std::string_view kPkceCodePrefix = "lignum-pkce.";
@@ -83,7 +83,15 @@ OutboundRequest provider_request(std::string url) {
 
 }  // namespace
 
-OidcClient::OidcClient(Deps deps) : deps_(std::move(deps)) {}
+OidcClient::OidcClient(Deps deps, OidcClient* previous) : deps_(std::move(deps)) {
+  if (!provider().jwks.empty()) {
+    // The metadata leader has validated the set.
+    keys_ = std::make_shared<const KeySet>(KeySet::parse(provider().jwks).value_or(KeySet()));
+  } else if (previous != nullptr && previous->provider().jwks.empty() &&
+             previous->provider().issuer == provider().issuer) {
+    keys_ = previous->known_keys();
+  }
+}
 
 Error OidcClient::provider_error(std::string_view why) const {
   return {Errc::kUnavailable, fmt::format("cannot use provider '{}': {}", provider().name, why)};
@@ -343,25 +351,43 @@ Result<VerifiedIdentity> OidcClient::verify_bearer(const Jwt& jwt) {
   TRY_ASSIGN(expires,
              check_claims(jwt, {.issuer = provider().issuer, .audience = provider().audience},
                           deps_.now().wall));
-  TRY(verify_signature(jwt, Source::kCaller));
+  TRY_ASSIGN(key, verify_signature(jwt, Source::kCaller));
   std::vector<std::string> omissions;
   TRY_ASSIGN(identity, identity_of(provider().name, jwt.claims, {}, omissions));
   identity.issued = issued_at(jwt).value_or(WallTime());
   return VerifiedIdentity{.identity = std::move(identity),
                           .issuer = provider().issuer,
                           .expires = expires,
-                          .omissions = std::move(omissions)};
+                          .omissions = std::move(omissions),
+                          .audience = provider().audience,
+                          .signing_key = std::move(key)};
 }
 
-Result<void> OidcClient::verify_signature(const Jwt& jwt, Source source) {
-  std::shared_ptr<const KeySet> keys;
-  bool is_due = false;
-  {
-    const MutexLock lock(mutex_);
-    keys = keys_;
-    is_due = !fetching_keys_ && deps_.now().monotonic >= keys_due_;
+std::shared_ptr<const KeySet> OidcClient::known_keys() {
+  const MutexLock lock(mutex_);
+  return keys_;
+}
+
+bool OidcClient::has_key(std::string_view key) {
+  const auto keys = known_keys();
+  return keys != nullptr && keys->contains(key);
+}
+
+bool OidcClient::keys_are_due() {
+  const MutexLock lock(mutex_);
+  return provider().jwks.empty() && !fetching_keys_ && deps_.now().monotonic >= keys_due_;
+}
+
+void OidcClient::refresh_keys_if_due() {
+  if (keys_are_due()) refresh_keys(Source::kCaller);
+}
+
+Result<std::string> OidcClient::verify_signature(const Jwt& jwt, Source source) {
+  std::shared_ptr<const KeySet> keys = known_keys();
+  if (keys != nullptr && !keys_are_due()) {
+    auto key = keys->verify(jwt);
+    if (key || !provider().jwks.empty()) return key;
   }
-  if (keys != nullptr && !is_due && keys->verify(jwt)) return {};
   const bool refreshed = refresh_keys(source);
   std::optional<Error> error;
   {
@@ -369,14 +395,12 @@ Result<void> OidcClient::verify_signature(const Jwt& jwt, Source source) {
     keys = keys_;
     error = keys_error_;
   }
-  if (keys != nullptr && (keys->has_key_for(jwt) || !provider().jwks.empty())) {
-    return keys->verify(jwt);
-  }
+  if (keys != nullptr && keys->has_key_for(jwt)) return keys->verify(jwt);
   if (error) return std::unexpected(*error);
   if (refreshed && keys != nullptr) return keys->verify(jwt);
   // The provider may have just rotated its keys, and clients do not retry a refusal.
   return fail(Errc::kUnavailable,
-              fmt::format("the JWT's key is not among those of provider '{}', which were fetched "
+              fmt::format("the JWT's key is not among those of provider '{}', which were requested "
                           "less than {} s ago; retry",
                           provider().name, kRefreshPause / kSecond));
 }
@@ -384,11 +408,24 @@ Result<void> OidcClient::verify_signature(const Jwt& jwt, Source source) {
 bool OidcClient::refresh_keys(Source source) {
   {
     const MutexLock lock(mutex_);
-    while (fetching_keys_) keys_fetched_.wait(mutex_);
+    while (fetching_keys_) {
+      if (source == Source::kProvider) {
+        keys_fetched_.wait(mutex_);
+      } else if (!keys_fetched_.wait_until(
+                     mutex_, std::chrono::steady_clock::time_point(fetch_wait_ends_))) {
+        // Forged tokens for a provider that hangs must not occupy the threads that all providers
+        // share.
+        return false;
+      }
+    }
     if (source == Source::kCaller && deps_.now().monotonic < keys_paused_until_) return false;
     fetching_keys_ = true;
+    fetch_wait_ends_ = std::chrono::steady_clock::now() + kFetchWaitMax;
   }
   auto fetched = fetch_keys();
+  if (!fetched && known_keys() != nullptr) {
+    deps_.warn(fetched.error().message() + "; its previous signing keys remain trusted");
+  }
   const MonotonicTime now = deps_.now().monotonic;
   const MutexLock lock(mutex_);
   fetching_keys_ = false;
@@ -401,13 +438,12 @@ bool OidcClient::refresh_keys(Source source) {
 }
 
 Result<KeySet> OidcClient::fetch_keys() {
-  if (!provider().jwks.empty()) return KeySet::parse(provider().jwks);
   TRY_ASSIGN(known, configuration());
   TRY_ASSIGN(url, endpoint(*known, "jwks_uri"));
   TRY_ASSIGN(document, get_json(url));
-  auto keys = KeySet::parse(json::serialize(document));
-  if (keys) return keys;
-  return std::unexpected(provider_error(keys.error().message()));
+  // An empty set is not an outage: the provider has withdrawn all its keys.
+  if (const auto* const keys = document["keys"].if_array()) return KeySet::from_array(*keys);
+  return std::unexpected(provider_error("its jwks_uri returned no key set"));
 }
 
 }  // namespace lignum::server::sso

@@ -4,6 +4,7 @@
 // flow with PKCE (RFC 7636) and the device flow (RFC 8628).
 
 #include <boost/json/object.hpp>
+#include <chrono>
 #include <functional>
 #include <initializer_list>
 #include <memory>
@@ -32,6 +33,9 @@ struct VerifiedIdentity {
   WallTime expires{};
   // Describes the claims that `identity` lacks although the provider may have them.
   std::vector<std::string> omissions{};
+  // Only for a program's JWT: the audience that was checked, and the result of KeySet::verify().
+  std::string audience{};
+  std::string signing_key{};
 };
 
 // The start of a code flow. The browser keeps the last three until it returns from `url`.
@@ -60,9 +64,9 @@ struct DevicePending {
 
 // Caches the provider's configuration and keys, and keeps using them while it is unreachable.
 //
-// Thread-safe. Every method may block for several requests of kRequestTimeout each. They fail with
-// kUnavailable if the provider cannot be reached or misbehaves, and with kUnauthenticated if it
-// refuses or its token is invalid.
+// Thread-safe. Methods that return a Result may block for several requests of kRequestTimeout each.
+// They fail with kUnavailable if the provider cannot be reached or misbehaves, and with
+// kUnauthenticated if it refuses or its token is invalid.
 class OidcClient {
  public:
   static constexpr Duration kRequestTimeout = 5 * kSecond;
@@ -75,8 +79,11 @@ class OidcClient {
     std::shared_ptr<const Provider> provider;
     std::function<Result<OutboundResponse>(OutboundRequest)> send;
     std::function<Now()> now;
+    std::function<void(const std::string&)> warn;
   };
-  explicit OidcClient(Deps deps);
+  // `previous` is the client for the provider's former settings, or null. The keys that it has
+  // fetched are kept, so that a change of the settings during an outage locks out no program.
+  explicit OidcClient(Deps deps, OidcClient* previous = nullptr);
 
   [[nodiscard]] const Provider& provider() const { return *deps_.provider; }
 
@@ -89,6 +96,12 @@ class OidcClient {
       std::string_view device_code);
   // Verifies a token that a program has presented.
   [[nodiscard]] Result<VerifiedIdentity> verify_bearer(const Jwt& jwt);
+
+  // True if a VerifiedIdentity::signing_key is among the provider's keys, as far as they are known.
+  [[nodiscard]] bool has_key(std::string_view key) EXCLUDES(mutex_);
+  [[nodiscard]] bool keys_are_due() EXCLUDES(mutex_);
+  // Blocks while it fetches the keys.
+  void refresh_keys_if_due() EXCLUDES(mutex_);
 
  private:
   using Configuration = std::shared_ptr<const boost::json::object>;
@@ -121,8 +134,12 @@ class OidcClient {
   [[nodiscard]] Result<boost::json::object> user_info(const boost::json::object& configuration,
                                                       const std::string& access_token,
                                                       std::vector<std::string>& omissions) const;
-  [[nodiscard]] Result<void> verify_signature(const Jwt& jwt, Source source) EXCLUDES(mutex_);
-  // Fetches the keys, or waits for the thread that does. Returns false if it is too soon.
+  [[nodiscard]] std::shared_ptr<const KeySet> known_keys() EXCLUDES(mutex_);
+  // Returns the signing key.
+  [[nodiscard]] Result<std::string> verify_signature(const Jwt& jwt, Source source)
+      EXCLUDES(mutex_);
+  // Fetches the keys, or waits for the thread that does. Returns false if it is too soon, or if
+  // that thread is slow.
   bool refresh_keys(Source source) EXCLUDES(mutex_);
   [[nodiscard]] Result<KeySet> fetch_keys();
 
@@ -138,6 +155,8 @@ class OidcClient {
   MonotonicTime keys_due_ GUARDED_BY(mutex_);
   MonotonicTime keys_paused_until_ GUARDED_BY(mutex_);
   bool fetching_keys_ GUARDED_BY(mutex_) = false;
+  // When the tokens of callers stop waiting for that fetch.
+  std::chrono::steady_clock::time_point fetch_wait_ends_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server::sso

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -32,6 +33,7 @@
 #include "server/base/env.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
+#include "server/process/logging.h"
 #include "server/process/outbound_http.h"
 #include "server/process/work_pool.h"
 #include "server/service/call.h"
@@ -128,8 +130,8 @@ std::optional<T> await_callback(const std::atomic<bool>& stopping, const auto& s
 
 }  // namespace
 
-SsoService::SsoService(const ServiceContext& node, OutboundPolicy outbound)
-    : node_(node), outbound_(std::move(outbound)) {}
+SsoService::SsoService(const ServiceContext& node, Logging& logging, OutboundPolicy outbound)
+    : node_(node), logging_(logging), outbound_(std::move(outbound)) {}
 
 SsoService::~SsoService() { stop(); }
 
@@ -141,6 +143,49 @@ void SsoService::stop() {
   stopping_ = true;
   logins.swap(logins_.threads);
   tokens.swap(tokens_.threads);
+}
+
+void SsoService::on_tick() {
+  std::map<Signer, std::shared_ptr<TrustedUntil>> signers;
+  {
+    const MutexLock lock(mutex_);
+    std::erase_if(signers_, [](const auto& each) { return each.second.use_count() == 1; });
+    signers = signers_;
+  }
+  // Every tick compares all signers, because a verification that began before a change of the
+  // provider can add one afterwards.
+  const auto users = node_.router.users();
+  std::set<std::shared_ptr<OidcClient>> due;
+  for (const auto& [signer, trusted_until] : signers) {
+    const auto found = users->providers().find(signer.provider);
+    const auto client = found == users->providers().end() ? nullptr : client_of(found->second);
+    if (client != nullptr && client->provider().issuer == signer.issuer &&
+        client->provider().audience == signer.audience && client->has_key(signer.key)) {
+      if (client->keys_are_due()) due.insert(client);
+      continue;
+    }
+    const MutexLock lock(mutex_);
+    trusted_until->store(node_.router.now().wall);
+    signers_.erase(signer);
+  }
+  // Open connections present no tokens, so nothing else would notice that a key was withdrawn.
+  for (const auto& client : due) {
+    submit(&SsoService::tokens_, Caller(), [client](const Result<void>& admitted) {
+      if (admitted) client->refresh_keys_if_due();
+    });
+  }
+}
+
+std::shared_ptr<const SsoService::TrustedUntil> SsoService::trust_signer(
+    const VerifiedIdentity& verified) {
+  const Signer signer{.provider = verified.identity.provider,
+                      .issuer = verified.issuer,
+                      .audience = verified.audience,
+                      .key = verified.signing_key};
+  const MutexLock lock(mutex_);
+  std::shared_ptr<TrustedUntil>& trusted_until = signers_[signer];
+  if (trusted_until == nullptr) trusted_until = std::make_shared<TrustedUntil>(WallTime::max());
+  return trusted_until;
 }
 
 Result<void> SsoService::reserve(Queue& queue, const std::string& host) {
@@ -206,13 +251,16 @@ std::shared_ptr<OidcClient> SsoService::client_of(const std::shared_ptr<const Pr
     return client;
   }
   client = std::make_shared<OidcClient>(
-      OidcClient::Deps{.provider = provider,
-                       .send =
-                           [this](OutboundRequest request) {
-                             request.canceled = [this] { return stopping_.load(); };
-                             return send_outbound(outbound_, request);
-                           },
-                       .now = [this] { return node_.router.now(); }});
+      OidcClient::Deps{
+          .provider = provider,
+          .send =
+              [this](OutboundRequest request) {
+                request.canceled = [this] { return stopping_.load(); };
+                return send_outbound(outbound_, request);
+              },
+          .now = [this] { return node_.router.now(); },
+          .warn = [this](const std::string& text) { logging_.write(Severity::kWarn, text); }},
+      client.get());
   return client;
 }
 
@@ -262,8 +310,9 @@ SsoService::LoginPtr SsoService::find_cached(const net::KeyHash& key) {
   const CachedLogin& cached = found->second;
   const auto user = users->find(cached.login->external_user);
   const bool valid = now.monotonic - cached.cached_at < kCacheFor &&
-                     now.wall < cached.valid_until && user != users->end() &&
-                     !user->second.roles.empty() && user->second.identity.claims == cached.claims;
+                     now.wall < expiry_of(*users, *cached.login).value_or(WallTime::max()) &&
+                     user != users->end() && !user->second.roles.empty() &&
+                     user->second.identity.claims == cached.claims;
   return valid ? cached.login : nullptr;
 }
 
@@ -315,8 +364,7 @@ Result<SsoService::LoginPtr> SsoService::verify_now(const std::string& token) {
 
 void SsoService::admit_proxied(const Caller& caller, ExternalIdentity identity, Verified done) {
   submit(&SsoService::tokens_, caller,
-         [this,
-          verified = VerifiedIdentity{.identity = std::move(identity), .expires = WallTime::max()},
+         [this, verified = VerifiedIdentity{.identity = std::move(identity)},
           done = std::move(done)](Result<void> admitted) mutable {
            done(admitted ? register_user(cache_key_of(verified.identity), verified)
                          : std::unexpected(std::move(admitted).error()));
@@ -336,7 +384,10 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
     login.external_user = reply.users(0).name();
     claims = expected_claims(*node_.router.users(), verified.identity);
   }
-  if (!verified.issuer.empty()) login.jwt_expires = verified.expires;
+  if (!verified.issuer.empty()) {
+    login.jwt_expires = verified.expires;
+    login.jwt_trusted_until = trust_signer(verified);
+  }
   auto shared = std::make_shared<const net::Login>(std::move(login));
   const MutexLock lock(mutex_);
   // The keys are hashes, so this evicts a random entry.
@@ -346,7 +397,7 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
   }
   cache_.insert_or_assign(key, CachedLogin{.login = shared,
                                            .claims = std::move(claims),
-                                           .valid_until = verified.expires,
+
                                            .cached_at = now.monotonic});
   return shared;
 }

@@ -7,6 +7,7 @@
 // threads, behind bounded queues. The threads start with the first such request.
 
 #include <atomic>
+#include <compare>
 #include <cstddef>
 #include <functional>
 #include <map>
@@ -22,6 +23,7 @@
 #include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/access/external_identity.h"
+#include "server/process/logging.h"
 #include "server/process/outbound_http.h"
 #include "server/process/work_pool.h"
 #include "server/service/call.h"
@@ -53,8 +55,8 @@ class SsoService {
   // A job that has waited this long is not run.
   static constexpr Duration kQueueWaitMax = 10 * kSecond;
 
-  // `node` must outlive the service.
-  SsoService(const ServiceContext& node, OutboundPolicy outbound);
+  // `node` and `logging` must outlive the service.
+  SsoService(const ServiceContext& node, Logging& logging, OutboundPolicy outbound);
   // Calls stop().
   ~SsoService();
   SsoService(const SsoService&) = delete;
@@ -62,6 +64,10 @@ class SsoService {
 
   // Fails all jobs, and waits for the threads. The node's internal client must have been canceled.
   void stop() EXCLUDES(mutex_);
+
+  // Ends the logins whose JWTs would no longer be accepted, because their key, audience or provider
+  // is gone, and keeps the keys of the others current. Called about once a second.
+  void on_tick() EXCLUDES(mutex_);
 
   // Returns the login for a JWT that was verified recently, or null.
   [[nodiscard]] LoginPtr find_jwt(std::string_view token) EXCLUDES(mutex_);
@@ -102,9 +108,17 @@ class SsoService {
     LoginPtr login;
     // The claims that the user must still have: another token may have replaced them.
     std::vector<Claim> claims;
-    WallTime valid_until{};
     MonotonicTime cached_at{};
   };
+  // The reason why a JWT was accepted.
+  struct Signer {
+    std::string provider;
+    std::string issuer;
+    std::string audience;
+    std::string key;
+    friend std::strong_ordering operator<=>(const Signer&, const Signer&) = default;
+  };
+  using TrustedUntil = std::atomic<WallTime>;
 
   void submit(Queue SsoService::* queue, const Caller& caller, Job job) EXCLUDES(mutex_);
   // Counts a job, and starts the threads if necessary.
@@ -112,6 +126,8 @@ class SsoService {
   [[nodiscard]] std::shared_ptr<OidcClient> client_of(
       const std::shared_ptr<const Provider>& provider) EXCLUDES(mutex_);
   [[nodiscard]] LoginPtr find_cached(const net::KeyHash& key) EXCLUDES(mutex_);
+  [[nodiscard]] std::shared_ptr<const TrustedUntil> trust_signer(const VerifiedIdentity& verified)
+      EXCLUDES(mutex_);
 
   // The remaining methods block.
   [[nodiscard]] Result<LoginPtr> verify_now(const std::string& token);
@@ -128,6 +144,7 @@ class SsoService {
   [[nodiscard]] Result<void> await_current_users();
 
   const ServiceContext& node_;
+  Logging& logging_;
   const OutboundPolicy outbound_;
   std::atomic<bool> stopping_ = false;
   Mutex mutex_;
@@ -137,6 +154,8 @@ class SsoService {
   std::map<std::string, std::shared_ptr<OidcClient>> clients_ GUARDED_BY(mutex_);
   // By the hash of the JWT or of the proxy's statement.
   std::map<net::KeyHash, CachedLogin> cache_ GUARDED_BY(mutex_);
+  // The values are net::Login::jwt_trusted_until. Only on_tick() removes entries.
+  std::map<Signer, std::shared_ptr<TrustedUntil>> signers_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server::sso

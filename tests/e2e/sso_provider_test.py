@@ -44,6 +44,7 @@ class ScriptedProvider(SsoCase):
         self.key = SigningKey(self.directory, "first")
         self.claims, self.user_info, self.forms = {"groups": ["shop"]}, (200, {}), []
         self.refusal = lambda path, form: None
+        self.published = lambda: (200, {"keys": [self.key.jwk]})
         self.logctl("sso", "add", "corp", "--issuer", self.issuer, "--client-id", "web", "--audience", "logs")
         self.addCleanup(self.logctl, "sso", "rm", "corp", "-y")
         for team in ("shop", "billing"):
@@ -55,7 +56,7 @@ class ScriptedProvider(SsoCase):
             return 200, {"issuer": self.issuer, "jwks_uri": f"{self.issuer}/keys"} | {
                 f"{name}_endpoint": f"{self.issuer}/{name}" for name in ("token", "userinfo", "device_authorization")}
         if path == "/keys":
-            return 200, {"keys": [self.key.jwk]}
+            return self.published()
         if path == "/userinfo":
             return self.user_info
         self.forms.append(form)
@@ -170,6 +171,63 @@ class ScriptedProvider(SsoCase):
         self.logctl("roles", "set", "shop", "--unmatch", "corp:groups=shop")
         for path in ("/metrics", "/v1/cluster", "/v1/whoami"):
             self.expect(401, "has no role", self.call(path, session))
+
+    def test_withdrawn_key_or_audience_ends_only_its_own_logins(self):
+        def trust(*keys):
+            # Keys are told apart by their parameters, not by their IDs.
+            text = json.dumps({"keys": [key.jwk | {"kid": "same"} for key in keys]})
+            self.logctl("sso", "set", "corp", "--jwks-file", self.file("keys.json", text))
+
+        second = SigningKey(self.directory, "second")
+        trust(self.key, second)
+        tokens = [self.token(key, groups=["shop"]) for key in (self.key, second)]
+        cluster_key = self.logctl_json("sso", "ls")[0]["cluster_key"]
+        ended, kept = (self.start_logctl("--jwt-file", self.file(f"{number}.jwt", token), "-e", self.node.endpoint,
+                                         f"--cluster-key={cluster_key}", "tail", "-f", "shop-web")
+                       for number, token in enumerate(tokens))
+        for tail in (ended, kept):
+            self.assertIn("a line of shop-web", tail.stdout.readline())
+        trust(second)
+        self.assertIn("JWT", ended.communicate(timeout=50)[0])
+        self.assertEqual(self.call("/v1/whoami", bearer(tokens[0])).status, 401)
+        self.logctl("append", "shop-web", stdin="after the withdrawal\n")
+        self.assertIn("after the withdrawal", kept.stdout.readline())
+
+        cached, started = bearer(self.token(second, groups=["shop"])), time.monotonic()
+        self.assertEqual(self.visible(cached), ["shop-web"])
+        self.logctl("sso", "set", "corp", "--audience", "other")
+        self.wait_until(lambda: self.call("/v1/whoami", cached).status == 401, "it is refused")
+        self.assertLess(time.monotonic() - started, 50, "only the cache has expired")
+
+    def test_keys_survive_an_outage_but_not_an_empty_set(self):
+        token, started = bearer(self.token(groups=["shop"])), time.monotonic()
+        self.assertEqual(self.visible(token), ["shop-web"])
+        # Each change of the settings makes a refresh due.
+        self.published = lambda: (502, {})
+        self.logctl("sso", "set", "corp", "--display-name", "One")
+        self.wait_until(lambda: "keys remain trusted" in (self.directory / "log").read_text(), "the refresh fails")
+        self.assertEqual(self.visible(bearer(self.token(groups=["shop"]))), ["shop-web"])
+        self.published = lambda: (200, {"keys": []})
+        self.logctl("sso", "set", "corp", "--display-name", "Two")
+        self.wait_until(lambda: self.call("/v1/whoami", token).status != 200, "it is refused")
+        self.assertLess(time.monotonic() - started, 50, "only the cache has expired")
+
+    def test_tokens_do_not_queue_behind_a_provider_that_hangs(self):
+        requested, released = threading.Event(), threading.Event()
+
+        def hang():
+            requested.set()
+            released.wait(60)
+            return 502, {}
+
+        self.published = hang
+        token = bearer(self.token())
+        first = threading.Thread(target=self.call, args=("/v1/whoami", token))
+        first.start()
+        self.addCleanup(first.join)
+        self.addCleanup(released.set)
+        self.assertTrue(requested.wait(60))
+        self.expect(503, "were requested less than", self.call("/v1/whoami", token))
 
 
 if __name__ == "__main__":
