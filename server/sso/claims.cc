@@ -19,9 +19,11 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/external_identity.h"
 #include "server/sso/jwt.h"
+#include "server/state/meta/user_table.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::server::sso {
@@ -211,6 +213,37 @@ std::string describe_claims(const AccessTable& users, const ExternalIdentity& id
   if (!missing.empty()) parts.push_back("there is no claim " + quote_first(missing, kValuesShown));
   if (!others.empty()) parts.push_back("the other claims are " + quote_first(others, kNamesShown));
   return fmt::format("{}", fmt::join(parts, "; "));
+}
+
+Result<void> check_room_for(const AccessTable& users, const ExternalIdentity& identity,
+                            WallTime now) {
+  constexpr std::size_t kRationedFrom = kUsersMax - 1000;
+  constexpr std::size_t kReservedForLocalUsers = 100;
+  if (users.size() < kRationedFrom || users.find_external(identity) != nullptr) return {};
+  std::size_t used = 0;
+  std::map<std::string_view, std::size_t> members;
+  const auto is_valid = [now](const UserKey& key) { return key.expires > now; };
+  for (const auto& [name, user] : users) {
+    // UserTable evicts these when it needs their places.
+    const bool is_idle = user.kind == UserKind::kExternal &&
+                         user.last_login <= now - 2 * kLastLoginStep &&
+                         std::ranges::none_of(user.keys, is_valid);
+    if (is_idle) continue;
+    ++used;
+    for (const std::string& role : user.roles) ++members[role];
+  }
+  const auto holds = [&identity](const RoleMatch& match) {
+    return identity.find_claim(match) != nullptr;
+  };
+  const auto has_room = [&](const User* role) {
+    return used + members[role->name] + kReservedForLocalUsers < kUsersMax &&
+           std::ranges::any_of(role->matches, holds);
+  };
+  if (used < kRationedFrom || std::ranges::any_of(users.roles(), has_room)) return {};
+  return fail(Errc::kOverloaded,
+              fmt::format("user limit reached for the roles of '{}' ({} of {} users); an "
+                          "administrator can make room with 'logctl users rm'",
+                          identity.display_name, used, kUsersMax));
 }
 
 }  // namespace lignum::server::sso

@@ -1,7 +1,7 @@
 #pragma once
 
-// Converts the JSON claims of a provider into those that roles match, and explains why a login is
-// refused. The functions read no clock and are thread-safe.
+// Converts the JSON claims of a provider into those that roles match, and decides whether and why a
+// login is refused. The functions read no clock and are thread-safe.
 
 #include <boost/json/object.hpp>
 #include <string>
@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/external_identity.h"
 
@@ -29,5 +30,11 @@ namespace lignum::server::sso {
 [[nodiscard]] std::string describe_claims(const AccessTable& users,
                                           const ExternalIdentity& identity,
                                           std::vector<std::string> omissions);
+
+// Fails with kOverloaded if `identity` is a new user, the table is nearly full, and each of its
+// roles has its share. A team that can create subjects, such as service accounts, could otherwise
+// keep all other teams from logging in, and administrators from adding users.
+[[nodiscard]] Result<void> check_room_for(const AccessTable& users,
+                                          const ExternalIdentity& identity, WallTime now);
 
 }  // namespace lignum::server::sso

@@ -424,6 +424,7 @@ Result<wire::UsersReply> SsoService::store_user(const VerifiedIdentity& verified
     return std::unexpected(claims.error());
   }
   if (!superseded) return std::unexpected(superseded.error());
+  TRY(check_room_for(*users, verified.identity, node_.router.now().wall));
   TRY_ASSIGN(reply, commit(login_request_of(verified, *claims, wants_key)));
   if (reply.users_size() == 1) return reply;
   return fail(Errc::kUnavailable, "the user was removed during its login; retry");

@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "raft/base/time.h"
+#include "server/access/access_table.h"
 #include "server/access/external_identity.h"
 #include "server/sso/jwt.h"
 
@@ -97,6 +99,28 @@ TEST_F(Claims, DomainMatchesOnlyItsOwnAddresses) {
   for (const char* match : {"c:e=*@", "c:e=*@x*", "c:e=*x.com", "c:e=a*@x"}) {
     EXPECT_FALSE(RoleMatch::parse(match).has_value()) << match;
   }
+}
+
+TEST_F(Claims, OneRoleCannotFillTheUserTable) {
+  AccessTable users;
+  for (const std::string name : {"large", "small"}) {
+    users.put({.name = name,
+               .kind = UserKind::kRole,
+               .matches = {RoleMatch::parse("corp:groups=" + name).value()}});
+  }
+  const ExternalIdentity newcomer = convert(R"("groups":"large")");
+  ExternalIdentity member = newcomer;
+  while (users.size() < 10'000 && check_room_for(users, newcomer, WallTime())) {
+    member.subject = "u" + std::to_string(10'000 + users.size());
+    users.put({.name = member.subject,
+               .kind = UserKind::kExternal,
+               .identity = member,
+               .roles = {"large"}});
+  }
+  EXPECT_EQ(users.size(), 9000U);
+  EXPECT_TRUE(check_room_for(users, member, WallTime()).has_value());
+  EXPECT_TRUE(check_room_for(users, convert(R"("groups":"small")"), WallTime()).has_value());
+  EXPECT_TRUE(check_room_for(users, newcomer, WallTime(2 * kDay)).has_value());
 }
 
 }  // namespace
