@@ -131,7 +131,8 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(sso_${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
     endforeach()
-    foreach(test sso_provider)
+    # sso_keycloak is skipped without KEYCLOAK_HOME.
+    foreach(test sso_keycloak sso_provider)
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 900 SKIP_RETURN_CODE 77)

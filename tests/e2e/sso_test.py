@@ -11,6 +11,7 @@ import contextlib
 import hmac
 import html
 import http.client
+import http.cookiejar
 import json
 import os
 import re
@@ -384,8 +385,10 @@ class Browser:
 
     def __init__(self, person, *handlers):
         self.person = person
+        # Browsers send secure cookies to this machine even without TLS, and Keycloak relies on that.
+        cookies = http.cookiejar.CookieJar(http.cookiejar.DefaultCookiePolicy(secure_protocols=("http", "https")))
         self.opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(), self.StopAtPage(), *handlers)
+            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(cookies), self.StopAtPage(), *handlers)
 
     def visit(self, url):
         """Returns the parameters of the redirect to the web UI, if there is one."""
@@ -403,7 +406,7 @@ class Browser:
                 return {}
             fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', page))
             url = urllib.parse.urljoin(url, html.unescape(form[1]))
-            data = urllib.parse.urlencode(fields | {"login": self.person, "password": "x"}).encode()
+            data = urllib.parse.urlencode(fields | {"login": self.person, "username": self.person, "password": "x"}).encode()
         raise AssertionError(f"the provider keeps showing forms: {page}")
 
 
