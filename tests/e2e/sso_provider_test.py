@@ -5,6 +5,7 @@ import hashlib
 import http.server
 import json
 import shutil
+import subprocess
 import sys
 import threading
 import time
@@ -32,7 +33,7 @@ class ProviderHandler(http.server.BaseHTTPRequestHandler):
     do_POST = do_GET
 
 
-class ScriptedProvider(SsoCase):
+class ProviderCase(SsoCase):
     flags = ("--outbound-allow", "127.0.0.1")
 
     def setUp(self):
@@ -48,8 +49,8 @@ class ScriptedProvider(SsoCase):
         self.logctl("sso", "add", "corp", "--issuer", self.issuer, "--client-id", "web", "--audience", "logs")
         self.addCleanup(self.logctl, "sso", "rm", "corp", "-y")
         for team in ("shop", "billing"):
-            self.logctl("roles", "add", team, "--read", f"{team}-*", "--match", f"corp:groups={team}")
-            self.addCleanup(self.logctl, "roles", "rm", team, "-y")
+            self.logctl("roles", "add", f"{team}-team", "--read", f"{team}-*", "--match", f"corp:groups={team}")
+            self.addCleanup(self.logctl, "roles", "rm", f"{team}-team", "-y")
 
     def answer(self, path, form):
         if path == "/.well-known/openid-configuration":
@@ -87,6 +88,8 @@ class ScriptedProvider(SsoCase):
         (self.directory / name).write_text(text)
         return self.directory / name
 
+
+class Logins(ProviderCase):
     def test_each_flow_sends_the_configured_credentials(self):
         basic, post = {"basic": "web:hush1"}, {"client_id": "web", "client_secret": "hush1"}
         for flags, code_flow, device_flow in (
@@ -149,7 +152,7 @@ class ScriptedProvider(SsoCase):
 
     def test_login_with_too_many_matched_claims_ends_the_sessions(self):
         session = self.session()
-        self.logctl("roles", "set", "billing", *(f"--match=corp:groups={letter}*" for letter in "abcde"))
+        self.logctl("roles", "set", "billing-team", *(f"--match=corp:groups={letter}*" for letter in "abcde"))
         self.expect(403, "the limit is", self.log_in(groups=[letter * 1000 for letter in "abcde"]))
         self.assertEqual(self.call("/v1/whoami", session).status, 401)
 
@@ -168,7 +171,7 @@ class ScriptedProvider(SsoCase):
 
     def test_session_without_a_role_is_locked_out(self):
         session = self.session()
-        self.logctl("roles", "set", "shop", "--unmatch", "corp:groups=shop")
+        self.logctl("roles", "set", "shop-team", "--unmatch", "corp:groups=shop")
         for path in ("/metrics", "/v1/cluster", "/v1/whoami"):
             self.expect(401, "has no role", self.call(path, session))
 
@@ -228,6 +231,31 @@ class ScriptedProvider(SsoCase):
         self.addCleanup(released.set)
         self.assertTrue(requested.wait(60))
         self.expect(503, "were requested less than", self.call("/v1/whoami", token))
+
+
+class FirstFeatureLevel(ProviderCase):
+    @classmethod
+    def start_node(cls, directory, flags=()):
+        """A cluster that is restored from a backup of version 1.0 has its level."""
+        golden = node_case.TESTS / "compatibility/golden/1.0.0/amd64.tar.xz"
+        for command in (["tar", "--no-same-owner", "-xf", golden],
+                        [cls.programs / "logd", "restore", directory / "plain", "--data", "data"]):
+            subprocess.run(command, cwd=directory, capture_output=True, check=True)
+        return super().start_node(directory, flags)
+
+    def test_new_settings_are_refused(self):
+        for command in (("sso", "set", "corp", "--client-auth", "post"),
+                        ("sso", "set", "corp", "--device-client-id", "tv"),
+                        ("roles", "set", "shop-team", "--match", "corp:email=*@example.com")):
+            self.assertIn("needs feature level 2", self.run_logctl(*command).stderr)
+
+    def test_login_without_a_role_removes_the_user(self):
+        session = self.session()
+        self.expect(403, "has no role", self.call("/v1/whoami", bearer(self.token(age=60))))
+        self.assertEqual(self.visible(session), ["shop-web"])
+        self.expect(403, "has no role", self.log_in(groups=[]))
+        self.assertEqual(self.call("/v1/whoami", session).status, 401)
+        self.assertNotIn("corp.ada", self.logctl("users", "ls"))
 
 
 if __name__ == "__main__":
