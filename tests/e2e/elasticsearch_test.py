@@ -23,6 +23,7 @@ from http_case import JSON, PUSH_FORMATS, code_blocks, wait_until
 sys.path.insert(0, str(ROOT / "build/elasticsearch"))
 
 TIME = "2026-12-19T10:00:00.250Z"
+LATER = "2026-12-19T10:00:00.251Z"
 
 
 def bulk_of(*pairs):
@@ -81,7 +82,8 @@ class Bulk(ElasticsearchCase):
 
     def test_repeated_request_is_stored_once_only_if_it_must_be_a_retry(self):
         with_id = b'{"index":{"_index":"id","_id":"7"}}\n{"message":"a"}\n'
-        for stream, body, stored in [("fine", bulk_of(*[("fine", {"@timestamp": TIME})] * 2), 2), ("id", with_id, 1),
+        for stream, body, stored in [("fine", bulk_of(*[("fine", {"@timestamp": time}) for time in (TIME, TIME, LATER)]), 3),
+                                     ("burst", bulk_of(*[("burst", {"@timestamp": TIME})] * 2), 4), ("id", with_id, 1),
                                      ("coarse", bulk_of(("coarse", {"@timestamp": "2026-12-19T10:00:00Z"})), 2),
                                      ("untimed", bulk_of(("untimed", {"@timestamp": TIME}), ("untimed", {})), 4)]:
             self.assertEqual(self.statuses(body), self.statuses(body))

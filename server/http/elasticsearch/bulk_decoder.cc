@@ -90,7 +90,7 @@ class BulkRecords {
 
   Result<BulkRequest> take() && {
     TRY_ASSIGN(batch, std::move(records_).take());
-    batch.repeatable = all_identified_ && has_distinct_mark_;
+    batch.repeatable = all_identified_ && (has_id_ || (has_fraction_ && has_two_times_));
     batch.refused = items_.size() - batch.records.size();
     return BulkRequest{.batch = std::move(batch), .items = std::move(items_)};
   }
@@ -122,7 +122,7 @@ class BulkRecords {
     if (!item.id.empty()) records_.add_field("document_id", item.id, fields);
     if (read.time) set_time(*read.time, sent);
     all_identified_ = all_identified_ && (sent.time_ns || !item.id.empty());
-    has_distinct_mark_ = has_distinct_mark_ || !item.id.empty();
+    has_id_ = has_id_ || !item.id.empty();
     return sent;
   }
 
@@ -133,7 +133,9 @@ class BulkRecords {
     const std::int64_t micros = to_micros(time);
     if (micros < 0 || micros > kMicrosMax) return;
     sent.time_ns = micros * kNanosPerMicro;
-    has_distinct_mark_ = has_distinct_mark_ || time.time_since_epoch() % kSecond != Duration();
+    has_two_times_ = has_two_times_ || previous_time_.value_or(time) != time;
+    previous_time_ = time;
+    has_fraction_ = has_fraction_ || time.time_since_epoch() % kSecond != Duration();
   }
 
   const BulkOptions& options_;
@@ -143,10 +145,15 @@ class BulkRecords {
   // The index of the last record, and its stream.
   std::string index_;
   std::string stream_;
-  // An identical request is a retry only if every document has a timestamp or an ID, and one has
-  // an ID or a fraction of a second: two events in the same second may be identical.
+  // An identical request is a retry only if every document has a timestamp or an ID. Without an ID,
+  // the sender's clock must also advance within the request: a loop can log the same line often
+  // enough to fill several requests in one tick. Whole seconds are too coarse to tell senders
+  // apart.
   bool all_identified_ = true;
-  bool has_distinct_mark_ = false;
+  bool has_id_ = false;
+  bool has_fraction_ = false;
+  bool has_two_times_ = false;
+  std::optional<WallTime> previous_time_;
 };
 
 }  // namespace
