@@ -157,7 +157,13 @@ class RoleResolver {
             .push_back({.rank = usual.rank, .member = i, .vague = usual.vague});
       }
     }
-    for (auto& list : candidates_) std::ranges::sort(list);
+    // Trying a candidate can scan all members, so an object that repeats a name would otherwise
+    // take quadratic time.
+    constexpr std::size_t kCandidatesMax = 32;
+    for (auto& list : candidates_) {
+      std::ranges::sort(list);
+      if (list.size() > kCandidatesMax) list.resize(kCandidatesMax);
+    }
   }
 
   void find_level() {

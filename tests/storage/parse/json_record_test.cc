@@ -55,6 +55,16 @@ void check(const std::vector<Row>& rows) {
   }
 }
 
+TEST(JsonRecord, TriesOnlyTheFirstRepetitionsOfAName) {
+  const auto level_after = [](int repetitions) {
+    std::string object = "{";
+    for (int i = 0; i < repetitions; ++i) object += R"("level":1,)";
+    return read(object + R"("level":"error"})").level;
+  };
+  EXPECT_EQ(level_after(10), Level::kError);
+  EXPECT_EQ(level_after(1000), std::nullopt);
+}
+
 TEST(JsonRecord, LoggersOfGoJavaScriptAndPython) {
   check(
       {// zap, zerolog, logrus, slog, hclog
