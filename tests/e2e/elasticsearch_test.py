@@ -69,7 +69,7 @@ class Bulk(ElasticsearchCase):
         for index, stream in [("a-2026.12.19", "a"), ("b_20261219", "b"), ("c-2026-12", "c"), ("d-2026", "d-2026"),
                               ("filebeat-8.19.0", "filebeat"), ("metricbeat-7.17.0-2026.12.19-000001", "metricbeat"),
                               ("logs-nginx.access-default", "logs-nginx.access-default"), ("e f", "e-f"),
-                              ("\u65e5\u5fd7", "elasticsearch")]:
+                              ("\u65e5\u5fd7", "elasticsearch"), ("<g-{now/d{yyyy.MM.dd|+12:00}}-000001>", "g")]:
             self.assertEqual(self.statuses(bulk_of((index, {"message": index}))), [201])
             self.assertEqual([record["msg"] for record in self.records(stream)], [index])
 
@@ -90,6 +90,10 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(self.count(stream), stored, stream)
         self.statuses(with_id.replace(b'"7"', b'"8"'))
         self.assertEqual([record["fields"]["document_id"] for record in self.records("id")], ["7", "8"])
+
+    def test_further_members_of_an_action_are_ignored(self):
+        self.assertEqual(self.statuses(b'{"index":{"_index":"extra","pipeline":null},"attempts":0}\n{}\n'), [201])
+        self.assertEqual(self.count("extra"), 1)
 
     def test_each_item_has_its_own_status(self):
         key = self.add_user("shop", "--write", "shop")

@@ -42,8 +42,9 @@ Result<BulkItem> parse_bulk_action(std::string_view line, std::string_view defau
                                                                "delete"};
   TRY(storage::check_object(line, {}));
   const std::vector<storage::JsonMember> members = storage::json_members(line);
+  // Elasticsearch 8 ignores further members, and winston's transport sends one.
   const auto* const action =
-      members.size() == 1 ? std::ranges::find(kActions, members.front().name) : kActions.end();
+      members.empty() ? kActions.end() : std::ranges::find(kActions, members.front().name);
   if (action == kActions.end() || !members.front().written.starts_with('{')) {
     return fail(Errc::kInvalidArgument,
                 R"(expected an action such as {"create":{"_index":"app"}})");
@@ -196,7 +197,10 @@ std::string stream_of_index(std::string_view index) {
   // 2026.12.29, 2026-12, 2026.12.29.10 or 20261229, and the counter of a rollover.
   static const RE2 kDate(R"([-_.]20\d\d(?:(?:[-_.]\d\d){1,3}|\d{4})(?:-\d{6})?$)");
   static const RE2 kBeatVersion(R"(beat-\d+\.\d+\.\d+$)");
+  // Date math, which Elasticsearch would replace with a date: <logs-{now/d}>.
+  static const RE2 kDateMath(R"(^<(.*?)[-_.]?\{now.*\}(?:-\d+)?(.*)>$)");
   std::string name(index);
+  if (name.starts_with('<')) RE2::Replace(&name, kDateMath, R"(\1\2)");
   RE2::Replace(&name, kDate, "");
   RE2::Replace(&name, kBeatVersion, "beat");
   name = sanitize_stream_name(name, kStreamNameBytesMax);
