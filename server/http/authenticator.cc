@@ -148,11 +148,17 @@ Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorizatio
   const std::string_view scheme = authorization.substr(0, authorization.find(' '));
   const std::string_view rest = strip_left(authorization.substr(scheme.size()), " ");
   if (equal_ignoring_case(scheme, "bearer") && !rest.empty()) return make_login({}, rest);
-  const std::string text = equal_ignoring_case(scheme, "basic") ? decode(rest).value_or("") : "";
+  // Elasticsearch's scheme has the same two parts as Basic. Its clients send a key that is
+  // configured as one string unchanged, so that may also be the key alone.
+  const bool is_api_key = equal_ignoring_case(scheme, "apikey") && !rest.empty();
+  const std::string text =
+      is_api_key || equal_ignoring_case(scheme, "basic") ? decode(rest).value_or("") : "";
   const std::size_t colon = text.find(':');
+  if (colon == std::string::npos && is_api_key) return make_login({}, rest);
   if (colon == std::string::npos) {
-    return fail(Errc::kUnauthenticated,
-                "the Authorization header must be Basic with a user name and key, or Bearer KEY");
+    return fail(
+        Errc::kUnauthenticated,
+        "the Authorization header must be Basic or ApiKey with a user name and key, or Bearer KEY");
   }
   return make_login(std::string_view(text).substr(0, colon),
                     std::string_view(text).substr(colon + 1));

@@ -9,6 +9,7 @@ The client is installed with:
     python3 -m pip install --target build/elasticsearch -r tests/e2e/elasticsearch_requirements.txt
 """
 
+import base64
 import gzip
 import http.client
 import importlib.util
@@ -94,6 +95,12 @@ class Bulk(ElasticsearchCase):
     def test_further_members_of_an_action_are_ignored(self):
         self.assertEqual(self.statuses(b'{"index":{"_index":"extra","pipeline":null},"attempts":0}\n{}\n'), [201])
         self.assertEqual(self.count("extra"), 1)
+
+    def test_api_key_is_user_and_key_or_the_key_alone(self):
+        key = self.add_user("keyed", "--write", "keyed")
+        pair, wrong = (base64.b64encode(f"{user}:{key}".encode()).decode() for user in ("keyed", "ada"))
+        for value, status in (pair, 201), (key, 201), (wrong, 401), (key[:-1], 401), ("", 401):
+            self.assertEqual(self.call("/es/keyed/_doc", b"{}", {"Authorization": f"ApiKey {value}"}).status, status, value)
 
     def test_each_item_has_its_own_status(self):
         key = self.add_user("shop", "--write", "shop")
