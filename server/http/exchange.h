@@ -87,6 +87,13 @@ class Exchange {
   // sent.
   [[nodiscard]] net::Grant& memory() { return memory_; }
 
+  // Renders errors for this request. It is reply_to(), unless the request belongs to an API whose
+  // clients expect another format even of refusals that precede the handler.
+  using ErrorFormat = Reply (*)(const Error&);
+  [[nodiscard]] ErrorFormat error_format() const { return error_format_; }
+  void set_error_format(ErrorFormat format) { error_format_ = format; }
+  [[nodiscard]] Reply error_reply(const Error& error) const { return error_format_(error); }
+
   // Returns the status line and the headers.
   [[nodiscard]] std::string head_of(const Reply& reply) const;
   // Sends a complete reply.
@@ -124,6 +131,7 @@ class Exchange {
   Request request_;
   Options options_;
   const std::atomic<bool>& stopping_;
+  ErrorFormat error_format_ = reply_to;
   bool started_ = false;
   bool ended_ = false;
   bool broken_ = false;

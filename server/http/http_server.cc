@@ -219,8 +219,10 @@ class HttpSession {
     }
     // True while the connection can serve another request.
     Result<bool> open = co_await self->choose_protocol();
+    Exchange::ErrorFormat error_format = reply_to;
     for (auto timeout = kFirstRequestMax; open && *open; timeout = kIdleMax) {
       open = co_await self->serve_request(Clock::now() + timeout);
+      error_format = self->exchange_ ? self->exchange_->error_format() : reply_to;
       self->parser_.reset();
       self->exchange_.reset();
     }
@@ -232,7 +234,7 @@ class HttpSession {
       co_await connection.send(frames, Clock::now() + kSilenceMax);
     } else if (refuses) {
       self->begin_exchange({.chunks = false, .keep_alive = false});
-      co_await self->send_reply(reply_to(open.error()));
+      co_await self->send_reply(error_format(open.error()));
     }
     co_await connection.close(refuses ? kLinger : std::chrono::seconds(0));
   }
@@ -277,7 +279,7 @@ class HttpSession {
     if (step) co_return exchange_->is_reusable();
     const bool unread = parser_ && !parser_->is_done();
     if (unread || step.error().code() == Errc::kCancelled) co_return std::unexpected(step.error());
-    co_return co_await send_reply(reply_to(step.error()));
+    co_return co_await send_reply(exchange_->error_reply(step.error()));
   }
 
   asio::awaitable<Result<void>> read_head(Clock::time_point deadline) {
@@ -494,7 +496,7 @@ class HttpSession {
         server_.application.serve(*exchange_);
       } catch (const std::exception& error) {
         const Error failed(Errc::kInternal, fmt::format("the request failed: {}", error.what()));
-        if (!exchange_->has_started()) exchange_->reply(reply_to(failed));
+        if (!exchange_->has_started()) exchange_->reply(exchange_->error_reply(failed));
       }
       done = true;
       wake();

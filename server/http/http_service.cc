@@ -28,6 +28,7 @@
 #include "server/http/api/sso_login.h"
 #include "server/http/authenticator.h"
 #include "server/http/authorized_client.h"
+#include "server/http/elasticsearch/elasticsearch_api.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/http_server.h"
@@ -135,6 +136,7 @@ class HttpService::Impl final : public Application {
 
   [[nodiscard]] bool requires_login() const override { return authenticator_.requires_login(); }
   Result<void> admit(Exchange& exchange) override {
+    if (is_elasticsearch(exchange.request())) exchange.set_error_format(elasticsearch_error);
     return authenticator_.admit(exchange, required_permission(exchange.request()));
   }
   void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) override {
@@ -188,15 +190,17 @@ class HttpService::Impl final : public Application {
              });
   }
 
-  Reply quota_exceeded_reply(RateLimits::Flow flow, Duration wait) {
+  Reply quota_exceeded_reply(const Exchange& exchange, RateLimits::Flow flow, Duration wait) {
     const bool writes = flow == RateLimits::Flow::kWrite;
     if (writes) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = std::chrono::ceil<std::chrono::seconds>(wait).count();
-    Reply reply =
-        reply_to(Error(Errc::kOverloaded,
-                       fmt::format("the user has exceeded its {} quota on this node; retry in {} s",
-                                   writes ? "write" : "read", seconds)));
-    reply.headers = {{"Retry-After", std::to_string(seconds)}};
+    Reply reply = exchange.error_reply(
+        Error(Errc::kOverloaded,
+              fmt::format("the user has exceeded its {} quota on this node; retry in {} s",
+                          writes ? "write" : "read", seconds)));
+    for (auto& [name, value] : reply.headers) {
+      if (name == "Retry-After") value = std::to_string(seconds);
+    }
     return reply;
   }
 
@@ -208,7 +212,7 @@ class HttpService::Impl final : public Application {
     const Flow flow = writes ? Flow::kWrite : Flow::kRead;
     const Duration wait = admit_bytes(deps_.node, exchange.caller(), flow, 0);
     if (wait <= (writes ? kWriteDelayMax : Duration::zero())) return true;
-    exchange.reply(quota_exceeded_reply(flow, wait));
+    exchange.reply(quota_exceeded_reply(exchange, flow, wait));
     return false;
   }
 
@@ -216,11 +220,13 @@ class HttpService::Impl final : public Application {
   [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
     const Duration wait =
         admit_bytes(deps_.node, exchange.caller(), RateLimits::Flow::kWrite, bytes, kWriteDelayMax);
-    if (wait > kWriteDelayMax) return quota_exceeded_reply(RateLimits::Flow::kWrite, wait);
+    if (wait > kWriteDelayMax)
+      return quota_exceeded_reply(exchange, RateLimits::Flow::kWrite, wait);
     std::chrono::milliseconds left = std::chrono::ceil<std::chrono::milliseconds>(wait);
     for (; left.count() > 0; left -= kPollInterval) {
       if (exchange.is_stopping()) {
-        return reply_to(Error(Errc::kShuttingDown, "the node is stopping; use another node"));
+        return exchange.error_reply(
+            Error(Errc::kShuttingDown, "the node is stopping; use another node"));
       }
       interruptible_sleep(std::min(left, kPollInterval));
     }
@@ -235,7 +241,7 @@ class HttpService::Impl final : public Application {
                                                       login ? "" : exchange.caller().address);
     if (!is_within_rate(exchange)) return;
     const auto internal = clients_.now();
-    if (!internal) return exchange.reply(reply_to(internal.error()));
+    if (!internal) return exchange.reply(exchange.error_reply(internal.error()));
     const net::Budget& pool = deps_.node.budgets.memory;
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
                                                 .limit = rounded_limit(pool)});

@@ -188,8 +188,8 @@ HandlerResult handle(const HandlerContext& backend, Exchange& exchange) {
   if (allowed.empty()) {
     return fail(Errc::kNotFound, "no such endpoint; streams are at /v1/streams, the web UI at /");
   }
-  Reply reply = reply_to(Error(Errc::kInvalidArgument,
-                               fmt::format("method {} is not allowed; use {}", method, allowed)));
+  Reply reply = exchange.error_reply(Error(
+      Errc::kInvalidArgument, fmt::format("method {} is not allowed; use {}", method, allowed)));
   reply.status = 405;
   reply.headers.emplace_back("Allow", allowed);
   return reply;
@@ -267,7 +267,7 @@ void serve(const HandlerContext& backend, Exchange& exchange) {
     log_refusal(backend.log, exchange, replied.error());
     // The client may retry as soon as it has the error.
     backend.memory.trim();
-    return exchange.reply(reply_to(replied.error()));
+    return exchange.reply(exchange.error_reply(replied.error()));
   }
   const std::optional<Reply>& reply = *replied;
   if (reply) exchange.reply(*reply);

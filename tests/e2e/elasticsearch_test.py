@@ -102,6 +102,18 @@ class Bulk(ElasticsearchCase):
         for value, status in (pair, 201), (key, 201), (wrong, 401), (key[:-1], 401), ("", 401):
             self.assertEqual(self.call("/es/keyed/_doc", b"{}", {"Authorization": f"ApiKey {value}"}).status, status, value)
 
+    def test_refusals_have_the_format_of_elasticsearch(self):
+        slow = self.add_user("slow", "--write", "slow", "--write-rate", "1KiB/s")
+        self.statuses(bulk_of(("slow", {"message": "x" * 500_000})), key=slow)
+        body = bulk_of(("slow", {}))
+        for request, key, expected in [(("GET", "/"), "wrong", (401, "security_exception")),
+                                       (("POST", "/_bulk", body), "wrong", (401, "security_exception")),
+                                       (("POST", "/_bulk", body), slow, (429, "es_rejected_execution_exception"))]:
+            status, reply = self.send(*request, key=key)
+            self.assertEqual(set(reply), {"error", "status"})
+            self.assertEqual((status, reply["error"]["type"]), expected)
+            self.assertEqual(reply["status"], status)
+
     def test_each_item_has_its_own_status(self):
         key = self.add_user("shop", "--write", "shop")
         body = (b'{"delete":{"_id":"1"}}\n{"update":{"_id":"1"}}\n{"doc":{}}\n{"index":{}}\nnot JSON\r\n' +

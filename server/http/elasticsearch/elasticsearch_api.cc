@@ -1,6 +1,8 @@
 // The part of the Elasticsearch API that log shippers use: writes, and the requests with which they
 // check and set up a server (docs/inputs.md#elasticsearch).
 
+#include "server/http/elasticsearch/elasticsearch_api.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -38,6 +40,13 @@ std::string json_string(std::string_view text) {
   std::string out;
   append_json(text, out);
   return out;
+}
+
+// Elastic's clients refuse a server without this header.
+Reply with_product_header(Reply reply) {
+  const std::pair<std::string, std::string> header("X-Elastic-Product", "Elasticsearch");
+  if (std::ranges::count(reply.headers, header) == 0) reply.headers.push_back(header);
+  return reply;
 }
 
 // Returns the members "type" and "reason" of an error.
@@ -223,19 +232,23 @@ Result<Reply> route_elastic_request(const HandlerContext& backend, Exchange& exc
 
 }  // namespace
 
+bool is_elasticsearch(const Request& request) {
+  return !request.path.empty() && request.path.front() == "es";
+}
+
+Reply elasticsearch_error(const Error& error) {
+  Reply reply = reply_to(error);
+  // Clients show the reason in "root_cause". The Java client fails on further members, such as
+  // "code".
+  reply.body = fmt::format(R"({{"error":{{"root_cause":[{{{0}}}],{0}}},"status":{1}}})",
+                           elastic_cause(error), reply.status) +
+               "\n";
+  return with_product_header(std::move(reply));
+}
+
 HandlerResult serve_elasticsearch(const HandlerContext& backend, Exchange& exchange) {
   Result<Reply> reply = route_elastic_request(backend, exchange);
-  if (!reply) {
-    const Error error = reply.error();
-    reply = reply_to(error);
-    // Clients show the reason in "root_cause".
-    reply->body = fmt::format(R"({{"error":{{"root_cause":[{{{0}}}],{0}}},"status":{1}}})",
-                              elastic_cause(error), reply->status) +
-                  "\n";
-  }
-  // Elastic's clients refuse a server without this header.
-  reply->headers.emplace_back("X-Elastic-Product", "Elasticsearch");
-  return *std::move(reply);
+  return reply ? with_product_header(*std::move(reply)) : elasticsearch_error(reply.error());
 }
 
 }  // namespace lignum::server::http
