@@ -193,6 +193,7 @@ lignum_library(lignum_http_formats
     http/loki/push_decoder.cc
     http/loki/replies.cc
     http/otlp/otlp_value.cc
+    http/elasticsearch/setup_replies.cc
   PUBLIC lignum_client lignum_formats lignum_logql lignum_wire Boost::json
   PRIVATE lignum_query lignum_parse lignum_state lignum_text protobuf::libprotobuf-lite fmt::fmt
           PkgConfig::RE2)

@@ -148,9 +148,19 @@ class Bulk(ElasticsearchCase):
         for kind in "/_index_template", "/_template", "/_ilm/policy", "/_ingest/pipeline", "/_data_stream", "":
             self.assertEqual(self.send("HEAD", f"{kind}/name")[0], 200, kind)
             self.assertIn(r'"a\"b"', json.dumps(self.send("GET", f"{kind}/a%22b")[1]))
-            self.assertEqual(self.send("PUT", f"{kind}/name", b"{}"), (200, {"acknowledged": True}))
+            self.assertIs(self.send("PUT", f"{kind}/name", b"{}")[1]["acknowledged"], True)
         self.assertEqual(self.send("GET", "/_nodes/http")[0], 400)
         self.assertEqual(self.call("/es/").status, 401)
+
+    def test_replies_have_required_members(self):
+        """JavaClient checks all of them against the specification."""
+        for method, path, members in [("POST", "/members/_doc", "_id _index _version _shards result"),
+                                      ("PUT", "/$N", "index shards_acknowledged"), ("GET", "/_xpack", "build tagline"),
+                                      ("GET", "/_cluster/health/a", "number_of_nodes active_shards"),
+                                      ("GET", "/a/_refresh", "_shards"), ("POST", "/_all/_refresh", "_shards"),
+                                      ("POST", "/_aliases", "acknowledged"), ("PUT", "/a/_mapping", "acknowledged")]:
+            reply = self.send(method, path, None if method == "GET" else b"{}")[1]
+            self.assertLessEqual(set(members.split()), set(reply), path)
 
     def test_stream_template_uses_tenant_fields_and_default_stream(self):
         headers = {"X-Lignum-Stream": "t.{tenant}.{stream}.{k8s.pod.ns}", "X-Scope-OrgID": "acme"}

@@ -6,7 +6,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstddef>
 #include <expected>
@@ -20,7 +19,9 @@
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/http/api/request_appender.h"
 #include "server/http/elasticsearch/bulk_decoder.h"
+#include "server/http/elasticsearch/setup_replies.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/push.h"
@@ -142,69 +143,16 @@ Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
     return std::unexpected(*outcome.error);
   }
   if (target.is_bulk) return bulk_reply(items, streams, outcome.rejected_streams);
-  const BulkItem& item = items.front();
+  BulkItem& item = items.front();
   if (!item.refusal.empty()) return fail(Errc::kInvalidArgument, std::string(item.refusal));
-  return Reply{.status = 201,
-               .body = fmt::format("{{{},\"result\":\"created\"}}\n", document_names(item))};
-}
-
-// A request with which a shipper checks the server. Every template, policy, pipeline and index
-// exists, so that the shipper has nothing to set up.
-struct ElasticProbe {
-  // The last segment may be "*", which matches a name.
-  std::string_view path;
-  // NAME stands for that name, and VERSION for the setting elasticsearch.version.
-  std::string_view body;
-  // A PUT is acknowledged and ignored.
-  bool accepts_put = true;
-};
-
-// NOLINTBEGIN(modernize-use-designated-initializers): a table.
-constexpr auto kElasticProbes = std::to_array<ElasticProbe>({
-    {"",
-     R"({"name":"lignum","cluster_name":"lignum","cluster_uuid":"lignum","version":{)"
-     R"("number":VERSION,"build_flavor":"default"},"tagline":"You Know, for Search"})",
-     false},
-    {"_license", R"({"license":{"uid":"lignum","type":"basic","status":"active"}})", false},
-    {"_xpack",
-     R"({"license":{"uid":"lignum","type":"basic","mode":"basic","status":"active"},)"
-     R"("features":{"ilm":{"available":true,"enabled":true}}})",
-     false},
-    {"_cluster/health", R"({"cluster_name":"lignum","status":"green","timed_out":false})", false},
-    {"_cat/health", R"([{"cluster":"lignum","status":"green"}])", false},
-    // The modules of Filebeat check that no node lacks a processor that they need.
-    {"_nodes/ingest", R"({"nodes":{}})", false},
-    {"_cat/templates/*", R"([{"name":NAME}])", false},
-    {"_template/*", R"({NAME:{}})"},
-    {"_index_template/*", R"({"index_templates":[{"name":NAME,"index_template":{}}]})"},
-    {"_component_template/*", R"({"component_templates":[{"name":NAME,"component_template":{}}]})"},
-    {"_ilm/policy/*", R"({NAME:{"policy":{"phases":{}}}})"},
-    {"_ingest/pipeline/*", R"({NAME:{"processors":[]}})"},
-    {"_data_stream/*", R"({"data_streams":[{"name":NAME}]})"},
-    {"_alias/*", R"({NAME:{"aliases":{}}})", false},
-    {"*", R"({NAME:{}})"},
-});
-// NOLINTEND(modernize-use-designated-initializers)
-
-// Returns null if there is none.
-const ElasticProbe* find_probe(ElasticPath path) {
-  std::string parent;
-  for (std::size_t i = 0; i + 1 < path.size(); ++i) parent += path[i] + "/";
-  const std::string last = path.empty() ? "" : path.back();
-  const auto* const found = std::ranges::find_if(kElasticProbes, [&](const ElasticProbe& probe) {
-    return probe.path == parent + last || (probe.path == parent + "*" && !last.starts_with('_'));
-  });
-  return found == kElasticProbes.end() ? nullptr : found;
-}
-
-std::string probe_body(const ElasticProbe& probe, std::string_view name, std::string_view version) {
-  const bool has_name = probe.path.ends_with('*');
-  const std::string_view word = has_name ? "NAME" : "VERSION";
-  std::string body(probe.body);
-  if (const std::size_t at = body.find(word); at != std::string::npos) {
-    body.replace(at, word.size(), json_string(has_name ? name : version));
-  }
-  return body + "\n";
+  // The reply must have an ID. No request can look it up, so it is not stored.
+  if (item.id.empty()) item.id = writer_name();
+  return Reply{
+      .status = 201,
+      .body = fmt::format(R"({{{},"result":"created","_version":1,"_seq_no":0,"_primary_term":1,)"
+                          R"("_shards":{{"total":1,"successful":1,"failed":0}}}})",
+                          document_names(item)) +
+              "\n"};
 }
 
 Result<Reply> route_elastic_request(const HandlerContext& backend, Exchange& exchange) {
@@ -217,13 +165,8 @@ Result<Reply> route_elastic_request(const HandlerContext& backend, Exchange& exc
   if (const auto target = write_target(path); target && !reads) {
     return write_documents(backend, exchange, *target);
   }
-  const ElasticProbe* const probe = find_probe(path);
-  if (probe != nullptr && reads) {
-    return Reply{
-        .body = probe_body(*probe, path.empty() ? "" : path.back(), backend.elasticsearch_version)};
-  }
-  if (probe != nullptr && probe->accepts_put && request.method == "PUT") {
-    return Reply{.body = "{\"acknowledged\":true}\n"};
+  if (auto setup = setup_reply(request.method, path, backend.elasticsearch_version)) {
+    return Reply{.body = *std::move(setup)};
   }
   return fail(Errc::kInvalidArgument,
               "Lignum supports only the Elasticsearch requests that write documents; turn off "
