@@ -196,7 +196,7 @@ lignum_library(lignum_http_formats
     http/elasticsearch/setup_replies.cc
   PUBLIC lignum_client lignum_formats lignum_logql lignum_wire Boost::json
   PRIVATE lignum_query lignum_parse lignum_state lignum_text protobuf::libprotobuf-lite fmt::fmt
-          PkgConfig::RE2)
+          PkgConfig::RE2 PkgConfig::XXHASH)
 
 # The framing and the formats of syslog.
 lignum_library(lignum_syslog_formats

@@ -119,9 +119,10 @@ class KnownStreams {
   std::map<std::string, KnownStream, std::less<>> streams_ GUARDED_BY(mutex_);
 };
 
-// Caches the positions of the lines that this node has most recently appended for Loki clients.
+// Caches the positions of the lines that this node has most recently appended for Loki clients,
+// and of the documents with an ID that it has appended for Elasticsearch clients.
 //
-// These clients rely on Loki storing a line with the same labels, time and text only once: an agent
+// Loki clients rely on Loki storing a line with the same labels, time and text only once: an agent
 // that was killed rereads the end of its files and sends it together with new lines. Such a request
 // is not an exact retry, so the deduplication of whole batches by their content (ContentAppend)
 // does not detect the repeated lines. The cache is local to this node and is lost on restart.
@@ -134,6 +135,8 @@ class RecentLines {
     ShardNumber shard;
     // The offset of the batch that contains the line.
     Offset offset;
+    // A hash of the record, which tells a changed document from a repeated one.
+    std::uint64_t content = 0;
   };
 
   // The cache has a newer and an older generation. When the newer one reaches this many lines, it
@@ -141,8 +144,8 @@ class RecentLines {
   static constexpr std::size_t kLinesMax = 100'000;
 
   // Returns where the line was appended, or nullopt if it is not cached. `fingerprint` is a hash of
-  // the line, its labels and its time. A writer can craft a line for any hash, so a line of one
-  // stream must never match a line of another.
+  // the line, its labels and its time, or DocumentId::hash. A writer can craft a line for any hash,
+  // so a line of one stream must never match a line of another.
   [[nodiscard]] std::optional<Position> find(StreamId stream, std::uint64_t fingerprint)
       EXCLUDES(mutex_);
   void add(std::uint64_t fingerprint, const Position& position) EXCLUDES(mutex_);

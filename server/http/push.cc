@@ -63,15 +63,19 @@ namespace {
 // Used by one thread.
 class ContentAppend {
  public:
-  // With `recent`, which must outlive this object, individual lines are deduplicated too.
-  ContentAppend(const KnownStream& stream, RecentLines* recent)
-      : stream_(stream), recent_(recent) {}
+  // `recent` must outlive this object. A `salt` other than 0 makes the batches differ from those of
+  // an equal request.
+  ContentAppend(const KnownStream& stream, RecentLines& recent, Deduplication deduplication,
+                std::uint64_t salt)
+      : stream_(stream), recent_(recent), deduplication_(deduplication), salt_(salt) {}
 
   // All records are added before the first batch is sent. Those over the size limit are stored in
   // parts.
   void add(PushRecord record);
   // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
-  [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name);
+  // Adds those with an ID to `duplicates`.
+  [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name,
+                                        std::vector<std::uint32_t>& duplicates);
 
   // Sends the next batch; returns false if there is none. The previous batch must have completed.
   // Batches that consist only of skipped lines are not sent.
@@ -89,11 +93,29 @@ class ContentAppend {
     Record record;
     // A hash of the record as it was sent.
     std::uint64_t fingerprint = 0;
+    // Only the last part of a record has the ID, so that a record is not known until it is
+    // complete.
+    std::optional<DocumentId> id{};
+    // The number of lines, ending with this one, that are skipped together.
+    std::uint32_t parts = 1;
     bool skipped = false;
   };
 
+  // Returns the line's key in recent_, or nothing if it is not tracked.
+  [[nodiscard]] std::optional<std::uint64_t> key_of(const Line& line) const {
+    if (deduplication_ == Deduplication::kByContent) return line.fingerprint;
+    return line.id ? std::optional(line.id->hash) : std::nullopt;
+  }
+  // Returns the fingerprint of the record that was last appended with `key`, if it still exists.
+  [[nodiscard]] Result<std::optional<std::uint64_t>> find_stored(std::uint64_t key, Client& client,
+                                                                 const std::string& name);
+
   const KnownStream stream_;
-  RecentLines* const recent_;
+  RecentLines& recent_;
+  const Deduplication deduplication_;
+  const std::uint64_t salt_;
+  // Fetched for the first line that is found in recent_, and kept during skip_known().
+  std::optional<StreamDescription> description_;
   std::vector<Line> lines_;
   // The batch that was sent last.
   std::size_t begin_ = 0;
@@ -104,7 +126,7 @@ class ContentAppend {
   std::future<net::CallResult> reply_;
 };
 
-// Equal only for records with the same time, level, text and fields.
+// Equal only for records with the same time, level, text, fields and ID.
 std::uint64_t fingerprint_of(StreamId stream, const PushRecord& sent) {
   std::string all;
   const auto add = [&all](std::string_view part) {
@@ -119,36 +141,59 @@ std::uint64_t fingerprint_of(StreamId stream, const PushRecord& sent) {
     add(field.name);
     add(field.value);
   }
-  return XXH3_64bits(all.data(), all.size());
+  return XXH3_64bits_withSeed(all.data(), all.size(), sent.id ? sent.id->hash : 0);
 }
 
 void ContentAppend::add(PushRecord record) {
   std::uint64_t fingerprint = fingerprint_of(stream_.id, record);
   if (lines_.empty())
     shard_ = ShardNumber(static_cast<std::uint32_t>(fingerprint % stream_.shards));
-  ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint));
+  ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint ^ salt_));
+  const std::size_t first = lines_.size();
   for (Record& part : parts.cut(std::move(record.record), {})) {
     lines_.push_back({.record = std::move(part), .fingerprint = fingerprint++});
   }
+  if (!record.id) return;
+  lines_.back().id = record.id;
+  lines_.back().parts = static_cast<std::uint32_t>(lines_.size() - first);
 }
 
-Result<void> ContentAppend::skip_known(Client& client, const std::string& name) {
-  if (recent_ == nullptr) return {};
-  std::optional<StreamDescription> stream;
-  for (Line& line : lines_) {
-    const auto position = recent_->find(stream_.id, line.fingerprint);
-    if (!position) continue;
-    if (!stream) {
-      TRY_ASSIGN(described, client.describe_stream(name));
-      stream = std::move(described);
-    }
-    // Retention or a trim may have deleted it, or the whole stream is a new one.
-    line.skipped = stream->id == stream_.id &&
-                   std::ranges::any_of(stream->shards, [&position](const auto& shard) {
-                     return shard.number == position->shard && !shard.unavailable &&
-                            shard.start <= position->offset;
-                   });
+Result<std::optional<std::uint64_t>> ContentAppend::find_stored(std::uint64_t key, Client& client,
+                                                                const std::string& name) {
+  const auto position = recent_.find(stream_.id, key);
+  if (!position) return std::nullopt;
+  if (!description_) {
+    TRY_ASSIGN(described, client.describe_stream(name));
+    description_ = std::move(described);
   }
+  // Retention or a trim may have deleted it, or the whole stream is a new one.
+  const bool exists = description_->id == stream_.id &&
+                      std::ranges::any_of(description_->shards, [&position](const auto& shard) {
+                        return shard.number == position->shard && !shard.unavailable &&
+                               shard.start <= position->offset;
+                      });
+  return exists ? std::optional(position->content) : std::nullopt;
+}
+
+Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
+                                       std::vector<std::uint32_t>& duplicates) {
+  // The fingerprint for each ID that this request appends. Equal lines without an ID are all
+  // stored.
+  std::map<std::uint64_t, std::uint64_t> added;
+  for (std::size_t i = 0; i < lines_.size(); ++i) {
+    const Line& line = lines_[i];
+    const std::optional<std::uint64_t> key = key_of(line);
+    if (!key) continue;
+    TRY_ASSIGN(earlier, find_stored(*key, client, name));
+    if (const auto found = added.find(*key); found != added.end()) earlier = found->second;
+    if (earlier == line.fingerprint || (earlier && line.id && line.id->must_be_new)) {
+      for (Line& part : std::span(lines_).first(i + 1).last(line.parts)) part.skipped = true;
+      if (line.id) duplicates.push_back(line.id->item);
+    } else if (line.id) {
+      added[*key] = line.fingerprint;
+    }
+  }
+  description_.reset();
   return {};
 }
 
@@ -168,7 +213,7 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
   }
   if (builder.empty()) return false;
   const std::uint64_t hash = XXH3_64bits_withSeed(
-      fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t), begin_);
+      fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t), begin_ ^ salt_);
   const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(hash >> 2U));
   TRY_ASSIGN(batch, builder.build(ProducerInfo{.id = id}, Codec::kNone));
   const ShardKey shard{.stream = stream_.id, .shard = shard_};
@@ -184,11 +229,13 @@ Result<void> ContentAppend::wait() {
   const net::CallResult reply = reply_.get();
   if (reply.error) return std::unexpected(*reply.error);
   appended_ = end_;
-  const RecentLines::Position position{.stream = stream_.id,
-                                       .shard = shard_,
-                                       .offset = Offset(reply.response.append().base_offset())};
-  for (std::size_t i = begin_; recent_ != nullptr && i < end_; ++i) {
-    if (!lines_[i].skipped) recent_->add(lines_[i].fingerprint, position);
+  for (const Line& line : std::span(lines_).subspan(begin_, end_ - begin_)) {
+    const std::optional<std::uint64_t> key = key_of(line);
+    if (line.skipped || !key) continue;
+    recent_.add(*key, {.stream = stream_.id,
+                       .shard = shard_,
+                       .offset = Offset(reply.response.append().base_offset()),
+                       .content = line.fingerprint});
   }
   return {};
 }
@@ -197,6 +244,9 @@ Result<void> ContentAppend::wait() {
 void tag_tenant(const std::optional<std::string>& tenant, PushRecord& sent) {
   constexpr std::int64_t kPerMs = 1'000'000;
   if (tenant) set_tenant(*tenant, sent.record);
+  if (tenant && sent.id) {
+    sent.id->hash = XXH3_64bits_withSeed(tenant->data(), tenant->size(), sent.id->hash);
+  }
   if (!sent.time_ns || *sent.time_ns < 0) return;
   std::vector<Field>& fields = sent.record.fields;
   // Doubling would take memory that is not charged.
@@ -255,18 +305,21 @@ Result<void> append_together(AuthorizedClient& client, std::span<ContentAppend> 
   return {};
 }
 
-RequestAppender::Outcome append_repeatable(const HandlerContext& backend, const Streams& streams,
-                                           std::vector<PushRecord> records, RecentLines* recent) {
+RequestAppender::Outcome append_deduplicated(const HandlerContext& backend, const Streams& streams,
+                                             PushBatch batch, Deduplication deduplication,
+                                             std::vector<std::uint32_t>& duplicates) {
   constexpr std::size_t kTogetherMax = 16;
+  // If only some records have an ID, the others may be new events although the request is equal.
+  const std::uint64_t salt = batch.repeatable ? 0 : std::hash<std::string>()(writer_name());
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
   for (const auto& [name, stream] : streams) {
     numbers.emplace(name, appends.size());
-    appends.emplace_back(stream, recent);
+    appends.emplace_back(stream, backend.recent_lines, deduplication, salt);
   }
-  for (PushRecord& sent : records) appends[numbers.at(sent.stream)].add(std::move(sent));
+  for (PushRecord& sent : batch.records) appends[numbers.at(sent.stream)].add(std::move(sent));
   for (const auto& [name, number] : numbers) {
-    const auto skipped = appends[number].skip_known(backend.client, name);
+    const auto skipped = appends[number].skip_known(backend.client, name, duplicates);
     if (!skipped) return {.positions = {}, .error = skipped.error()};
   }
   RequestAppender::Outcome outcome;
@@ -280,14 +333,18 @@ RequestAppender::Outcome append_repeatable(const HandlerContext& backend, const 
 }
 
 // Appends the records of a request to their streams. Records over the size limit are stored in
-// parts. A repeatable batch is appended once, however often it is sent; with `recent`, so is each
-// of its lines, as far as this node remembers them.
+// parts. A repeatable batch is appended once, however often it is sent; so is each record
+// that `deduplication` recognizes, as far as this node remembers it.
 RequestAppender::Outcome append_sent(const HandlerContext& backend, const Streams& streams,
-                                     PushBatch batch, RecentLines* recent) {
+                                     PushBatch batch, Deduplication deduplication,
+                                     std::vector<std::uint32_t>& duplicates) {
+  const bool has_ids = std::ranges::any_of(
+      batch.records, [](const PushRecord& sent) { return sent.id.has_value(); });
   for (PushRecord& sent : batch.records) reserve_capacity(sent.record);
   RequestAppender::Outcome outcome =
-      batch.repeatable ? append_repeatable(backend, streams, std::move(batch.records), recent)
-                       : append_new(backend, std::move(batch.records));
+      batch.repeatable || has_ids
+          ? append_deduplicated(backend, streams, std::move(batch), deduplication, duplicates)
+          : append_new(backend, std::move(batch.records));
   if (outcome.error && outcome.error->code() == Errc::kNotFound) {
     // One of them was deleted: the sender repeats the request, which creates it again.
     for (const auto& [name, stream] : streams) backend.streams.forget(name);
@@ -436,7 +493,7 @@ using ReadBody = Result<PushBatch> (*)(std::string_view body, Encoding encoding,
 
 // Serves a Loki or OTLP request.
 PushOutcome read_and_append(const HandlerContext& backend, Exchange& exchange, Encoding encoding,
-                            ReadBody read, RecentLines* recent) {
+                            ReadBody read, Deduplication deduplication) {
   if (const auto known = exchange.request().check_parameters({}); !known) {
     return {.error = known.error()};
   }
@@ -449,7 +506,7 @@ PushOutcome read_and_append(const HandlerContext& backend, Exchange& exchange, E
   };
   auto batch = read_push(backend, exchange.request(), decode);
   if (!batch) return {.error = batch.error()};
-  return append_push(backend, exchange, *std::move(batch), recent);
+  return append_push(backend, exchange, *std::move(batch), deduplication);
 }
 
 }  // namespace
@@ -460,7 +517,7 @@ Result<PushBatch> read_push(const HandlerContext& backend, const Request& reques
 }
 
 PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushBatch batch,
-                        RecentLines* recent) {
+                        Deduplication deduplication) {
   backend.rejections.invalid_records += batch.refused;
   auto streams = resolve_streams(backend, exchange, batch);
   if (!streams) return {.error = streams.error()};
@@ -476,7 +533,7 @@ PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushB
   for (const PushRecord& sent : batch.records) bytes += quota_bytes_of(sent.record);
   if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
   const RequestAppender::Outcome appended =
-      append_sent(backend, streams->usable, std::move(batch), recent);
+      append_sent(backend, streams->usable, std::move(batch), deduplication, outcome.duplicates);
   outcome.error = appended.error;
   outcome.appended = appended.appended;
   return outcome;
@@ -484,7 +541,8 @@ PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushB
 
 HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(encoding, otlp_encoding(exchange.request()));
-  const PushOutcome outcome = read_and_append(backend, exchange, encoding, read_otlp_logs, nullptr);
+  const PushOutcome outcome =
+      read_and_append(backend, exchange, encoding, read_otlp_logs, Deduplication::kById);
   if (outcome.refusal) return outcome.refusal;
   Reply reply;
   if (outcome.error) {
@@ -512,7 +570,7 @@ HandlerResult ingest_loki_push(const HandlerContext& backend, Exchange& exchange
     std::erase_if(request.headers, [](const auto& it) { return it.first == "content-encoding"; });
   }
   const PushOutcome outcome =
-      read_and_append(backend, exchange, encoding, read_loki_push, &backend.recent_lines);
+      read_and_append(backend, exchange, encoding, read_loki_push, Deduplication::kByContent);
   if (outcome.refusal) return outcome.refusal;
   if (outcome.error) return failed_append(*outcome.error, outcome.appended);
   if (outcome.rejected == 0) return Reply{.status = 204};

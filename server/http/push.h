@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "raft/base/error.h"
 #include "server/http/exchange.h"
@@ -40,13 +41,17 @@ struct PushOutcome {
   RejectedStreams rejected_streams{};
   // True if `error` only says that all streams of the request are in `rejected_streams`.
   bool all_rejected = false;
+  // The DocumentId::item of each record that was left out because of its ID.
+  std::vector<std::uint32_t> duplicates{};
   // Set if the user is above its write quota. Nothing was appended.
   std::optional<Reply> refusal{};
 };
 
-// Appends the records, and creates their streams if necessary. With `recent`, individual lines are
-// deduplicated too.
+// How a record that was recently appended is recognized in a different request (see RecentLines).
+enum class Deduplication : std::uint8_t { kById, kByContent };
+
+// Appends the records, and creates their streams if necessary.
 [[nodiscard]] PushOutcome append_push(const HandlerContext& backend, Exchange& exchange,
-                                      PushBatch batch, RecentLines* recent);
+                                      PushBatch batch, Deduplication deduplication);
 
 }  // namespace lignum::server::http

@@ -24,11 +24,22 @@ namespace lignum::server::http {
 // The encoding of a request body. The reply uses the same one.
 enum class Encoding : std::uint8_t { kProtobuf, kJson };
 
+// The ID that an Elasticsearch client has given to a record.
+struct DocumentId {
+  // Covers the ID, the index and the tenant.
+  std::uint64_t hash = 0;
+  // The position of the document in its request.
+  std::uint32_t item = 0;
+  // True if an earlier record with this ID makes it a duplicate even if their contents differ.
+  bool must_be_new = false;
+};
+
 struct PushRecord {
   std::string stream;
   Record record;
   // The timestamp at the sender's full precision, in nanoseconds since the epoch.
   std::optional<std::int64_t> time_ns = std::nullopt;
+  std::optional<DocumentId> id = std::nullopt;
 };
 
 // The decoded contents of one request.

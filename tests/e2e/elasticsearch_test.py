@@ -33,6 +33,10 @@ def bulk_of(*pairs):
                    for index, document in pairs).encode()
 
 
+def item_of(action, identifier, message, **more):
+    return f'{json.dumps({action: {"_id": identifier} | more})}\n{json.dumps({"message": message})}\n'.encode()
+
+
 class ElasticsearchCase(InputCase):
     @classmethod
     def flags(cls):
@@ -54,7 +58,7 @@ class Bulk(ElasticsearchCase):
         status, reply = self.send("POST", path, body, **options)
         self.assertEqual(status, 200, reply)
         statuses = [result["status"] for item in reply["items"] for result in item.values()]
-        self.assertEqual(reply["errors"], any(status != 201 for status in statuses))
+        self.assertEqual(reply["errors"], any(status >= 400 for status in statuses))
         return statuses
 
     def test_document_becomes_message_level_time_and_fields(self):
@@ -87,7 +91,7 @@ class Bulk(ElasticsearchCase):
                                      ("burst", bulk_of(*[("burst", {"@timestamp": TIME})] * 2), 4), ("id", with_id, 1),
                                      ("coarse", bulk_of(("coarse", {"@timestamp": "2026-12-19T10:00:00Z"})), 2),
                                      ("untimed", bulk_of(("untimed", {"@timestamp": TIME}), ("untimed", {})), 4)]:
-            self.assertEqual(self.statuses(body), self.statuses(body))
+            self.assertLess(max(self.statuses(body) + self.statuses(body)), 400)
             self.assertEqual(self.count(stream), stored, stream)
         self.statuses(with_id.replace(b'"7"', b'"8"'))
         self.assertEqual([record["fields"]["document_id"] for record in self.records("id")], ["7", "8"])
@@ -113,6 +117,35 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(set(reply), {"error", "status"})
             self.assertEqual((status, reply["error"]["type"]), expected)
             self.assertEqual(reply["status"], status)
+
+    def test_create_of_a_known_id_is_a_conflict(self):
+        key = self.add_user("ids", "--write", "ids")
+
+        def create(identifiers, message, index="ids", **options):
+            body = b"".join(item_of("create", identifier, message) for identifier in identifiers)
+            return self.statuses(body, f"/{index}/_bulk", key=key, **options)
+        self.assertEqual(create("aba", "first"), [201, 201, 409])
+        self.assertEqual(create("aba", "first"), [409, 409, 409])
+        self.assertEqual(create("bc", "changed"), [409, 201])
+        self.assertEqual(create("a", "in parts" * 300_000), [409])
+        self.assertEqual([create(["d", None], "mixed") for _ in range(2)], [[201, 201], [409, 201]])
+        for day in 19, 20:
+            self.assertEqual(create("a", "daily", f"ids-2026.12.{day}"), [201])
+        self.assertEqual(create("a", "tenant", headers={"X-Scope-OrgID": "acme"}), [201])
+        self.assertEqual(self.statuses(b'{"delete":{}}\n' + item_of("index", "a", "x", op_type="create"), "/ids/_bulk"), [400, 409])
+        for path in "/ids/_create/a", "/ids/_doc/a?op_type=create":
+            status, reply = self.send("PUT", path, b"{}")
+            self.assertEqual((status, reply["error"]["type"]), (409, "version_conflict_engine_exception"))
+        self.assertCountEqual([record["msg"] for record in self.records("ids")],
+                              ["first"] * 2 + ["changed"] + ["mixed"] * 3 + ["daily"] * 2 + ["tenant"])
+        self.logctl("streams", "delete", "ids", "--yes")
+        wait_until(lambda: self.send("PUT", "/ids/_create/a", b"{}")[0] == 201, "the ID to be free again")
+
+    def test_index_of_a_known_id_stores_only_changed_documents(self):
+        for documents, statuses in (["a1", "b1"], [201, 201]), (["a1", "b2", "b2", "b1"], [200, 201, 200, 201]):
+            body = b"".join(item_of("index", document[0], document) for document in documents)
+            self.assertEqual(self.statuses(body, "/versions/_bulk"), statuses)
+        self.assertCountEqual([record["msg"] for record in self.records("versions")], ["a1", "b1", "b2", "b1"])
 
     def test_each_item_has_its_own_status(self):
         key = self.add_user("shop", "--write", "shop")

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <re2/re2.h>
+#include <xxhash.h>
 
 #include <algorithm>
 #include <array>
@@ -54,6 +55,9 @@ Result<BulkItem> parse_bulk_action(std::string_view line, std::string_view defau
     if (member.written == "null") continue;
     if (member.name == "_index") item.index = member.text();
     if (member.name == "_id") item.id = member.text();
+    if (member.name == "op_type" && item.action == "index" && member.text() == "create") {
+      item.action = "create";
+    }
   }
   return item;
 }
@@ -120,7 +124,14 @@ class BulkRecords {
     for (storage::JsonRecordField& field : read.fields) {
       records_.add_field(field.name, std::move(field.value), fields);
     }
-    if (!item.id.empty()) records_.add_field("document_id", item.id, fields);
+    if (!item.id.empty()) {
+      records_.add_field("document_id", item.id, fields);
+      // An ID is unique only within its index, and the indices of many days share a stream.
+      const std::string name = fmt::format("{}:{}{}", item.index.size(), item.index, item.id);
+      sent.id = DocumentId{.hash = XXH3_64bits(name.data(), name.size()),
+                           .item = static_cast<std::uint32_t>(items_.size()),
+                           .must_be_new = item.action == "create"};
+    }
     if (read.time) set_time(*read.time, sent);
     all_identified_ = all_identified_ && (sent.time_ns || !item.id.empty());
     has_id_ = has_id_ || !item.id.empty();
@@ -185,11 +196,10 @@ Result<BulkRequest> read_bulk(std::string_view body, const BulkOptions& options,
   return std::move(records).take();
 }
 
-Result<BulkRequest> read_document(std::string_view body, std::string_view id,
-                                  const BulkOptions& options, net::MemoryMeter& memory) {
+Result<BulkRequest> read_document(std::string_view body, BulkItem item, const BulkOptions& options,
+                                  net::MemoryMeter& memory) {
   BulkRecords records(options, memory);
-  TRY(records.add({.action = "index", .index = std::string(options.index), .id = std::string(id)},
-                  strip(body)));
+  TRY(records.add(std::move(item), strip(body)));
   return std::move(records).take();
 }
 

@@ -24,6 +24,8 @@ struct BulkItem {
   std::string id;
   // Why the action is not carried out. Empty if it has a record.
   std::string_view refusal{};
+  // Set by the handler if the record was left out because of its ID.
+  bool is_duplicate = false;
 };
 
 struct BulkRequest {
@@ -47,8 +49,8 @@ struct BulkOptions {
 // result and its reply stay charged to `memory`.
 [[nodiscard]] Result<BulkRequest> read_bulk(std::string_view body, const BulkOptions& options,
                                             net::MemoryMeter& memory);
-// Like read_bulk(), for a body that is one document. `id` may be empty.
-[[nodiscard]] Result<BulkRequest> read_document(std::string_view body, std::string_view id,
+// Like read_bulk(), for a body that is one document. `item` is the action that the URL implies.
+[[nodiscard]] Result<BulkRequest> read_document(std::string_view body, BulkItem item,
                                                 const BulkOptions& options,
                                                 net::MemoryMeter& memory);
 

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <optional>
 #include <set>
@@ -54,9 +55,11 @@ Reply with_product_header(Reply reply) {
 std::string elastic_cause(const Error& error) {
   const unsigned status = status_of(error);
   const std::string_view type = status == 401 || status == 403 ? "security_exception"
-                                : status == 429                ? "es_rejected_execution_exception"
-                                : status >= 500                ? "unavailable_shards_exception"
-                                                               : "illegal_argument_exception";
+                                : error.code() == Errc::kAlreadyExists
+                                    ? "version_conflict_engine_exception"
+                                : status == 429 ? "es_rejected_execution_exception"
+                                : status >= 500 ? "unavailable_shards_exception"
+                                                : "illegal_argument_exception";
   return fmt::format(R"("type":"{}","reason":{})", type, json_string(error.message()));
 }
 
@@ -71,11 +74,19 @@ std::string document_names(const BulkItem& item) {
                      item.id.empty() ? "" : R"(,"_id":)" + json_string(item.id));
 }
 
+// Returns the error of an item that has failed for a reason of its own.
+std::optional<Error> item_failure(const BulkItem& item) {
+  if (!item.refusal.empty()) return Error(Errc::kInvalidArgument, std::string(item.refusal));
+  if (!item.is_duplicate || item.action != "create") return std::nullopt;
+  return Error(Errc::kAlreadyExists, "a document with this _id already exists");
+}
+
 // A path that writes documents.
 struct WriteTarget {
   bool is_bulk = false;
   std::string_view index{};
   std::string_view id{};
+  bool is_create = false;
 };
 
 // Recognizes [/INDEX[/TYPE]]/_bulk and /INDEX/TYPE[/ID]. Before Elasticsearch 8, clients chose the
@@ -91,22 +102,27 @@ std::optional<WriteTarget> write_target(ElasticPath path) {
   const bool is_type = path[1] == "_doc" || path[1] == "_create";
   if (!is_type && (path[1].starts_with('_') || path.back().starts_with('_'))) return std::nullopt;
   return WriteTarget{.index = path[0],
-                     .id = path.size() == kSegmentsMax ? path[2] : std::string_view()};
+                     .id = path.size() == kSegmentsMax ? path[2] : std::string_view(),
+                     .is_create = path[1] == "_create"};
 }
 
 // `streams` has the stream of each record, and `rejected` those that took none.
 Reply bulk_reply(const std::vector<BulkItem>& items, const std::vector<std::string>& streams,
                  const RejectedStreams& rejected) {
-  const bool errors = !rejected.empty() || streams.size() < items.size();
+  const bool errors = !rejected.empty() || std::ranges::any_of(items, [](const BulkItem& item) {
+    return item_failure(item).has_value();
+  });
   // Fluent Bit searches for the text "errors":false,"items":[
   Reply reply{.body = fmt::format(R"({{"took":0,"errors":{},"items":[)", errors)};
   std::set<std::string_view> explained;
   auto stream = streams.begin();
   for (const BulkItem& item : items) {
-    std::string outcome = R"("result":"created","status":201)";
-    if (!item.refusal.empty()) {
-      outcome = item_error(Error(Errc::kInvalidArgument, std::string(item.refusal)));
-    } else if (const auto found = rejected.find(*stream++); found != rejected.end()) {
+    std::string outcome = item.is_duplicate ? R"("result":"updated","status":200)"
+                                            : R"("result":"created","status":201)";
+    const auto found = item.refusal.empty() ? rejected.find(*stream++) : rejected.end();
+    if (const std::optional<Error> failure = item_failure(item)) {
+      outcome = item_error(*failure);
+    } else if (found != rejected.end()) {
       const Error& error = found->second;
       outcome = item_error(explained.insert(found->first).second
                                ? error
@@ -119,16 +135,32 @@ Reply bulk_reply(const std::vector<BulkItem>& items, const std::vector<std::stri
   return reply;
 }
 
+Result<Reply> document_reply(BulkItem item) {
+  if (const std::optional<Error> failure = item_failure(item)) return std::unexpected(*failure);
+  // The reply must have an ID. No request can look it up, so it is not stored.
+  if (item.id.empty()) item.id = writer_name();
+  return Reply{
+      .status = item.is_duplicate ? 200U : 201U,
+      .body = fmt::format(R"({{{},"result":"{}","_version":1,"_seq_no":0,"_primary_term":1,)"
+                          R"("_shards":{{"total":1,"successful":1,"failed":0}}}})",
+                          document_names(item), item.is_duplicate ? "updated" : "created") +
+              "\n"};
+}
+
 Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
                               const WriteTarget& target) {
   const WallTime now = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
+  const bool creates = target.is_create || exchange.request().parameter("op_type") == "create";
+  const BulkItem single{.action = creates ? "create" : "index",
+                        .index = std::string(target.index),
+                        .id = std::string(target.id)};
   std::vector<BulkItem> items;
   const auto decode = [&](std::string_view body,
                           std::optional<std::string_view> stream) -> Result<PushBatch> {
     items = {};
     const BulkOptions options{.index = target.index, .stream = stream, .now = now};
     TRY_ASSIGN(read, target.is_bulk ? read_bulk(body, options, backend.memory)
-                                    : read_document(body, target.id, options, backend.memory));
+                                    : read_document(body, single, options, backend.memory));
     items = std::move(read.items);
     return std::move(read.batch);
   };
@@ -136,23 +168,16 @@ Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
   std::vector<std::string> streams;
   streams.reserve(batch.records.size());
   for (const PushRecord& sent : batch.records) streams.push_back(sent.stream);
-  const PushOutcome outcome = append_push(backend, exchange, std::move(batch), nullptr);
+  const PushOutcome outcome =
+      append_push(backend, exchange, std::move(batch), Deduplication::kById);
   if (outcome.refusal) return *outcome.refusal;
   // A shipper repeats a failed request without end, but gives up on a failed item.
   if (outcome.error && !(outcome.all_rejected && target.is_bulk)) {
     return std::unexpected(*outcome.error);
   }
+  for (const std::uint32_t item : outcome.duplicates) items.at(item).is_duplicate = true;
   if (target.is_bulk) return bulk_reply(items, streams, outcome.rejected_streams);
-  BulkItem& item = items.front();
-  if (!item.refusal.empty()) return fail(Errc::kInvalidArgument, std::string(item.refusal));
-  // The reply must have an ID. No request can look it up, so it is not stored.
-  if (item.id.empty()) item.id = writer_name();
-  return Reply{
-      .status = 201,
-      .body = fmt::format(R"({{{},"result":"created","_version":1,"_seq_no":0,"_primary_term":1,)"
-                          R"("_shards":{{"total":1,"successful":1,"failed":0}}}})",
-                          document_names(item)) +
-              "\n"};
+  return document_reply(std::move(items.front()));
 }
 
 Result<Reply> route_elastic_request(const HandlerContext& backend, Exchange& exchange) {
