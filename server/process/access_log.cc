@@ -62,12 +62,30 @@ std::string access_line(const AccessLog::KeyOwner& who, const Caller& caller, st
                             value_of(event.failure, kAccessDetailBytesMax));
 }
 
+MonotonicTime access_time() {
+  return MonotonicTime(
+      std::chrono::duration_cast<Duration>(std::chrono::steady_clock::now().time_since_epoch()));
+}
+
 }  // namespace
 
+AccessLog::KeyOwner AccessLog::owner_of(const Caller& caller) const {
+  // The token takes precedence; a login is not verified in that case.
+  if (caller.has_token) return {.user = Caller::kToken};
+  return caller.login ? find_key_owner_(*caller.login) : KeyOwner{.user = Caller::kAnonymous};
+}
+
 void AccessLog::note(const Caller& caller, const Event& event) {
-  note_at(MonotonicTime(std::chrono::duration_cast<Duration>(
-              std::chrono::steady_clock::now().time_since_epoch())),
-          caller, event);
+  note_at(access_time(), caller, event);
+}
+
+void AccessLog::note_ignored(const Caller& caller, std::string_view what, std::string_view name,
+                             std::string_view advice) {
+  // A limit of its own, so that these lines cannot displace refusals.
+  constexpr std::size_t kIgnoredLinesMax = 20;
+  const std::string line = fmt::format("ignored the {} {} of user {}: {}", what, value_of(name),
+                                       value_of(owner_of(caller).user), advice);
+  if (admit(access_time(), line, kIgnoredLinesMax)) logging_.write(Severity::kWarn, line);
 }
 
 void AccessLog::note_refusal(const Caller& caller, std::string_view action, const Error& error) {
@@ -77,10 +95,7 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
 
 void AccessLog::note_at(MonotonicTime now, const Caller& caller, const Event& event) {
   if (observer_) observer_(caller, event);
-  KeyOwner who{.user = Caller::kAnonymous};
-  if (caller.login) who = find_key_owner_(*caller.login);
-  // The token takes precedence; a login is not verified in that case.
-  if (caller.has_token) who = {.user = Caller::kToken};
+  const KeyOwner who = owner_of(caller);
   const bool identified = caller.has_token || who.key > 0 || who.external;
   const bool audited = event.changes && !event.refused && (identified || event.failure.empty());
   const std::string_view address = caller.address;

@@ -75,10 +75,15 @@ class AccessLog {
   // Logs that the caller was refused, if `error` says so; other errors are not logged.
   void note_refusal(const Caller& caller, std::string_view action, const Error& error)
       EXCLUDES(mutex_);
+  // Warns that a request was served without a part of it, subject to the limits above. This is
+  // neither a change nor a refusal, so the observer is not called.
+  void note_ignored(const Caller& caller, std::string_view what, std::string_view name,
+                    std::string_view advice) EXCLUDES(mutex_);
   // Like note(), at a given time.
   void note_at(MonotonicTime now, const Caller& caller, const Event& event) EXCLUDES(mutex_);
 
  private:
+  [[nodiscard]] KeyOwner owner_of(const Caller& caller) const;
   // Applies the limits to a line. `key` is the line without the port. Returns false
   // if it is only counted.
   [[nodiscard]] bool admit(MonotonicTime now, std::string key, std::size_t limit) EXCLUDES(mutex_);

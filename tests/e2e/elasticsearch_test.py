@@ -14,6 +14,7 @@ import gzip
 import http.client
 import importlib.util
 import json
+import re
 import socket
 import sys
 import unittest
@@ -146,6 +147,20 @@ class Bulk(ElasticsearchCase):
             body = b"".join(item_of("index", document[0], document) for document in documents)
             self.assertEqual(self.statuses(body, "/versions/_bulk"), statuses)
         self.assertCountEqual([record["msg"] for record in self.records("versions")], ["a1", "b1", "b2", "b1"])
+
+    def test_ignored_pipelines_and_policies_are_logged(self):
+        for pipeline in ["_none", "", "in-action"] + ["repeated"] * 5:
+            self.assertEqual(self.statuses(item_of("create", None, "a", pipeline=pipeline), "/piped/_bulk"), [201])
+        self.send("POST", "/piped/_doc?pipeline=in-url", b"{}")
+        self.send("PUT", "/plain", b"{}")
+        self.send("PUT", "/piped", gzip.compress(b'{"settings":{"index.default_pipeline":"a"}}'), {"Content-Encoding": "gzip"})
+        paths = ["_ingest/pipeline/a", "piped/_alias/a", "_ilm/policy/last"]
+        for path in paths:
+            self.send("PUT", "/" + path, b"{}")
+        wait_until(lambda: paths[-1] in self.log(), "the warnings")
+        names = re.findall(r" warning +ignored the Elasticsearch .* (\S+) of user ada", self.log())
+        self.assertEqual(set(names), {"in-action", "repeated", "in-url", "piped", *paths})
+        self.assertLessEqual(names.count("repeated"), 2)
 
     def test_each_item_has_its_own_status(self):
         key = self.add_user("shop", "--write", "shop")

@@ -37,8 +37,9 @@ namespace {
 constexpr std::size_t kIndexBytesMax = 255;
 constexpr std::size_t kDocumentIdBytesMax = 512;
 
-// Parses a line such as {"create":{"_index":"app"}}.
-Result<BulkItem> parse_bulk_action(std::string_view line, std::string_view default_index) {
+// Parses a line such as {"create":{"_index":"app"}}. Sets `pipeline` if it is still empty.
+Result<BulkItem> parse_bulk_action(std::string_view line, std::string_view default_index,
+                                   std::string& pipeline) {
   static constexpr std::array<std::string_view, 4> kActions = {"index", "create", "update",
                                                                "delete"};
   TRY(storage::check_object(line, {}));
@@ -55,6 +56,9 @@ Result<BulkItem> parse_bulk_action(std::string_view line, std::string_view defau
     if (member.written == "null") continue;
     if (member.name == "_index") item.index = member.text();
     if (member.name == "_id") item.id = member.text();
+    if (member.name == "pipeline" && pipeline.empty() && names_pipeline(member.text())) {
+      pipeline = member.text().substr(0, kIndexBytesMax);
+    }
     if (member.name == "op_type" && item.action == "index" && member.text() == "create") {
       item.action = "create";
     }
@@ -173,6 +177,7 @@ class BulkRecords {
 Result<BulkRequest> read_bulk(std::string_view body, const BulkOptions& options,
                               net::MemoryMeter& memory) {
   BulkRecords records(options, memory);
+  std::string pipeline;
   std::size_t number = 0;
   const auto take_line = [&] {
     const std::string_view line = body.substr(0, body.find('\n'));
@@ -187,13 +192,15 @@ Result<BulkRequest> read_bulk(std::string_view body, const BulkOptions& options,
     const std::string_view line = strip(take_line());
     if (line.empty()) continue;
     TRY(memory.scratch(storage::parser_bytes(line)));
-    auto item = parse_bulk_action(line, options.index);
+    auto item = parse_bulk_action(line, options.index, pipeline);
     if (!item) return invalid(item.error().message());
     const bool has_document = item->action != "delete";
     if (has_document && body.empty()) return invalid("the action has no document");
     TRY(records.add(*std::move(item), has_document ? take_line() : std::string_view()));
   }
-  return std::move(records).take();
+  TRY_ASSIGN(request, std::move(records).take());
+  request.pipeline = std::move(pipeline);
+  return request;
 }
 
 Result<BulkRequest> read_document(std::string_view body, BulkItem item, const BulkOptions& options,

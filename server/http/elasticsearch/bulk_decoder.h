@@ -32,6 +32,8 @@ struct BulkRequest {
   // One record for each item without a refusal, in the same order.
   PushBatch batch;
   std::vector<BulkItem> items;
+  // The first ingest pipeline that an action names, if any.
+  std::string pipeline{};
 };
 
 struct BulkOptions {
@@ -53,6 +55,11 @@ struct BulkOptions {
 [[nodiscard]] Result<BulkRequest> read_document(std::string_view body, BulkItem item,
                                                 const BulkOptions& options,
                                                 net::MemoryMeter& memory);
+
+// False for the values with which a client says that it wants no ingest pipeline.
+[[nodiscard]] inline bool names_pipeline(std::string_view value) {
+  return !value.empty() && value != "_none";
+}
 
 // Returns the stream for an index: its name without a date, and without the version of a Beat.
 // "logstash-2026.12.29" gives "logstash", and "filebeat-8.19.0" gives "filebeat". The result may

@@ -4,6 +4,7 @@
 #include "server/http/elasticsearch/elasticsearch_api.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -25,6 +26,7 @@
 #include "server/http/elasticsearch/setup_replies.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
+#include "server/http/http_server.h"
 #include "server/http/push.h"
 #include "server/http/push_batch.h"
 #include "server/http/request.h"
@@ -147,6 +149,35 @@ Result<Reply> document_reply(BulkItem item) {
               "\n"};
 }
 
+constexpr std::string_view kPipelineAdvice =
+    "documents are stored as they are sent; parse or remove fields in the shipper";
+
+// Warns about an acknowledged change on which the sender may rely to remove or redirect data.
+Result<void> warn_of_ignored_setup(const HandlerContext& backend, const Exchange& exchange,
+                                   ElasticPath path) {
+  const auto warn = [&](std::string_view what, std::string_view advice) {
+    backend.log.note_ignored(exchange.caller(), what, fmt::to_string(fmt::join(path, "/")), advice);
+  };
+  Content content(backend.memory);
+  std::string_view body = exchange.request().body;
+  if (!body.empty()) {
+    TRY_ASSIGN(decoded, content.decode(exchange.request(), HttpServer::kBodyBytesMax));
+    body = decoded;
+  }
+  // With these two settings, the writes do not name the pipeline.
+  if (path[0] == "_ingest" || body.contains("default_pipeline") ||
+      body.contains("final_pipeline")) {
+    warn("Elasticsearch pipeline in", kPipelineAdvice);
+  }
+  if (path[0] == "_ilm" || body.contains("data_retention")) {
+    warn("Elasticsearch lifecycle in", "it deletes nothing; set the retention of the stream");
+  }
+  if (path[0] == "_aliases" || (path.size() > 1 && path[1] == "_alias")) {
+    warn("Elasticsearch alias in", "writes to an alias go to a stream with the name of the alias");
+  }
+  return {};
+}
+
 Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
                               const WriteTarget& target) {
   const WallTime now = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
@@ -155,6 +186,7 @@ Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
                         .index = std::string(target.index),
                         .id = std::string(target.id)};
   std::vector<BulkItem> items;
+  std::string pipeline = exchange.request().parameter("pipeline").value_or("");
   const auto decode = [&](std::string_view body,
                           std::optional<std::string_view> stream) -> Result<PushBatch> {
     items = {};
@@ -162,9 +194,14 @@ Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
     TRY_ASSIGN(read, target.is_bulk ? read_bulk(body, options, backend.memory)
                                     : read_document(body, single, options, backend.memory));
     items = std::move(read.items);
+    if (!read.pipeline.empty()) pipeline = std::move(read.pipeline);
     return std::move(read.batch);
   };
   TRY_ASSIGN(batch, read_push(backend, exchange.request(), decode));
+  if (names_pipeline(pipeline)) {
+    backend.log.note_ignored(exchange.caller(), "Elasticsearch pipeline", pipeline,
+                             kPipelineAdvice);
+  }
   std::vector<std::string> streams;
   streams.reserve(batch.records.size());
   for (const PushRecord& sent : batch.records) streams.push_back(sent.stream);
@@ -191,6 +228,7 @@ Result<Reply> route_elastic_request(const HandlerContext& backend, Exchange& exc
     return write_documents(backend, exchange, *target);
   }
   if (auto setup = setup_reply(request.method, path, backend.elasticsearch_version)) {
+    if (!reads) TRY(warn_of_ignored_setup(backend, exchange, path));
     return Reply{.body = *std::move(setup)};
   }
   return fail(Errc::kInvalidArgument,
