@@ -239,7 +239,7 @@ class HttpService::Impl final : public Application {
     if (login) note_key_use(router, *router.users(), *login);
     const UnauthenticatedClients::ActiveRequest visit(deps_.unauthenticated,
                                                       login ? "" : exchange.caller().address);
-    if (!is_within_rate(exchange)) return;
+    if (!retries_only_items(exchange.request()) && !is_within_rate(exchange)) return;
     const auto internal = clients_.now();
     if (!internal) return exchange.reply(exchange.error_reply(internal.error()));
     const net::Budget& pool = deps_.node.budgets.memory;

@@ -118,6 +118,9 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(set(reply), {"error", "status"})
             self.assertEqual((status, reply["error"]["type"]), expected)
             self.assertEqual(reply["status"], status)
+        helper = {"User-Agent": "elasticsearch-js/8.19.0", "X-Elastic-Client-Meta": "es=8.19.0,h=bp"}
+        self.assertEqual(self.statuses(body * 2, key=slow, headers=helper), [429, 429])
+        self.assertEqual(self.count("slow"), 1)
 
     def test_create_of_a_known_id_is_a_conflict(self):
         key = self.add_user("ids", "--write", "ids")

@@ -207,7 +207,15 @@ Result<Reply> write_documents(const HandlerContext& backend, Exchange& exchange,
   for (const PushRecord& sent : batch.records) streams.push_back(sent.stream);
   const PushOutcome outcome =
       append_push(backend, exchange, std::move(batch), Deduplication::kById);
-  if (outcome.refusal) return *outcome.refusal;
+  if (outcome.refusal) {
+    if (outcome.refusal->status != 429 || !retries_only_items(exchange.request()))
+      return *outcome.refusal;
+    const Error error(Errc::kOverloaded,
+                      "the user has exceeded its write quota on this node; retry later");
+    RejectedStreams delayed;
+    for (const std::string& stream : streams) delayed.try_emplace(stream, error);
+    return bulk_reply(items, streams, delayed);
+  }
   // A shipper repeats a failed request without end, but gives up on a failed item.
   if (outcome.error && !(outcome.all_rejected && target.is_bulk)) {
     return std::unexpected(*outcome.error);
@@ -240,6 +248,12 @@ Result<Reply> route_elastic_request(const HandlerContext& backend, Exchange& exc
 
 bool is_elasticsearch(const Request& request) {
   return !request.path.empty() && request.path.front() == "es";
+}
+
+bool retries_only_items(const Request& request) {
+  return is_elasticsearch(request) && request.path.back() == "_bulk" &&
+         request.header("user-agent").starts_with("elasticsearch-js/") &&
+         request.header("x-elastic-client-meta").contains("h=bp");
 }
 
 Reply elasticsearch_error(const Error& error) {

@@ -12,6 +12,12 @@ namespace lignum::server::http {
 // True for the paths below /es.
 [[nodiscard]] bool is_elasticsearch(const Request& request);
 
+// True if an exceeded quota must be reported for each document, which requires decoding the
+// request. The bulk helper of the Node.js client, which pino uses, retries such documents, but
+// stops for good after a failed request. rsyslog and syslog-ng, in contrast, retry only requests by
+// default.
+[[nodiscard]] bool retries_only_items(const Request& request);
+
 // Like reply_to(), in Elasticsearch's format.
 [[nodiscard]] Reply elasticsearch_error(const Error& error);
 
