@@ -201,6 +201,7 @@ lignum_library(lignum_http_formats
 # The framing and the formats of syslog.
 lignum_library(lignum_syslog_formats
   SOURCES
+    syslog/event_time.cc
     syslog/framer.cc
     syslog/message_decoder.cc
     syslog/message_parser.cc

@@ -17,6 +17,7 @@
 #include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/syslog/event_time.h"
 #include "storage/format/level.h"
 #include "storage/text/encoding.h"
 #include "storage/text/time_parser.h"
@@ -58,8 +59,7 @@ bool skip(std::string_view& text, std::string_view prefix) {
 
 struct Timestamp {
   std::string_view written{};
-  // Unset if `written` does not determine a time, or the sender has marked it as unreliable.
-  std::optional<WallTime> time{};
+  ClockReading reading{};
 };
 
 // A message without its priority. The views point into the message, and are empty if it has no
@@ -95,6 +95,15 @@ std::optional<storage::ParsedTime> whole_time(std::string_view text) {
   if (!parsed) parsed = storage::leading_time(text);
   const bool whole = parsed && parsed->has_time_of_day && parsed->length == text.size();
   return whole ? parsed : std::nullopt;
+}
+
+// Adds the zone to a reading that was made without it. `written` is the timestamp with the zone.
+void apply_zone(std::string_view written, WallTime now, ClockReading& reading) {
+  const auto parsed = whole_time(written);
+  reading.time = parsed ? storage::to_timestamp(*parsed, now) : std::nullopt;
+  reading.has_zone = true;
+  // Even UTC is only a name: it is the default of devices whose clock was set to local time.
+  if (parsed && is_decimal(written.back())) reading.as_utc.reset();
 }
 
 // ---------------------------------------------------------------- RFC 5424
@@ -175,7 +184,7 @@ Result<void> parse_rfc5424(std::string_view text, WallTime now, MessageParts& pa
   if (!timestamp.empty()) {
     const auto parsed = whole_time(timestamp);
     if (!parsed) return fail(Errc::kInvalidArgument, "invalid RFC 5424 timestamp");
-    parts.timestamp = {.written = timestamp, .time = storage::to_timestamp(*parsed, now)};
+    parts.timestamp = {.written = timestamp, .reading = clock_reading(*parsed, now)};
   }
   parts.host = host;
   parts.app = app;
@@ -208,7 +217,7 @@ std::optional<Timestamp> take_timestamp(std::string_view& text, WallTime now) {
     }
   }
   text.remove_prefix(written.size());
-  return Timestamp{.written = written, .time = storage::to_timestamp(*parsed, now)};
+  return Timestamp{.written = written, .reading = clock_reading(*parsed, now)};
 }
 
 // Takes "app: ", "app[pid]: " or "app[pid] ".
@@ -273,7 +282,7 @@ std::string_view cisco_mnemonic(std::string_view text) {
 // Takes a timestamp such as "*Mar  1 18:46:11.123 CET".
 std::optional<Timestamp> take_cisco_timestamp(std::string_view& text, WallTime now) {
   std::string_view rest = text;
-  // '*' means that the clock was never set, and '.' that it has lost its NTP server.
+  // '*' means that the clock is not authoritative, and '.' that it has lost its NTP server.
   const bool unset = skip(rest, "*");
   if (!unset) skip(rest, ".");
   const std::string_view start = rest;
@@ -284,11 +293,10 @@ std::optional<Timestamp> take_cisco_timestamp(std::string_view& text, WallTime n
     after.remove_prefix(zone.size());
     if (!zone.empty() && std::ranges::all_of(zone, is_uppercase) && after.starts_with(':')) {
       rest = after;
-      const auto parsed = whole_time(start.substr(0, start.size() - rest.size()));
-      timestamp->time = parsed ? storage::to_timestamp(*parsed, now) : std::nullopt;
+      apply_zone(start.substr(0, start.size() - rest.size()), now, timestamp->reading);
     }
   }
-  if (unset) timestamp->time.reset();
+  if (unset) timestamp->reading = {};
   timestamp->written = text.substr(0, text.size() - rest.size());
   text = rest;
   return timestamp;
@@ -365,10 +373,11 @@ Record parse_message(std::string_view message, const ParseOptions& options) {
   const Result<void> parsed =
       priority ? parse_after_priority(text, options.now, parts)
                : fail(Errc::kInvalidArgument, "no syslog priority <0>..<191> at its start");
-  const std::optional<WallTime>& time = parts.timestamp.time;
-  const bool uses_time = time && *time > WallTime() && !options.arrival_time;
+  const ClockReading& reading = parts.timestamp.reading;
+  const std::optional<WallTime> time =
+      options.arrival_time ? std::nullopt : plausible_time(reading, options.now);
   Record record;
-  record.time = to_millis(uses_time ? time.value_or(options.now) : options.now);
+  record.time = to_millis(time.value_or(options.now));
   record.value = to_bytes(parsed ? parts.text : message);
   const auto add = [&record](std::string_view name, std::string_view value) {
     if (value.empty()) return;
@@ -385,7 +394,7 @@ Record parse_message(std::string_view message, const ParseOptions& options) {
     add("facility", kFacilityNames.at(*priority / kSeverities));
   }
   add("sender", options.sender);
-  if (!uses_time) add("timestamp", parts.timestamp.written);
+  if (!time || time != reading.time) add("timestamp", parts.timestamp.written);
   std::ranges::move(parts.fields, std::back_inserter(record.fields));
   if (!parsed) add(ingest::kParseErrorField, parsed.error().message());
   return record;

@@ -11,7 +11,7 @@
 namespace lignum::server::syslog {
 
 struct ParseOptions {
-  // The time of arrival. It supplies the year of timestamps that have none.
+  // The time of arrival. It completes and checks the timestamp (event_time.h).
   WallTime now{};
   // The sender's IP address. It is the host of a message that names none.
   std::string_view sender;
@@ -20,8 +20,7 @@ struct ParseOptions {
 };
 
 // Never fails. A malformed message becomes the value of the record unchanged, and the last field,
-// "parse_error", says what is wrong with it. A timestamp without a zone is local time (TZ).
-// Thread-safe.
+// "parse_error", says what is wrong with it. Thread-safe.
 [[nodiscard]] Record parse_message(std::string_view message, const ParseOptions& options);
 
 }  // namespace lignum::server::syslog

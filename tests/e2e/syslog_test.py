@@ -64,15 +64,17 @@ class Transports(SyslogCase):
     more_flags = "--syslog-allow", "127.0.0.1,127.0.0.2"
 
     def test_every_transport_stores_fields_level_and_time(self):
+        yesterday = time.strftime("%Y-%m-%d", time.gmtime(time.time() - 86400))
+
         def message(app):
-            return f'<34>1 2026-12-19T10:00:00.25Z web1 {app} 42 ID [origin ip="::1"] two\nlines'.encode()
+            return f'<34>1 {yesterday}T10:00:00.25Z web1 {app} 42 ID [origin ip="::1"] two\nlines'.encode()
         self.send_datagrams([message("udp") + b"\n"])
         for transport in "tcp", "tls":
             self.connect(transport).sendall(b"%d %b" % (len(message(transport)), message(transport)))
         for app in "udp", "tcp", "tls":
             record, = self.wait_for_records(f"syslog-{app}", 1)
             self.assertEqual((record["msg"], record["level"]), ("two\nlines", "critical"))
-            self.assertRegex(record["event_time"], r"^2026-12-19T10:00:00\.250*Z$")
+            self.assertRegex(record["event_time"], rf"^{yesterday}T10:00:00\.250*Z$")
             self.assertEqual(record["fields"], {"host": "web1", "app": app, "pid": "42", "msgid": "ID",
                                                 "facility": "auth", "sender": "127.0.0.1", "sd.origin.ip": "::1"})
 

@@ -21,8 +21,8 @@ namespace {
 
 constexpr WallTime kArrival(std::chrono::sys_days(std::chrono::year(2026) / 12 / 29));
 
-Record parsed(std::string_view message) {
-  return parse_message(message, {.now = kArrival, .sender = "10.0.0.1"});
+Record parsed(std::string_view message, WallTime arrival = kArrival) {
+  return parse_message(message, {.now = arrival, .sender = "10.0.0.1"});
 }
 
 // Returns "FIELD=VALUE ... | TEXT", without the facility and the sender.
@@ -38,17 +38,18 @@ std::string summary(const Record& record) {
 
 struct Example {
   std::string_view message;
-  // The event time. Without a zone it is local time. Empty: the time of arrival.
+  // The event time. Without a zone it is local time. The message arrives a minute later. Empty: the
+  // time of arrival, kArrival.
   std::string_view time;
   std::string_view summary;
 };
 
 void expect_examples(const std::vector<Example>& examples) {
   for (const Example& example : examples) {
-    const Record record = parsed(example.message);
+    const auto time = storage::read_time(example.time, kArrival);
+    const Record record = parsed(example.message, time ? *time + kMinute : kArrival);
     EXPECT_EQ(summary(record), example.summary) << example.message;
-    EXPECT_EQ(record.time, to_millis(storage::read_time(example.time, kArrival).value_or(kArrival)))
-        << example.message;
+    EXPECT_EQ(record.time, to_millis(time.value_or(kArrival))) << example.message;
   }
 }
 
@@ -134,6 +135,45 @@ TEST(SyslogParser, ReadsCiscoFormats) {
        "host=web1 app=a | saw %A-5-B: x"},
       {"<13>saw %A-5-B: x", "", "host=10.0.0.1 | saw %A-5-B: x"},
   });
+}
+
+// Returns the age in seconds of the record for a message with this timestamp, followed by " kept"
+// if the record has the timestamp as a field.
+std::string age_of(std::string_view timestamp, std::string_view arrival_text) {
+  const WallTime arrival = storage::read_time(arrival_text, kArrival).value_or(kArrival);
+  const Record record = parsed(fmt::format("<13>7: {}: %A-5-B: x", timestamp), arrival);
+  return fmt::format(
+      "{}{}", (to_millis(arrival) - record.time.value_or(0)) / 1000,
+      summary(record).contains(fmt::format("timestamp={} ", timestamp)) ? " kept" : "");
+}
+
+TEST(SyslogParser, ArrivalSettlesYearAndZone) {
+  for (const char* const timestamp : {"Dec 31 21:00:00", "Dec 31 14:00:00", "Jan  1 07:45:00",
+                                      "Jan  1 16:00:00", "2026-12-31T22:30:00"}) {
+    // One of these may be in the zone of this machine.
+    const std::string age = age_of(timestamp, "2027-01-01T02:00:10Z");
+    EXPECT_TRUE(age == "10 kept" || age == "10") << timestamp << ": " << age;
+  }
+  for (const char* const timestamp : {"Jul  1 14:00:00 CET", "Jul  1 22:00:00 EST",
+                                      "Jul  1 07:00:00 UTC", "Jul  1 14:00:00 SAST"}) {
+    EXPECT_EQ(age_of(timestamp, "2026-07-01T12:00:10Z"), "10 kept") << timestamp;
+  }
+}
+
+TEST(SyslogParser, ImplausibleTimeIsReplacedByArrival) {
+  for (const char* const timestamp :
+       {"1970-01-01T00:00:42Z", "2000-01-01T00:00:42+01:00", "2036-02-07T06:28:16Z",
+        "2026-07-01T12:06:00Z", "Jan  1 00:00:42", "Jul  3 12:00:00", "Feb 29 12:00:00",
+        "Jun 30 12:00:00", "Mar  1 1993 00:00:42 UTC", "Jul  1 14:15:00 UTC"}) {
+    EXPECT_EQ(age_of(timestamp, "2026-07-01T12:00:10Z"), "0 kept") << timestamp;
+  }
+}
+
+TEST(SyslogParser, BacklogKeepsItsTime) {
+  EXPECT_EQ(age_of("2026-07-01T07:00:00Z", "2026-07-01T12:00:00Z"), "18000");
+  EXPECT_EQ(age_of("Jun 21 14:00:00 CEST", "2026-07-01T12:00:00Z"), "864000");
+  EXPECT_EQ(age_of("Jul  1 11:20:00", "2026-07-01 12:00:00"), "2400");
+  EXPECT_EQ(age_of("Jul  1 09:20:00", "2026-07-01 12:00:00"), "0 kept");
 }
 
 // NOLINTEND(modernize-use-designated-initializers)
