@@ -206,7 +206,7 @@ lignum_library(lignum_syslog_formats
     syslog/message_decoder.cc
     syslog/message_parser.cc
   PUBLIC lignum_client lignum_formats lignum_ingest
-  PRIVATE lignum_text)
+  PRIVATE lignum_text fmt::fmt)
 
 # Receives syslog over UDP, TCP and TLS.
 lignum_library(lignum_syslog FRONT_END

@@ -1,7 +1,7 @@
 #pragma once
 
 // Converts a syslog message to a record: RFC 5424, RFC 3164 and its common variants, and the
-// formats of Cisco's IOS, IOS XR, NX-OS and ASA. docs/inputs.md lists the resulting fields.
+// formats of network devices. docs/inputs.md lists them, and the resulting fields.
 
 #include <string_view>
 

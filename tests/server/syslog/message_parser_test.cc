@@ -129,12 +129,79 @@ TEST(SyslogParser, ReadsCiscoFormats) {
        "host=FW app=ASA msgid=ASA-6-302013 | %ASA-6-302013: x"},
       {"<166>%ASA-6-302013: x", "", "host=10.0.0.1 app=ASA msgid=ASA-6-302013 | %ASA-6-302013: x"},
       // The output of debug commands has no mnemonic.
-      {"<191>45: Dec  9 10:00:00: OSPF: x", "", "host=10.0.0.1 | 45: Dec  9 10:00:00: OSPF: x"},
+      {"<191>45: Dec  9 10:00:00: OSPF: x", "2026-12-09 10:00:00",
+       "host=10.0.0.1 sequence=45 | OSPF: x"},
+      {"<191>4: sw1: Dec  9 10:00:00.001 UTC: CPU 5%: x", "2026-12-09T10:00:00.001Z",
+       "host=sw1 sequence=4 | CPU 5%: x"},
+      {"<191>404: file: not found", "", "host=10.0.0.1 | 404: file: not found"},
+      // The name of a zone is free text.
+      {"<189>4: sw1: Dec  9 15:30:00 UTC+5:30: %A-5-B: x", "2026-12-09T10:00:00Z",
+       "host=sw1 app=A msgid=A-5-B timestamp=Dec  9 15:30:00 UTC+5:30 sequence=4 | %A-5-B: x"},
+      {"<189>4: Dec  9 10:00:00 Lisbon: %A-5-B: x", "2026-12-09T10:00:00Z",
+       "host=10.0.0.1 app=A msgid=A-5-B timestamp=Dec  9 10:00:00 Lisbon sequence=4 | %A-5-B: x"},
+      {"<189>Dec  9 10:00:00 FW: %A-5-B: x", "2026-12-09 10:00:00",
+       "host=FW app=A msgid=A-5-B | %A-5-B: x"},
+      {"<189>Dec  9 10:00:00 UTC fw : %A-5-B: x", "2026-12-09T10:00:00Z",
+       "host=fw app=A msgid=A-5-B | %A-5-B: x"},
+      // A wireless controller, a line card and ACI.
+      {"<189>wlc: *apTask1: Dec  9 10:00:00: %A-5-B: x", "2026-12-09 10:00:00",
+       "host=wlc app=apTask1 msgid=A-5-B | %A-5-B: x"},
+      {"<189>4: CLC 6/0: %A-5-B: x", "",
+       "host=10.0.0.1 app=A msgid=A-5-B sequence=4 location=CLC 6/0 | %A-5-B: x"},
+      {"<189>Dec  9 10:00:00 apic1 %A-5-B [F1] x", "2026-12-09 10:00:00",
+       "host=apic1 app=A msgid=A-5-B | %A-5-B [F1] x"},
       // Text that only quotes a mnemonic.
       {"<13>Dec  9 10:00:00 web1 a: saw %A-5-B: x", "2026-12-09 10:00:00",
        "host=web1 app=a | saw %A-5-B: x"},
       {"<13>saw %A-5-B: x", "", "host=10.0.0.1 | saw %A-5-B: x"},
   });
+}
+
+TEST(SyslogParser, FirstWordOfTextIsNotTheHost) {
+  for (const char* const text :
+       {"Connection closed by peer", "link is down", "DHCP lease ended", "Port 3 is down",
+        "2048 bytes sent", "Done. Next", "Disk 90% full", "Rebooting"}) {
+    expect_examples({{fmt::format("<13>Dec  9 10:00:00 {}", text), "2026-12-09 10:00:00",
+                      fmt::format("host=10.0.0.1 | {}", text)}});
+  }
+}
+
+TEST(SyslogParser, ReadsHeadersOfOtherDevices) {
+  constexpr std::string_view kLocal = "2026-12-09 10:00:00";
+  constexpr std::string_view kUtc = "2026-12-09T10:00:00Z";
+  expect_examples({
+      {"Dec  9 10:00:00 gw sshd[7]: x", kLocal, "host=gw app=sshd pid=7 | x"},
+      {"<13>Dec  9 10:00:00 gw gw sshd[7]: x", kLocal, "host=gw app=sshd pid=7 | x"},
+      {"<13>Dec  9 10:00:00 gw  a: x", kLocal, "host=gw app=a | x"},
+      {"<13>Dec  9 10:00:00 lb notice tmm[7]: x", kLocal, "host=lb app=tmm pid=7 | x"},
+      {"<13>Dec  9 10:00:00 MikroTik link down", kLocal, "host=MikroTik | link down"},
+      {"<13>Dec  9 10:00:00 waf CEF:0|a|b", kLocal, "host=waf | CEF:0|a|b"},
+      {"<13>Dec  9 10:00:00 U7,00005e0053af,v4.0.1: a: x", kLocal,
+       "host=U7,00005e0053af app=a firmware=v4.0.1 | x"},
+      {"<13>Dec  9 11:00:00 CET gw a: x", kUtc, "host=gw app=a | x"},
+      {"<13> 12/09/2026:10:00:00 GMT ns1 0-PPE-0 : x", kUtc, "host=ns1 | 0-PPE-0 : x"},
+      {"<13> 09/12/2026:10:00:00 GMT ns1 0-PPE-0 : x", kUtc, "host=ns1 | 0-PPE-0 : x"},
+      {"<13>1 2026-12-09T10:00:00Z mib2d[7]: UP: a b c", kUtc,
+       "host=10.0.0.1 app=mib2d pid=7 | UP: a b c"},
+      {"<13>1 0000-00-00T00:00:00Z h a - - - x", "",
+       "host=h app=a timestamp=0000-00-00T00:00:00Z | x"},
+      {"<13>1 1796810400.000000123 mx_hq flows a=b", kUtc, "host=mx_hq app=flows | a=b"},
+      {"<13>1 0.0 mx_hq events up", "", "host=mx_hq app=events timestamp=0.0 | up"},
+      {"system,info,account x", "", "host=10.0.0.1 app=system topics=system,info,account | x"},
+  });
+  EXPECT_EQ(parsed("system,error,critical x").level, level_from_syslog(2));
+  EXPECT_EQ(parsed("dhcp,warning x").level, Level::kWarn);
+}
+
+TEST(SyslogParser, ReadsHostAndTimeFromPairsOfFirewalls) {
+  for (const char* const text :
+       {R"(date=2026-12-09 time=13:00:00 a="\" devname=b" devname="fw" tz="+0300")",
+        "date=2026-12-09,time=02:00:00,devname=fw,eventtime=1796810400000000000",
+        R"(device="SFW" date=2026-12-09 time=11:00:00 timezone="CET" device_name="fw")",
+        R"(id=firewall sn=1 time="2026-12-09 10:00:00 UTC" fw=fw)"}) {
+    expect_examples(
+        {{fmt::format("<13>{}", text), "2026-12-09T10:00:00Z", fmt::format("host=fw | {}", text)}});
+  }
 }
 
 // Returns the age in seconds of the record for a message with this timestamp, followed by " kept"
@@ -183,8 +250,9 @@ TEST(SyslogParser, MalformedMessageIsStoredWhole) {
   for (int i = 0; i < 2000; ++i) many += " b=\"\"";
   for (const std::string& message : std::vector<std::string>{
            "", "hello", "<192>x", "<>x", "<13", "\xFF\xFE", "<13>1 - web1",
-           "<13>1 12.5 h a - - - x", "<13>1 - h a - - text", "<13>1 - h a - - [x a=b] x",
-           "<13>1 - h a - - [x a=\"b] x", "<13>1 - h a - - [x]x", many + "]"}) {
+           "<13>1 of the six fans has failed", "1 a b c d e - x", "a,b c", "error: x",
+           "<13>1 - h a - - text", "<13>1 - h a - - [x a=b] x", "<13>1 - h a - - [x a=\"b] x",
+           "<13>1 - h a - - [x]x", many + "]"}) {
     const Record record = parsed(message);
     EXPECT_EQ(record.value, to_bytes(message)) << message;
     EXPECT_EQ(record.fields.back().name, "parse_error") << message;
