@@ -198,14 +198,15 @@ lignum_library(lignum_http_formats
   PRIVATE lignum_query lignum_parse lignum_state lignum_text protobuf::libprotobuf-lite fmt::fmt
           PkgConfig::RE2 PkgConfig::XXHASH)
 
-# The framing and the formats of syslog.
+# The parts of the syslog input that do no I/O: framing, formats and the shares of senders.
 lignum_library(lignum_syslog_formats
   SOURCES
+    syslog/connection_table.cc
     syslog/event_time.cc
     syslog/framer.cc
     syslog/message_decoder.cc
     syslog/message_parser.cc
-  PUBLIC lignum_client lignum_formats lignum_ingest
+  PUBLIC lignum_client lignum_formats lignum_ingest lignum_wire
   PRIVATE lignum_text fmt::fmt)
 
 # Receives syslog over UDP, TCP and TLS.

@@ -17,15 +17,17 @@ namespace lignum::server::syslog {
 
 namespace {
 
-std::size_t message_memory(const Message& message) {
-  const Record& record = message.record;
-  std::size_t bytes = sizeof(Message) + message.stream.size() + record.value.size() +
-                      record.fields.capacity() * sizeof(Field);
+std::size_t record_memory(const Record& record) {
+  std::size_t bytes = record.value.size() + record.fields.capacity() * sizeof(Field);
   for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
   return bytes;
 }
 
 }  // namespace
+
+std::size_t MessageDecoder::buffer_bytes() const {
+  return unfinished_ ? record_memory(*unfinished_) : 0;
+}
 
 std::string MessageDecoder::stream_of(const Record& record) const {
   return expand_stream_template(stream_, [&record](std::string_view name) {
@@ -52,7 +54,7 @@ void MessageDecoder::decode(const Frame& frame, const ParseOptions& options, Chu
   const std::string stream = stream_of(record);
   for (Record& part : splitter_.cut(std::move(record), {.continues = frame.continues})) {
     chunk.messages.push_back({.stream = stream, .record = std::move(part), .is_last_part = false});
-    chunk.bytes += message_memory(chunk.messages.back());
+    chunk.bytes += sizeof(Message) + stream.size() + record_memory(chunk.messages.back().record);
   }
   if (frame.continues) return;
   chunk.messages.back().is_last_part = true;

@@ -45,6 +45,8 @@ class MessageDecoder {
 
   // Adds the record of `frame` to `chunk`. A trailing line break or NUL is not stored.
   void decode(const Frame& frame, const ParseOptions& options, Chunk& chunk);
+  // The memory that is kept between the fragments of a message.
+  [[nodiscard]] std::size_t buffer_bytes() const;
 
  private:
   [[nodiscard]] std::string stream_of(const Record& record) const;

@@ -7,10 +7,10 @@
 #include <string_view>
 #include <vector>
 
-#include "net/wire/resource_budget.h"
 #include "raft/base/time.h"
 #include "server/process/access_log.h"
 #include "server/settings/options.h"
+#include "server/syslog/connection_table.h"
 #include "server/syslog/counters.h"
 #include "server/syslog/message_parser.h"
 #include "server/syslog/message_queue.h"
@@ -18,17 +18,15 @@
 
 namespace lignum::server::syslog {
 
-// The account of the syslog input in the node's pools. No user can have this name.
-inline constexpr std::string_view kSyslogAccount = "(syslog)";
-
-// Owned by SyslogService. Immutable; the objects that it refers to are thread-safe.
+// Owned by SyslogService. Immutable; the objects that it refers to are thread-safe, except for
+// `connections`.
 struct ReceiverContext {
   // The settings syslog.allow, syslog.stream and syslog.arrival_time.
   std::vector<AddressRange> allowed;
   std::string stream;
   bool arrival_time = false;
   std::function<WallTime()> now;
-  const net::Budgets& budgets;
+  ConnectionTable& connections;
   MessageQueue& queue;
   Counters& counters;
   AccessLog& log;

@@ -25,6 +25,7 @@
 #include "server/base/env.h"
 #include "server/group/router.h"
 #include "server/settings/options.h"
+#include "server/syslog/connection_table.h"
 #include "server/syslog/counters.h"
 #include "server/syslog/message_queue.h"
 #include "server/syslog/message_writer.h"
@@ -65,11 +66,12 @@ class SyslogService::Impl {
   explicit Impl(const Deps& deps)
       : deps_(deps),
         queue_(queue_bytes_for(deps.node.budgets.memory), counters_),
+        connections_(deps.node.budgets.connections, deps.node.budgets.memory),
         context_{.allowed = AddressRange::parse_list(deps.options.syslog_allow).value(),
                  .stream = deps.options.syslog_stream,
                  .arrival_time = deps.options.syslog_arrival_time,
                  .now = [&router = deps.node.router] { return router.now().wall; },
-                 .budgets = deps.node.budgets,
+                 .connections = connections_,
                  .queue = queue_,
                  .counters = counters_,
                  .log = deps.access_log},
@@ -165,8 +167,9 @@ class SyslogService::Impl {
       udp_ = std::make_unique<UdpReceiver>(context_);
       return udp_->start(address);
     }
-    // Parsing on the node's own reactors would delay Raft.
-    if (!reactor_) reactor_ = std::make_unique<net::EventLoopPool>(net::ReactorsOptions{});
+    // Parsing on the node's own reactors would delay Raft. connections_ requires a single thread.
+    if (!reactor_)
+      reactor_ = std::make_unique<net::EventLoopPool>(net::ReactorsOptions{.count = 1});
     // The sessions take their connections from the node's pool instead.
     constexpr std::size_t kUnlimited = std::numeric_limits<std::size_t>::max();
     auto listener = std::make_unique<net::Listener>(
@@ -220,6 +223,7 @@ class SyslogService::Impl {
   net::Grant memory_;
   Counters counters_;
   MessageQueue queue_;
+  ConnectionTable connections_;
   const ReceiverContext context_;
   MessageWriter writer_;
   std::unique_ptr<UdpReceiver> udp_;

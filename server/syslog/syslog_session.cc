@@ -8,14 +8,12 @@
 #include <memory>
 #include <optional>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "net/wire/resource_budget.h"
 #include "net/wire/session.h"
-#include "net/wire/session_resources.h"
 #include "raft/base/check.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -62,12 +60,12 @@ SyslogSession::SyslogSession(const ReceiverContext& context, const net::Connecti
       sender_(sender_of(info.peer)),
       account_{.name = sender_.host, .direction = net::Account::Direction::kConnection},
       waker_(std::make_shared<Waker>(std::move(wake))),
-      resources_(context.budgets, [] {}),
       refused_(!context.admits(sender())),
       decoder_(context.stream, fmt::format("{}-{:x}", info.peer, to_micros(context.now()))) {
-  const net::Identity identity{.kind = net::Identity::Kind::kUser,
-                               .name = std::string(kSyslogAccount)};
-  if (!refused_ && !resources_.set_identity(identity)) {
+  // After the wake, the connection calls charge_buffers(), which ends an evicted session.
+  if (!refused_)
+    lease_ = context.connections.admit(sender_.host, [waker = waker_] { waker->wake(); });
+  if (!refused_ && !lease_) {
     context.note_refusal(sender(),
                          "too many syslog connections; raise limits.connections_per_user");
     refused_ = true;
@@ -82,6 +80,7 @@ std::span<std::byte> SyslogSession::prepare() {
 
 void SyslogSession::commit(std::size_t bytes) {
   framer_.append({reinterpret_cast<const char*>(input_.data()), bytes});
+  if (lease_) lease_->touch();
   received_ = true;
   quiet_ = false;
   flushes_ = false;
@@ -121,7 +120,6 @@ bool SyslogSession::advance() {
 }
 
 bool SyslogSession::on_tick(MonotonicTime now) {
-  resources_.settle_buffers();
   // A session that is not reading cannot tell whether the sender has paused.
   quiet_ = !std::exchange(received_, reservation_.has_value()) && !reservation_;
   if (!quiet_) quiet_since_ = now;
@@ -131,12 +129,17 @@ bool SyslogSession::on_tick(MonotonicTime now) {
 }
 
 std::size_t SyslogSession::buffer_bytes() const {
-  return sizeof(*this) + input_.capacity() + framer_.buffer_bytes() + chunk_.bytes;
+  return sizeof(*this) + input_.capacity() + framer_.buffer_bytes() + decoder_.buffer_bytes() +
+         chunk_.bytes;
 }
 
 bool SyslogSession::charge_buffers(std::size_t bytes) {
-  if (refused_ || resources_.charge_buffers(bytes)) return true;
-  context_.note_refusal(sender(), "no memory for the connection's buffers; raise limits.memory");
+  if (!lease_ || lease_->charge_buffers(bytes)) return true;
+  context_.note_refusal(sender(),
+                        lease_->is_evicted()
+                            ? "closed to make room for another syslog sender; raise "
+                              "limits.connections_per_user or limits.memory"
+                            : "no memory for the connection's buffers; raise limits.memory");
   return false;
 }
 
@@ -144,6 +147,7 @@ void SyslogSession::close() {
   if (std::exchange(closed_, true)) return;
   waker_->detach();
   if (refused_) return;
+  lease_.reset();
   reservation_.reset();
   flushes_ = true;
   while (fill_chunk()) context_.queue.force(account_, std::exchange(chunk_, {}));

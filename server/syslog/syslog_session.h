@@ -11,10 +11,10 @@
 
 #include "net/wire/resource_budget.h"
 #include "net/wire/session.h"
-#include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/settings/options.h"
+#include "server/syslog/connection_table.h"
 #include "server/syslog/framer.h"
 #include "server/syslog/message_decoder.h"
 #include "server/syslog/receiver_context.h"
@@ -72,7 +72,8 @@ class SyslogSession final : public net::Session {
   const HostPort sender_;
   const net::Account account_;
   const std::shared_ptr<Waker> waker_;
-  net::SessionResources resources_;
+  // Null if the session is refused or closed.
+  std::unique_ptr<ConnectionTable::Lease> lease_;
   bool refused_ = false;
   // The socket may be reading into this buffer at any time, so the framer has its own.
   std::vector<std::byte> input_;

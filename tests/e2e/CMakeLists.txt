@@ -141,7 +141,7 @@ if(TARGET logd AND TARGET logctl)
     set_tests_properties(systemd_units PROPERTIES LABELS e2e TIMEOUT 180 SKIP_RETURN_CODE 77)
     # Those with a third-party program are skipped without it.
     foreach(test syslog.Transports syslog.Permissions syslog.Datagrams syslog.Outages syslog.Rsyslog
-        syslog.SyslogNg elasticsearch.Bulk elasticsearch.Rsyslog elasticsearch.SyslogNg
+        syslog.Senders syslog.SyslogNg elasticsearch.Bulk elasticsearch.Rsyslog elasticsearch.SyslogNg
         elasticsearch.PythonClient)
       string(REPLACE "." "_test.py;${CMAKE_RUNTIME_OUTPUT_DIRECTORY};" arguments ${test})
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${arguments}

@@ -214,6 +214,19 @@ class Datagrams(SyslogCase):
         print(f"{sent} sent, {self.dropped('kernel'):.0f} + {self.dropped('overload'):.0f} dropped ... ", end="")
 
 
+class Senders(SyslogCase):
+    more_flags = "--limits-connections-per-user", "40"
+
+    def test_idle_connections_of_one_sender_make_room_for_another(self):
+        idle = [self.connect(transport, "127.0.0.2") for transport in ["tls"] + ["tcp"] * 50]
+        self.assertEqual(idle[-1].recv(1), b"")
+        for transport in "tcp", "tls", "tcp", "tls":
+            self.connect(transport, "127.0.0.3").sendall(messages("other", [0]))
+        self.wait_for_records("syslog-other", 4)
+        self.assertEqual([connection.recv(1) for connection in idle[:2]], [b"", b""])
+        wait_until(lambda: "make room for another syslog sender" in self.log(), "the warning")
+
+
 class Outages(SyslogCase):
     has_users = False
 
