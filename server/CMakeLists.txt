@@ -206,13 +206,13 @@ lignum_library(lignum_syslog_formats
     syslog/framer.cc
     syslog/message_decoder.cc
     syslog/message_parser.cc
+    syslog/message_queue.cc
   PUBLIC lignum_client lignum_formats lignum_ingest lignum_wire
   PRIVATE lignum_text fmt::fmt)
 
 # Receives syslog over UDP, TCP and TLS.
 lignum_library(lignum_syslog FRONT_END
   SOURCES
-    syslog/message_queue.cc
     syslog/message_writer.cc
     syslog/receiver_context.cc
     syslog/syslog_service.cc

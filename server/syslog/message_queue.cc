@@ -1,6 +1,8 @@
 #include "server/syslog/message_queue.h"
 
+#include <algorithm>
 #include <cstddef>
+#include <list>
 #include <utility>
 #include <vector>
 
@@ -13,41 +15,56 @@ namespace lignum::server::syslog {
 
 MessageQueue::MessageQueue(std::size_t bytes, Counters& counters)
     : pool_({.name = "syslog", .units = bytes, .bytes = true, .setting = "limits.memory"}),
+      reserve_({.name = "syslog reserve",
+                .units = bytes / 4,
+                .bytes = true,
+                .setting = "limits.memory"}),
       counters_(counters) {}
 
-void MessageQueue::push(Entry entry) {
+void MessageQueue::push(const net::Account& sender, Entry entry) {
   counters_.queued += entry.chunk.count;
   counters_.malformed += entry.chunk.malformed;
   const MutexLock lock(mutex_);
-  entries_.push_back(std::move(entry));
+  std::list<Entry>& waiting = entries_[sender];
+  if (waiting.empty()) turns_.push_back(sender);
+  waiting.push_back(std::move(entry));
   changed_.notify_one();
 }
 
 void MessageQueue::offer(const net::Account& sender, Chunk chunk) {
   auto memory = pool_.try_acquire(sender, chunk.bytes);
-  if (memory) return push({.chunk = std::move(chunk), .memory = *std::move(memory)});
+  if (memory) return push(sender, {.chunk = std::move(chunk), .memory = *std::move(memory)});
   counters_.dropped_for_overload += chunk.count;
 }
 
 void MessageQueue::force(const net::Account& sender, Chunk chunk) {
-  const std::size_t size = pool_.options().units;
-  auto memory = pool_.try_acquire(sender, 0);
-  if (!memory || pool_.usage().held + chunk.bytes > size + size / 4) {
-    counters_.dropped_for_overload += chunk.count;
-    return;
-  }
-  memory->overdraw(chunk.bytes);
-  push({.chunk = std::move(chunk), .memory = *std::move(memory)});
+  auto memory = pool_.try_acquire(sender, chunk.bytes);
+  if (!memory) memory = reserve_.try_acquire(sender, chunk.bytes);
+  if (memory) return push(sender, {.chunk = std::move(chunk), .memory = *std::move(memory)});
+  counters_.dropped_for_overload += chunk.count;
 }
 
-std::vector<MessageQueue::Entry> MessageQueue::take() {
+std::vector<MessageQueue::Entry> MessageQueue::take(std::size_t bytes_max) {
+  // Turns are measured in bytes, because an entry is one datagram, or hundreds of messages from
+  // TCP.
+  constexpr std::size_t kTurnBytes = std::size_t{64} << 10;
+  bytes_max = std::min(bytes_max, pool_.options().units / 4);
   std::vector<Entry> taken;
   const MutexLock lock(mutex_);
-  while (entries_.empty() && !closed_) changed_.wait(mutex_);
-  for (std::size_t bytes = 0; !entries_.empty() && bytes < pool_.options().units / 4;) {
-    bytes += entries_.front().chunk.bytes;
-    taken.push_back(std::move(entries_.front()));
-    entries_.pop_front();
+  while (turns_.empty() && !closed_) changed_.wait(mutex_);
+  for (std::size_t bytes = 0; !turns_.empty() && bytes < bytes_max; turns_.pop_front()) {
+    const auto sender = entries_.find(turns_.front());
+    std::list<Entry>& waiting = sender->second;
+    for (const std::size_t end = bytes + kTurnBytes; !waiting.empty() && bytes < end;) {
+      bytes += waiting.front().chunk.bytes;
+      taken.push_back(std::move(waiting.front()));
+      waiting.pop_front();
+    }
+    if (waiting.empty()) {
+      entries_.erase(sender);
+    } else {
+      turns_.push_back(sender->first);
+    }
   }
   return taken;
 }

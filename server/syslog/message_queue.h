@@ -7,6 +7,8 @@
 
 #include <cstddef>
 #include <deque>
+#include <list>
+#include <map>
 #include <vector>
 
 #include "net/wire/resource_budget.h"
@@ -30,24 +32,29 @@ class MessageQueue {
 
   // A sender that can wait acquires Chunk::bytes from this pool, and then calls push().
   [[nodiscard]] const net::Budget& pool() const { return pool_; }
-  void push(Entry entry) EXCLUDES(mutex_);
+  void push(const net::Account& sender, Entry entry) EXCLUDES(mutex_);
   // For datagrams, which cannot wait: drops the chunk if the sender's share is in use.
   void offer(const net::Account& sender, Chunk chunk) EXCLUDES(mutex_);
-  // For the last messages of a closed connection: ignores the sender's share, and drops the chunk
-  // only if the queue would exceed its size by a quarter.
+  // For the last messages of a closed connection: like offer(), but may also use the sender's share
+  // of a reserve, which has a quarter of the queue's size.
   void force(const net::Account& sender, Chunk chunk) EXCLUDES(mutex_);
 
-  // Blocks until there are entries, and returns the oldest, up to about a quarter of the queue's
-  // size. Returns none only if the queue is closed and empty.
-  [[nodiscard]] std::vector<Entry> take() EXCLUDES(mutex_);
+  // Blocks until there are entries, and returns about `bytes_max` of them, but at most about a
+  // quarter of the queue's size. The senders take turns, and the entries of each stay in order.
+  // Returns none only if the queue is closed and empty. `bytes_max` must be positive.
+  [[nodiscard]] std::vector<Entry> take(std::size_t bytes_max) EXCLUDES(mutex_);
   void close() EXCLUDES(mutex_);
 
  private:
   const net::Budget pool_;
+  const net::Budget reserve_;
   Counters& counters_;
   Mutex mutex_;
   ConditionVariable changed_;
-  std::deque<Entry> entries_ GUARDED_BY(mutex_);
+  // Has no empty lists.
+  std::map<net::Account, std::list<Entry>> entries_ GUARDED_BY(mutex_);
+  // The keys of entries_, in the order of their next turns.
+  std::deque<net::Account> turns_ GUARDED_BY(mutex_);
   bool closed_ GUARDED_BY(mutex_) = false;
 };
 

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -96,6 +97,15 @@ class AttemptOutcomes final : public AppendListener {
   Summary summary_ GUARDED_BY(mutex_);
 };
 
+// With a write quota, a round takes about a second of it, so that no sender waits long for its
+// turn.
+std::size_t round_bytes(const Router& router, const Caller& caller) {
+  const auto users = router.users();
+  const User* const user = acting_user(*users, caller);
+  return user != nullptr && user->write_rate > 0 ? user->write_rate
+                                                 : std::numeric_limits<std::size_t>::max();
+}
+
 // About the size of the record in a batch.
 std::uint64_t quota_bytes(const Record& record) {
   std::uint64_t bytes = record.value.size();
@@ -138,7 +148,8 @@ MessageWriter::State MessageWriter::pause(Clock::duration duration, State until)
 void MessageWriter::run() {
   ::pthread_setname_np(::pthread_self(), "syslog-writer");
   while (true) {
-    const std::vector<MessageQueue::Entry> entries = deps_.queue.take();
+    const std::vector<MessageQueue::Entry> entries =
+        deps_.queue.take(round_bytes(deps_.node.router, caller_));
     if (entries.empty()) break;
     Messages messages;
     std::uint64_t bytes = 0;

@@ -113,7 +113,8 @@ bool SyslogSession::advance() {
       reservation_ = *std::move(memory);
     }
     if (!reservation_->ready()) break;
-    context_.queue.push({.chunk = std::exchange(chunk_, {}), .memory = *std::move(reservation_)});
+    context_.queue.push(account_,
+                        {.chunk = std::exchange(chunk_, {}), .memory = *std::move(reservation_)});
     reservation_.reset();
   }
   return false;

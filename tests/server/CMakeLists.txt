@@ -10,6 +10,7 @@ lignum_test(server_logging_tests
   LABELS server)
 lignum_test(server_syslog_tests
   SOURCES syslog/connection_table_test.cc syslog/framer_test.cc syslog/message_parser_test.cc
+    syslog/message_queue_test.cc
   LIBRARIES lignum_syslog_formats lignum_text fmt::fmt
   LABELS unit)
 lignum_test(server_quota_tests
