@@ -97,6 +97,12 @@ class AttemptOutcomes final : public AppendListener {
   Summary summary_ GUARDED_BY(mutex_);
 };
 
+std::string sender_address(const Message& message) {
+  const std::vector<Field>& fields = message.record.fields;
+  const auto sender = std::ranges::find(fields, "sender", &Field::name);
+  return sender == fields.end() ? std::string() : sender->value;
+}
+
 // With a write quota, a round takes about a second of it, so that no sender waits long for its
 // turn.
 std::size_t round_bytes(const Router& router, const Caller& caller) {
@@ -251,6 +257,21 @@ Result<void> MessageWriter::check_writable(const std::string& name) const {
                           deps_.user));
 }
 
+Result<void> MessageWriter::check_creatable(const std::string& sender) const {
+  const auto found = created_by_sender_.find(sender);
+  const std::size_t own = found == created_by_sender_.end() ? 0 : found->second;
+  if (created_streams_ + own >= kCreatedStreamsMax) {
+    return fail(Errc::kTooLarge,
+                fmt::format("this node has created {} streams for syslog, {} of them for {}; "
+                            "create the stream yourself, or simplify syslog.stream",
+                            created_streams_, own, sender));
+  }
+  if (Clock::now() < creates_from_) {
+    return fail(Errc::kTooLarge, "the creation of another stream was refused just before");
+  }
+  return {};
+}
+
 Result<std::map<std::string_view, std::string>> MessageWriter::destinations_of(
     const Messages& messages, net::AsioClient& client) {
   std::map<std::string_view, std::string> destinations;
@@ -267,16 +288,8 @@ Result<std::string> MessageWriter::destination_of(const Message& message, net::A
   if (name != deps_.fallback_stream) {
     Result<void> usable = check_writable(name);
     if (usable && deps_.node.router.table()->find(name) == nullptr) {
-      if (created_streams_ >= kCreatedStreamsMax) {
-        usable = fail(Errc::kTooLarge,
-                      fmt::format("this node has created {} streams for syslog; create the stream "
-                                  "yourself, or simplify syslog.stream",
-                                  kCreatedStreamsMax));
-      } else if (Clock::now() < creates_from_) {
-        usable = fail(Errc::kTooLarge, "the creation of another stream was refused just before");
-      } else {
-        usable = create(name, message, client);
-      }
+      usable = check_creatable(sender_address(message));
+      if (usable) usable = create(name, message, client);
     }
     if (usable) return name;
     const Error& error = usable.error();
@@ -296,16 +309,13 @@ Result<void> MessageWriter::create(const std::string& name, const Message& cause
   wire::Request request;
   request.set_acts_for(caller_.acts_for);
   request.mutable_origin()->set_protocol(std::string(kSyslogProtocol));
-  const std::vector<Field>& fields = cause.record.fields;
-  if (const auto sender = std::ranges::find(fields, "sender", &Field::name);
-      sender != fields.end()) {
-    request.mutable_origin()->set_address(sender->value);
-  }
+  request.mutable_origin()->set_address(sender_address(cause));
   request.mutable_create_stream()->set_name(name);
   request.mutable_create_stream()->set_for_logs(true);
   const auto reply = client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
   if (reply) {
     ++created_streams_;
+    ++created_by_sender_[sender_address(cause)];
     deps_.access_log.note(caller_, {.action = "create stream", .name = name});
     return {};
   }

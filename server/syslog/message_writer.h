@@ -49,6 +49,7 @@ class MessageWriter {
   };
 
   // Senders choose the values in a stream template, so a process creates at most this many streams.
+  // As in a pool, a sender may cause no more creations than remain afterwards.
   static constexpr std::size_t kCreatedStreamsMax = 1000;
 
   // Starts the thread.
@@ -79,6 +80,8 @@ class MessageWriter {
   [[nodiscard]] Result<std::string> destination_of(const Message& message, net::AsioClient& client);
   // Checks that the user may write to the stream.
   [[nodiscard]] Result<void> check_writable(const std::string& name) const;
+  // Checks that a message from this address may create another stream now.
+  [[nodiscard]] Result<void> check_creatable(const std::string& sender) const;
   // Creates the stream unless it exists. The audit log names the sender of `cause`.
   [[nodiscard]] Result<void> create(const std::string& name, const Message& cause,
                                     net::AsioClient& client);
@@ -99,6 +102,7 @@ class MessageWriter {
   // The token with which client_ was created.
   std::string token_;
   std::size_t created_streams_ = 0;
+  std::map<std::string, std::size_t> created_by_sender_;
   // After a creation was refused, no other is tried until this time.
   Clock::time_point creates_from_;
   std::optional<Clock::time_point> stall_warning_;

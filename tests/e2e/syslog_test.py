@@ -226,6 +226,12 @@ class Senders(SyslogCase):
         self.assertEqual([connection.recv(1) for connection in idle[:2]], [b"", b""])
         wait_until(lambda: "make room for another syslog sender" in self.log(), "the warning")
 
+    def test_one_sender_creates_at_most_half_of_the_streams(self):
+        self.connect(source="127.0.0.4").sendall(b"".join(messages(f"made-up{number}", [0]) for number in range(505)))
+        self.wait_for_records("syslog-unknown", 5)
+        self.send_datagrams([messages("real", [0])], source="127.0.0.5")
+        self.wait_for_records("syslog-real", 1)
+
 
 class Outages(SyslogCase):
     has_users = False
