@@ -114,7 +114,9 @@ std::size_t round_bytes(const Router& router, const Caller& caller) {
 
 // About the size of the record in a batch.
 std::uint64_t quota_bytes(const Record& record) {
-  std::uint64_t bytes = record.value.size();
+  // The minimum encoding overhead, which HTTP writes are charged too.
+  constexpr std::uint64_t kFrameBytes = 7;
+  std::uint64_t bytes = kFrameBytes + record.value.size();
   for (const Field& field : record.fields) bytes += 2 + field.name.size() + field.value.size();
   return bytes;
 }
