@@ -1,12 +1,13 @@
 #!/usr/bin/env -S python3 -B
-"""Writes through the Elasticsearch API, also with rsyslog, syslog-ng and Elastic's Python client; and
+"""Writes through the Elasticsearch API, also with rsyslog, syslog-ng and Elastic's clients; and
 tests stream templates and the refusal of HTTP/2.
 
     tests/e2e/elasticsearch_test.py build/dev/bin [--lines 1000000] [Bulk ...]
 
-The client is installed with:
+The clients are installed with:
 
     python3 -m pip install --target build/elasticsearch -r tests/e2e/elasticsearch_requirements.txt
+    tests/e2e/elasticsearch_clients/install.sh
 """
 
 import base64
@@ -14,15 +15,19 @@ import gzip
 import http.client
 import importlib.util
 import json
+import os
 import re
 import socket
+import subprocess
 import sys
 import unittest
 
 from input_case import ROOT, SYSLOG_NG, InputCase, line, main, needs_rsyslog
 from http_case import JSON, PUSH_FORMATS, code_blocks, wait_until
 
-sys.path.insert(0, str(ROOT / "build/elasticsearch"))
+INSTALLED = ROOT / "build/elasticsearch"
+DRIVERS = ROOT / "tests/e2e/elasticsearch_clients"
+sys.path.insert(0, str(INSTALLED))
 
 TIME = "2026-12-19T10:00:00.250Z"
 LATER = "2026-12-19T10:00:00.251Z"
@@ -298,6 +303,44 @@ class PythonClient(ElasticsearchCase):
         self.assertIn("may not write other", refused.exception.errors[0]["index"]["error"]["reason"])
         with self.assertRaisesRegex(elasticsearch.BadRequestError, "supports only"):
             client.search(index="python")
+
+    def test_default_settings_with_an_api_key(self):
+        import elasticsearch
+        client = self.enterContext(elasticsearch.Elasticsearch(
+            f"{self.node.address}/es", api_key=("keyed", self.add_user("keyed", "--write", "keyed"))))
+        client.create(index="keyed", id="1", document={"message": "a"})
+        with self.assertRaises(elasticsearch.ConflictError):
+            client.create(index="keyed", id="1", document={"message": "b"})
+        client.indices.refresh(index="keyed")
+        self.assertEqual(self.count("keyed"), 1)
+
+
+@unittest.skipUnless((INSTALLED / "node_modules").exists(), "the clients are not installed; see this script")
+class NodeClients(ElasticsearchCase):
+    def write(self, scenario, stream):
+        """Returns the message and the level of each record."""
+        key = self.add_user(scenario, "--write", stream)
+        subprocess.run(["node", DRIVERS / "write.js", f"{self.node.address}/es", key, scenario],
+                       env=os.environ | {"NODE_PATH": str(INSTALLED / "node_modules")}, check=True, timeout=120)
+        return [(record["msg"], record.get("level")) for record in self.records(stream)]
+
+    def test_client_writes_and_reports_refusals(self):
+        self.assertCountEqual(self.write("client", "client"), [("single", None)] + [("bulk", None)] * 99)
+
+    def test_winston_stores_every_line(self):
+        self.assertEqual(self.write("winston", "logs"), [("again", "warn")] * 100)
+
+    def test_pino_stores_every_line(self):
+        self.assertEqual(self.write("pino", "pino"), [("again", "warn")] * 100)
+
+
+@unittest.skipUnless((INSTALLED / "java").exists(), "the client is not installed; see this script")
+class JavaClient(ElasticsearchCase):
+    def test_client_accepts_every_reply(self):
+        output = subprocess.check_output(["java", "-cp", INSTALLED / "java/*", DRIVERS / "Write.java", f"{self.node.address}/es",
+                                          self.add_user("java", "--write", "java")], text=True, timeout=240)
+        self.assertEqual(output.split(), ["Created", "Created", "version_conflict_engine_exception", "security_exception"])
+        self.assertEqual(self.count("java"), 100)
 
 
 if __name__ == "__main__":
