@@ -559,6 +559,7 @@ void serve(Job<JoinGroup>& job) {
         }
         if (!outcome) return;
         response.generation = outcome->number;
+        response.protocol_type = job.request.protocol_type;
         response.protocol = std::move(outcome->protocol);
         response.leader = std::move(outcome->leader);
         for (Generation::Peer& peer : outcome->peers) {
@@ -591,7 +592,11 @@ void serve(Job<SyncGroup>& job) {
       [&job](CodeResult<std::string> outcome) {
         check_again(job, job.request.group, outcome);
         job.response.error = code_in(outcome);
-        if (outcome) job.response.assignment.bytes = *std::move(outcome);
+        if (!outcome) return;
+        // The member has these from the JoinGroup response of the same generation (KIP-559).
+        job.response.protocol_type = job.request.protocol_type;
+        job.response.protocol = job.request.protocol;
+        job.response.assignment.bytes = *std::move(outcome);
       });
 }
 

@@ -271,7 +271,7 @@ void KafkaSession::refuse_unknown(const RequestHeader& header) {
                               ? fmt::format("unsupported API key {}", header.key)
                               : fmt::format(
                                     "unsupported {} version {} (supported: {} to {}); enable API "
-                                    "version negotiation, or configure the client for Kafka 2.3",
+                                    "version negotiation, or configure the client for Kafka 2.8",
                                     api->name, header.version, api->lowest, api->highest);
   // A producer with acks=0 reads no response, and would keep sending records that are dropped. The
   // position of `acks` in an unknown version is unknown too, so this applies to every producer.

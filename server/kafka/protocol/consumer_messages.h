@@ -24,6 +24,7 @@
 namespace lignum::server::kafka {
 
 struct FindCoordinator {
+  static constexpr std::int16_t kFlexibleFrom = 3;
   std::string group;
   // Kafka's key_type: `group` names a consumer group (0), a transactional id (1) or a share group
   // (2).
@@ -31,6 +32,7 @@ struct FindCoordinator {
   void fields(auto& f) { f(group), f.since(1, kind); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = FindCoordinator::kFlexibleFrom;
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;
     std::optional<std::string> message;
@@ -44,6 +46,7 @@ struct FindCoordinator {
 };
 
 struct JoinGroup {
+  static constexpr std::int16_t kFlexibleFrom = 6;
   struct Protocol {
     std::string name;
     Blob data;
@@ -62,6 +65,7 @@ struct JoinGroup {
   }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = JoinGroup::kFlexibleFrom;
     struct Member {
       std::string member;
       std::optional<std::string> instance;
@@ -71,18 +75,20 @@ struct JoinGroup {
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;
     std::int32_t generation = -1;
+    std::optional<std::string> protocol_type{};
     // The chosen protocol, the member id of the consumer group's leader, and the member id of the
     // recipient.
     std::string protocol, leader, member;
     std::vector<Member> members;
     void fields(auto& f) {
-      f.since(2, throttle_ms), f(error), f(generation), f(protocol), f(leader), f(member),
-          f(members);
+      f.since(2, throttle_ms), f(error), f(generation), f.since(7, protocol_type);
+      f(protocol), f(leader), f(member), f(members);
     }
   };
 };
 
 struct SyncGroup {
+  static constexpr std::int16_t kFlexibleFrom = 4;
   // The assignment of one member.
   struct Part {
     std::string member;
@@ -93,14 +99,23 @@ struct SyncGroup {
   std::int32_t generation = -1;
   std::string member;
   std::optional<std::string> instance;
+  std::optional<std::string> protocol_type{}, protocol{};
   std::vector<Part> assignments;
-  void fields(auto& f) { f(group), f(generation), f(member), f.since(3, instance), f(assignments); }
+  void fields(auto& f) {
+    f(group), f(generation), f(member), f.since(3, instance);
+    f.since(5, protocol_type), f.since(5, protocol), f(assignments);
+  }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = SyncGroup::kFlexibleFrom;
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;
+    std::optional<std::string> protocol_type{}, protocol{};
     Blob assignment;
-    void fields(auto& f) { f.since(1, throttle_ms), f(error), f(assignment); }
+    void fields(auto& f) {
+      f.since(1, throttle_ms), f(error), f.since(5, protocol_type), f.since(5, protocol);
+      f(assignment);
+    }
   };
 };
 
@@ -119,6 +134,7 @@ struct ConsumerAssignment {
 };
 
 struct Heartbeat {
+  static constexpr std::int16_t kFlexibleFrom = 4;
   std::string group;
   std::int32_t generation = -1;
   std::string member;
@@ -126,6 +142,7 @@ struct Heartbeat {
   void fields(auto& f) { f(group), f(generation), f(member), f.since(3, instance); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = Heartbeat::kFlexibleFrom;
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;
     void fields(auto& f) { f.since(1, throttle_ms), f(error); }
@@ -133,6 +150,7 @@ struct Heartbeat {
 };
 
 struct LeaveGroup {
+  static constexpr std::int16_t kFlexibleFrom = 4;
   struct Member {
     std::string member;
     std::optional<std::string> instance{};
@@ -144,6 +162,7 @@ struct LeaveGroup {
   void fields(auto& f) { f(group), f.between(0, 2, member), f.since(3, members); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = LeaveGroup::kFlexibleFrom;
     struct Member {
       std::string member;
       std::optional<std::string> instance;
@@ -382,11 +401,13 @@ struct ListGroups {
 };
 
 struct DescribeGroups {
+  static constexpr std::int16_t kFlexibleFrom = 5;
   std::vector<std::string> groups;
   bool wants_operations = false;
   void fields(auto& f) { f(groups), f.since(3, wants_operations); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DescribeGroups::kFlexibleFrom;
     struct Member {
       std::string member;
       std::optional<std::string> instance{};
@@ -414,10 +435,12 @@ struct DescribeGroups {
 };
 
 struct DeleteGroups {
+  static constexpr std::int16_t kFlexibleFrom = 2;
   std::vector<std::string> groups;
   void fields(auto& f) { f(groups); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DeleteGroups::kFlexibleFrom;
     struct Group {
       std::string name;
       Code error = Code::kNone;

@@ -83,11 +83,13 @@ struct SaslHandshake {
 };
 
 struct SaslAuthenticate {
+  static constexpr std::int16_t kFlexibleFrom = 2;
   // Kafka's auth_bytes: one message of the SASL exchange.
   Blob token;
   void fields(auto& f) { f(token); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = SaslAuthenticate::kFlexibleFrom;
     Code error = Code::kNone;
     std::optional<std::string> message;
     Blob token;
@@ -170,11 +172,19 @@ struct TopicOf {
 };
 
 struct InitProducerId {
+  static constexpr std::int16_t kFlexibleFrom = 2;
   std::optional<std::string> transactional_id;
   std::int32_t transaction_timeout_ms = 0;
-  void fields(auto& f) { f(transactional_id), f(transaction_timeout_ms); }
+  // The producer's previous ID and epoch (KIP-360). Without a transactional ID they are ignored, as
+  // in Kafka.
+  std::int64_t producer = -1;
+  std::int16_t epoch = -1;
+  void fields(auto& f) {
+    f(transactional_id), f(transaction_timeout_ms), f.since(3, producer), f.since(3, epoch);
+  }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = InitProducerId::kFlexibleFrom;
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;
     std::int64_t producer = -1;
@@ -226,12 +236,16 @@ struct Produce {
 };
 
 struct Fetch {
+  static constexpr std::int16_t kFlexibleFrom = 12;
   struct Partition {
     std::int32_t partition = 0, leader_epoch = -1;
-    std::int64_t offset = 0, start_offset = -1;
+    std::int64_t offset = 0;
+    std::int32_t last_fetched_epoch = -1;
+    std::int64_t start_offset = -1;
     std::int32_t bytes_max = 0;
     void fields(auto& f) {
-      f(partition), f.since(9, leader_epoch), f(offset), f.since(5, start_offset), f(bytes_max);
+      f(partition), f.since(9, leader_epoch), f(offset), f.since(12, last_fetched_epoch);
+      f.since(5, start_offset), f(bytes_max);
     }
   };
   std::int32_t replica = -1, wait_ms = 0, bytes_min = 0, bytes_max = 0;
@@ -248,6 +262,7 @@ struct Fetch {
   }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = Fetch::kFlexibleFrom;
     struct Aborted {
       std::int64_t producer = 0, first_offset = 0;
       void fields(auto& f) { f(producer), f(first_offset); }
@@ -276,6 +291,7 @@ struct Fetch {
 };
 
 struct ListOffsets {
+  static constexpr std::int16_t kFlexibleFrom = 6;
   static constexpr std::int64_t kLatest = -1;
   static constexpr std::int64_t kEarliest = -2;
 
@@ -291,6 +307,7 @@ struct ListOffsets {
   void fields(auto& f) { f(replica), f.since(2, isolation), f(topics); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = ListOffsets::kFlexibleFrom;
     struct Partition {
       std::int32_t partition = 0;
       Code error = Code::kNone;

@@ -79,6 +79,7 @@ struct DeleteTopics {
 };
 
 struct CreatePartitions {
+  static constexpr std::int16_t kFlexibleFrom = 2;
   struct Placement {
     std::vector<std::int32_t> nodes;
     void fields(auto& f) { f(nodes); }
@@ -96,6 +97,7 @@ struct CreatePartitions {
   void fields(auto& f) { f(topics), f(timeout_ms), f(validate_only); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = CreatePartitions::kFlexibleFrom;
     struct Topic {
       std::string name;
       Code error = Code::kNone;
@@ -160,6 +162,7 @@ struct ListPartitionReassignments {
 };
 
 struct DeleteRecords {
+  static constexpr std::int16_t kFlexibleFrom = 2;
   struct Partition {
     std::int32_t partition = 0;
     // The first offset to keep. -1 deletes all records.
@@ -171,6 +174,7 @@ struct DeleteRecords {
   void fields(auto& f) { f(topics), f(timeout_ms); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DeleteRecords::kFlexibleFrom;
     struct Partition {
       std::int32_t partition = 0;
       // The first retained offset after the deletion (Kafka's low watermark).
@@ -185,6 +189,7 @@ struct DeleteRecords {
 };
 
 struct DescribeConfigs {
+  static constexpr std::int16_t kFlexibleFrom = 4;
   struct Resource {
     std::int8_t type = 0;
     std::string name;
@@ -199,6 +204,7 @@ struct DescribeConfigs {
   }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DescribeConfigs::kFlexibleFrom;
     // The values of `source`: the setting was set on the topic, or has its default value.
     static constexpr std::int8_t kOfTopic = 1;
     static constexpr std::int8_t kDefault = 5;
@@ -255,6 +261,7 @@ struct AlterConfigsResponse {
 
 // Replaces all settings of each resource. Settings that are not named get their defaults.
 struct AlterConfigs {
+  static constexpr std::int16_t kFlexibleFrom = 2;
   struct Resource {
     std::int8_t type = 0;
     std::string name;
@@ -265,11 +272,14 @@ struct AlterConfigs {
   bool validate_only = false;
   void fields(auto& f) { f(resources), f(validate_only); }
 
-  using Response = AlterConfigsResponse;
+  struct Response : AlterConfigsResponse {
+    static constexpr std::int16_t kFlexibleFrom = AlterConfigs::kFlexibleFrom;
+  };
 };
 
 // Changes only the named settings of each resource.
 struct IncrementalAlterConfigs {
+  static constexpr std::int16_t kFlexibleFrom = 1;
   // The values of Change::operation. kDelete restores the default. kAppend and kSubtract add and
   // remove items of a setting that is a list.
   static constexpr std::int8_t kSet = 0;
@@ -293,15 +303,19 @@ struct IncrementalAlterConfigs {
   bool validate_only = false;
   void fields(auto& f) { f(resources), f(validate_only); }
 
-  using Response = AlterConfigsResponse;
+  struct Response : AlterConfigsResponse {
+    static constexpr std::int16_t kFlexibleFrom = IncrementalAlterConfigs::kFlexibleFrom;
+  };
 };
 
 struct DescribeLogDirs {
+  static constexpr std::int16_t kFlexibleFrom = 2;
   // The partitions to describe; nullopt selects all partitions of all topics.
   std::optional<std::vector<TopicOf<std::int32_t>>> topics;
   void fields(auto& f) { f(topics); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DescribeLogDirs::kFlexibleFrom;
     struct Partition {
       std::int32_t partition = 0;
       std::int64_t bytes = 0;

@@ -116,7 +116,9 @@ TEST(KafkaCodec, Produce) {
             .message = "ErrorMessage"}),
        .throttle_ms = throttle()});
   expect_recorded<InitProducerId>({.transactional_id = "TransactionalID",
-                                   .transaction_timeout_ms = i32("TransactionTimeoutMillis")},
+                                   .transaction_timeout_ms = i32("TransactionTimeoutMillis"),
+                                   .producer = i64("ProducerID"),
+                                   .epoch = i16("ProducerEpoch")},
                                   {.throttle_ms = throttle(),
                                    .error = error_code(),
                                    .producer = i64("ProducerID"),
@@ -135,6 +137,7 @@ TEST(KafkaCodec, Fetch) {
        .topics = topic_with<Fetch::Partition>({.partition = i32("Partition"),
                                                .leader_epoch = i32("CurrentLeaderEpoch"),
                                                .offset = i64("FetchOffset"),
+                                               .last_fetched_epoch = i32("LastFetchedEpoch"),
                                                .start_offset = i64("LogStartOffset"),
                                                .bytes_max = i32("PartitionMaxBytes")}),
        .forgotten = topic_with(i32("Partitions")),
@@ -237,6 +240,7 @@ TEST(KafkaCodec, FindCoordinatorJoinGroupAndSyncGroup) {
       {.throttle_ms = throttle(),
        .error = error_code(),
        .generation = i32("Generation"),
+       .protocol_type = "ProtocolType",
        .protocol = "Protocol",
        .leader = "LeaderID",
        .member = "MemberID",
@@ -247,8 +251,14 @@ TEST(KafkaCodec, FindCoordinatorJoinGroupAndSyncGroup) {
        .generation = i32("Generation"),
        .member = "MemberID",
        .instance = "InstanceID",
+       .protocol_type = "ProtocolType",
+       .protocol = "Protocol",
        .assignments = {{.member = "MemberID", .assignment = {"MemberAssignment"}}}},
-      {.throttle_ms = throttle(), .error = error_code(), .assignment = {"MemberAssignment"}});
+      {.throttle_ms = throttle(),
+       .error = error_code(),
+       .protocol_type = "ProtocolType",
+       .protocol = "Protocol",
+       .assignment = {"MemberAssignment"}});
 }
 
 TEST(KafkaCodec, HeartbeatAndLeaveGroup) {
@@ -439,13 +449,13 @@ TEST(KafkaCodec, ConfigRequests) {
                                                 .name = "ResourceName",
                                                 .settings = {{.name = "Name", .value = "Value"}}}},
                                  .validate_only = true},
-                                altered);
+                                {altered});
   expect_recorded<IncrementalAlterConfigs>(
       {.resources = {{.type = type,
                       .name = "ResourceName",
                       .changes = {{.name = "Name", .operation = i8("Op"), .value = "Value"}}}},
        .validate_only = true},
-      altered);
+      {altered});
 }
 
 TEST(KafkaCodec, DescribeLogDirs) {

@@ -38,7 +38,7 @@ TEST_F(KafkaNode, UnknownRequestKeepsConnectionOpen) {
   const std::string refusal = encoded(std::int32_t{7}, 0) + encoded(Code::kUnsupportedVersion, 0);
   client->write(framed({.key = 999, .correlation = 7, .client = {}}, "anything"));
   EXPECT_EQ(client->next_frame(), refusal);
-  client->write(framed({.key = kFetchKey, .version = 12, .correlation = 7, .client = {}}, ""));
+  client->write(framed({.key = kFetchKey, .version = 99, .correlation = 7, .client = {}}, ""));
   EXPECT_EQ(client->next_frame(), refusal);
   EXPECT_EQ(client->call(ApiVersions()).error, Code::kNone);
 }

@@ -31,16 +31,16 @@ struct Kind {
 
 // All request types. A test compares this list with apis().
 using Kinds =
-    std::tuple<Kind<Produce, 0, 9>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>,
+    std::tuple<Kind<Produce, 0, 9>, Kind<Fetch, 1, 12>, Kind<ListOffsets, 2, 6>,
                Kind<Metadata, 3, 12>, Kind<OffsetCommit, 8, 9>, Kind<OffsetFetch, 9, 9, 7>,
-               Kind<FindCoordinator, 10, 2>, Kind<JoinGroup, 11, 5>, Kind<Heartbeat, 12, 3>,
-               Kind<LeaveGroup, 13, 3>, Kind<SyncGroup, 14, 3>, Kind<DescribeGroups, 15, 4>,
+               Kind<FindCoordinator, 10, 3>, Kind<JoinGroup, 11, 7>, Kind<Heartbeat, 12, 4>,
+               Kind<LeaveGroup, 13, 4>, Kind<SyncGroup, 14, 5>, Kind<DescribeGroups, 15, 5>,
                Kind<ListGroups, 16, 5>, Kind<SaslHandshake, 17, 1>, Kind<ApiVersions, 18, 3>,
-               Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>, Kind<DeleteRecords, 21, 1>,
-               Kind<InitProducerId, 22, 1>, Kind<DescribeConfigs, 32, 3>, Kind<AlterConfigs, 33, 1>,
-               Kind<DescribeLogDirs, 35, 1>, Kind<SaslAuthenticate, 36, 1>,
-               Kind<CreatePartitions, 37, 1>, Kind<DeleteGroups, 42, 1>,
-               Kind<IncrementalAlterConfigs, 44, 0>, Kind<AlterPartitionReassignments, 45, 0>,
+               Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>, Kind<DeleteRecords, 21, 2>,
+               Kind<InitProducerId, 22, 5>, Kind<DescribeConfigs, 32, 4>, Kind<AlterConfigs, 33, 2>,
+               Kind<DescribeLogDirs, 35, 2>, Kind<SaslAuthenticate, 36, 2>,
+               Kind<CreatePartitions, 37, 3>, Kind<DeleteGroups, 42, 2>,
+               Kind<IncrementalAlterConfigs, 44, 1>, Kind<AlterPartitionReassignments, 45, 0>,
                Kind<ListPartitionReassignments, 46, 0>, Kind<OffsetDelete, 47, 0>,
                Kind<ConsumerGroupHeartbeat, 68, 1>, Kind<ConsumerGroupDescribe, 69, 1>>;
 

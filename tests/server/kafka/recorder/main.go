@@ -17,10 +17,10 @@ import (
 
 // Key, lowest and highest version, as in server/kafka/apis.cc.
 var apis = [][3]int16{
-	{0, 0, 9}, {1, 4, 11}, {2, 1, 5}, {3, 0, 12}, {8, 1, 9}, {9, 1, 9}, {10, 0, 2}, {11, 0, 5},
-	{12, 0, 3}, {13, 0, 3}, {14, 0, 3}, {15, 0, 4}, {16, 0, 5}, {17, 0, 1}, {18, 0, 3}, {19, 0, 4},
-	{20, 0, 3}, {21, 0, 1}, {22, 0, 1}, {32, 0, 3}, {33, 0, 1}, {35, 0, 1}, {36, 0, 1}, {37, 0, 1},
-	{42, 0, 1}, {44, 0, 0}, {45, 0, 0}, {46, 0, 0}, {47, 0, 0}, {68, 1, 1}, {69, 0, 1},
+	{0, 0, 9}, {1, 4, 12}, {2, 1, 6}, {3, 0, 12}, {8, 1, 9}, {9, 1, 9}, {10, 0, 3}, {11, 0, 7},
+	{12, 0, 4}, {13, 0, 4}, {14, 0, 5}, {15, 0, 5}, {16, 0, 5}, {17, 0, 1}, {18, 0, 3}, {19, 0, 4},
+	{20, 0, 3}, {21, 0, 2}, {22, 0, 5}, {32, 0, 4}, {33, 0, 2}, {35, 0, 2}, {36, 0, 2}, {37, 0, 3},
+	{42, 0, 2}, {44, 0, 1}, {45, 0, 0}, {46, 0, 0}, {47, 0, 0}, {68, 1, 1}, {69, 0, 1},
 }
 
 // These keep their defaults: tagged fields, and flags that must differ from their neighbours.
@@ -28,13 +28,26 @@ var untouched = map[string]bool{
 	"Version": true, "UnknownTags": true, "SupportedFeatures": true, "FinalizedFeatures": true,
 	"FinalizedFeaturesEpoch": true, "ZkMigrationReady": true, "AllowAutoTopicCreation": true,
 	"IncludeTopicAuthorizedOperations": true, "IncludeDocumentation": true, "IsSensitive": true,
+	"ReplicaState": true, "ReplicaDirectoryID": true, "ConfigErrorCode": true,
 }
 
-// Tagged fields of ProduceResponse that Kafka has only from version 10 on. kmsg writes them in
-// version 9 too.
-func clearLeaderHints(response *kmsg.ProduceResponse) {
-	response.Brokers = nil
-	response.Topics[0].Partitions[0].CurrentLeader = kmsg.NewProduceResponseTopicPartitionCurrentLeader()
+// Resets the tagged fields that `untouched` cannot: those in an array, whose elements fill creates
+// without their defaults, and those whose name other messages use for an ordinary field.
+func clearTags(each message) {
+	switch typed := each.(type) {
+	case *kmsg.ProduceResponse:
+		typed.Brokers = nil
+		typed.Topics[0].Partitions[0].CurrentLeader.Default()
+	case *kmsg.FetchRequest:
+		typed.ClusterID = nil
+		typed.Topics[0].Partitions[0].HighWatermark = kmsg.NewFetchRequestTopicPartition().HighWatermark
+	case *kmsg.FetchResponse:
+		typed.Brokers = nil
+		partition := &typed.Topics[0].Partitions[0]
+		partition.DivergingEpoch.Default()
+		partition.CurrentLeader.Default()
+		partition.SnapshotID.Default()
+	}
 }
 
 func fill(value reflect.Value, name string) {
@@ -77,9 +90,7 @@ type message interface {
 
 func record(each message, kind string, version int16) {
 	fill(reflect.ValueOf(each).Elem(), "")
-	if response, ok := each.(*kmsg.ProduceResponse); ok {
-		clearLeaderHints(response)
-	}
+	clearTags(each)
 	each.SetVersion(version)
 	// Lignum's codec counts the tagged fields of the header as part of the message, except in
 	// ApiVersions.
