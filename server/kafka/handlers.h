@@ -29,6 +29,7 @@ void serve(Job<SaslAuthenticate>& job);
 
 // metadata.cc
 void serve(Job<Metadata>& job);
+void serve(Job<DescribeCluster>& job);
 void serve(Job<FindCoordinator>& job);
 // Creates a stream and logs the change. Calls `then` once its shards accept records; otherwise a
 // producer with acks=0 would lose its first records.
@@ -55,6 +56,9 @@ void serve(Job<DeleteRecords>& job);
 void serve(Job<DescribeConfigs>& job);
 void serve(Job<AlterConfigs>& job);
 void serve(Job<IncrementalAlterConfigs>& job);
+void serve(Job<DescribeAcls>& job);
+void serve(Job<CreateAcls>& job);
+void serve(Job<DeleteAcls>& job);
 
 // log_dirs.cc
 void serve(Job<DescribeLogDirs>& job);

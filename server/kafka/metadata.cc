@@ -1,4 +1,5 @@
-// The Metadata and FindCoordinator APIs: brokers, topics, partition leaders and coordinators.
+// The Metadata, DescribeCluster and FindCoordinator APIs: brokers, topics, partition leaders and
+// coordinators.
 
 #include <algorithm>
 #include <cstddef>
@@ -59,6 +60,27 @@ std::optional<BrokerInfo> broker_info(const Exchange& exchange, NodeId node) {
   return BrokerInfo{.node = broker_id(node),
                     .host = everywhere ? exchange.link().reached_at : address->host,
                     .port = address->port};
+}
+
+// Returns the brokers by ID. A client without a login learns only of this node, and not its rack.
+std::map<std::int32_t, BrokerInfo> known_brokers(const Exchange& exchange, bool logged_in) {
+  std::map<std::int32_t, BrokerInfo> brokers;
+  if (const auto self = broker_info(exchange, NodeId(exchange.broker().node.info.node_id))) {
+    brokers[self->node] = *self;
+  }
+  if (!logged_in) return brokers;
+  for (const net::NodeRoute& node : exchange.table().nodes()) {
+    auto info = broker_info(exchange, node.replica.node);
+    if (!info) continue;
+    if (!node.zone.empty()) info->rack = node.zone;
+    brokers[info->node] = *info;
+  }
+  return brokers;
+}
+
+bool is_down(const Exchange& exchange, const BrokerInfo& info) {
+  const auto id = static_cast<std::uint32_t>(info.node);
+  return id != exchange.broker().node.info.node_id && !exchange.broker().is_alive(NodeId(id));
 }
 
 // Looks up the leader of a group that has no replica here, unless that was done recently.
@@ -152,11 +174,9 @@ class Description {
   }
 
   void describe_topics() {
-    for (const net::NodeRoute& node : job_.table().nodes()) {
-      // Clients that query every broker would wait for a dead one.
-      if (logged_in_ && job_.broker().is_alive(node.replica.node)) add_broker(node.replica.node);
-    }
-    add_broker(self_);
+    brokers_ = known_brokers(job_, logged_in_.has_value());
+    // Clients that query every broker would wait for a dead one.
+    std::erase_if(brokers_, [this](const auto& each) { return is_down(job_, each.second); });
     for (auto& [group, partition] : groups_) partition = partition_in(group);
     job_.for_each_index(job_.response.topics.size(), [this](std::size_t i) {
       TopicInfo& topic = job_.response.topics[i];
@@ -241,16 +261,6 @@ class Description {
         link.warn("topic '" + topic.name + "' was not created: " + made.error().message());
       }
     });
-  }
-
-  void add_broker(NodeId node) {
-    auto info = broker_info(job_, node);
-    if (!info) return;
-    const auto nodes = job_.table().nodes();
-    const auto route = std::ranges::find_if(
-        nodes, [node](const net::NodeRoute& each) { return each.replica.node == node; });
-    if (logged_in_ && route != nodes.end() && !route->zone.empty()) info->rack = route->zone;
-    brokers_.emplace(info->node, *info);
   }
 
   // What all partitions in this group have in common.
@@ -348,6 +358,28 @@ void serve(Job<Metadata>& job) {
       });
     });
   });
+}
+
+// Reveals as much as Metadata does, and like it never fails for lack of a login or during an
+// election. Health checks use this request, and Java does not retry it.
+void serve(Job<DescribeCluster>& job) {
+  DescribeCluster::Response& response = job.response;
+  if (job.request.endpoint_type != DescribeCluster::kBrokers) {
+    response.error = job.request.endpoint_type == DescribeCluster::kControllers
+                         ? Code::kMismatchedEndpointType
+                         : Code::kUnsupportedEndpointType;
+    response.message = "Lignum's nodes are brokers; use bootstrap.servers";
+    return;
+  }
+  const bool logged_in = job.check({.permission = Permission::kLogin}).has_value();
+  for (const auto& [id, info] : known_brokers(job, logged_in)) {
+    const bool fenced = is_down(job, info);
+    if (fenced && !job.request.wants_fenced) continue;
+    response.brokers.push_back(
+        {.node = id, .host = info.host, .port = info.port, .rack = info.rack, .fenced = fenced});
+  }
+  response.cluster = job.broker().cluster_id;
+  response.controller = broker_id(NodeId(job.broker().node.info.node_id));
 }
 
 void serve(Job<FindCoordinator>& job) {

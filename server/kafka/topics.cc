@@ -244,6 +244,15 @@ void trim_before(Exchange& exchange, ShardKey shard, std::uint64_t offset,
   });
 }
 
+// Tools such as MirrorMaker 2 continue without ACLs after this error, which a Kafka broker without
+// an authorizer sends. They fail if the request is not advertised.
+KafkaError acl_refusal(const Exchange& exchange) {
+  const auto allowed = exchange.check({.permission = Permission::kLogin});
+  if (!allowed) return allowed.error();
+  return {.code = Code::kSecurityDisabled,
+          .message = "Lignum has no Kafka ACLs; manage permissions with 'logctl users'"};
+}
+
 }  // namespace
 
 void serve(Job<CreateTopics>& job) {
@@ -386,5 +395,19 @@ void serve(Job<DescribeConfigs>& job) {
 void serve(Job<AlterConfigs>& job) { alter_all(job); }
 
 void serve(Job<IncrementalAlterConfigs>& job) { alter_all(job); }
+
+void serve(Job<DescribeAcls>& job) { set_error(job.response, acl_refusal(job)); }
+
+void serve(Job<CreateAcls>& job) {
+  const KafkaError why = acl_refusal(job);
+  job.response.outcomes.assign(job.request.acls.size(),
+                               {.error = why.code, .message = why.message});
+}
+
+void serve(Job<DeleteAcls>& job) {
+  const KafkaError why = acl_refusal(job);
+  job.response.outcomes.assign(job.request.filters.size(),
+                               {.error = why.code, .message = why.message});
+}
 
 }  // namespace lignum::server::kafka

@@ -39,8 +39,8 @@ WITHOUT_CASE = {
             "query", "query_range", "labels", "label/*/values", "series", "index/stats", "index/volume",
             "index/volume_range", "detected_labels", "detected_fields", "detected_field/*/values")),
         "POST /v1/alerts/-/backtest", "POST /v1/sso/*/start", "POST /v1/sso/*/device",
-        1, 2, 9, 10, 15, 16, 17, 18, 32, 35, 36, 46, 69],
-    "is always refused": [45],
+        1, 2, 9, 10, 15, 16, 17, 18, 32, 35, 36, 46, 60, 69],
+    "is always refused": [29, 30, 31, 45],
     "belongs to producing or consuming, which is not audited": [
         "append", "init_producer", "POST /v1/producers", 0, 22, 11, 12, 13, 14, 68],
     "is recorded best effort, and group_reader_test.py counts its events": [

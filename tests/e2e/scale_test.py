@@ -49,6 +49,7 @@ DESCRIBED = 400_000 // 37 + 1
 # Kafka's error codes.
 OK, UNKNOWN_TOPIC, UNKNOWN_MEMBER, TOPIC_DENIED, TOPIC_EXISTS, INVALID_PARTITIONS = 0, 3, 25, 29, 36, 37
 POLICY_VIOLATION, UNKNOWN_GROUP, NO_REASSIGNMENT, SUBSCRIBED, INVALID_REGEX = 44, 69, 85, 86, 128
+SECURITY_DISABLED = 54
 # A busy machine can miss a deadline inside the node, or fill a queue. These codes never count as an
 # outcome: the test repeats the request, as a client would.
 RETRIABLE_CODES = {6, 7, 15, 19}
@@ -59,7 +60,8 @@ RETRIABLE_CODES = {6, 7, 15, 19}
 RESPONSES = {
     0: "[s[4E88]]", 1: "4[s[4E88[88]b]]", 2: "[s[4E88]]", 3: "4[4s4s]s4[Es1[28[4][4]]]", 8: "[s[4E]]",
     9: "[s[48sE]]E", 10: "E", 11: "E", 12: "E", 13: "4E[ssE]", 14: "E", 15: "[Essss[sssbb]]", 16: "5E",
-    19: "[sE]", 20: "[sE]", 21: "4[s[48E]]", 22: "4E", 32: "4[Es1s[ss3[ss1]]]", 33: "4[Es1s]",
+    19: "[sE]", 20: "[sE]", 21: "4[s[48E]]", 22: "4E", 30: "4[Es]", 31: "4[Es4]",
+    32: "4[Es1s[ss3[ss1]]]", 33: "4[Es1s]",
     35: "4[Es[s[4881]]]", 37: "4[sEs]", 42: "4[sE]", 44: "4[Es1s]", 45: "5ES{S{4ES1}1}", 46: "5E",
     47: "E4[s[4E]]", 68: "5E", 69: "5{ESSS8S{SSS4SS{S}S{88S{4}1}1{88S{4}1}2}5}"}
 
@@ -67,7 +69,7 @@ RESPONSES = {
 WITHOUT_CASE = {
     "has a small input, and does not depend on what the node stores": [
         "hello", "ping", "cancel", "set_log_level", "finalize", "audit", "section.offer_us", "users.log_out",
-        "alerts.TEST_RECEIVER", 17, 18, 36, "GET /", "GET /ui/*/*", "GET /livez", "GET /readyz", "GET /es/**",
+        "alerts.TEST_RECEIVER", 17, 18, 29, 36, 60, "GET /", "GET /ui/*/*", "GET /livez", "GET /readyz", "GET /es/**",
         "GET /v1/whoami", "POST /v1/logout", "GET /loki/api/v1/status/buildinfo", "GET /loki/api/v1/patterns",
         "GET /v1/sso", *(f"POST /v1/sso/*/{step}" for step in ("start", "code", "device", "token"))],
     "needs a second node": ["join", "remove_node", "drain_node", "PUT /v1/nodes/*/drain", "DELETE /v1/nodes/*/drain"],
@@ -319,6 +321,8 @@ class Scale(audit_test.Case):
         self.kafka(32, 1, array(b"\2" + text(name) + pack("i", -1) for name in NAMES) + b"\1",
                    {OK: DESCRIBED, POLICY_VIOLATION: len(NAMES) - DESCRIBED})
         self.kafka(32, 1, array([b"\2" + text("s-wide") + array([text("retention.ms")] * ELEMENTS)]) + b"\1", {OK: 1})
+        for api in 30, 31:
+            self.kafka(api, 0, array([bytes(9)] * ELEMENTS), {SECURITY_DISABLED: ELEMENTS})
         self.kafka(35, 1, pack("i", -1), {OK: 1})
         self.kafka(45, 0, b"\0" + pack("i", 1000) + compact_array(
             compact_text(name) + compact_array([pack("i", 0) + b"\0\0"]) + b"\0" for name in NAMES) + b"\0",

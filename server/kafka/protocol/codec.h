@@ -78,6 +78,7 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kPolicyViolation = 44,
   kOutOfOrderSequenceNumber = 45,
   kInvalidProducerEpoch = 47,
+  kSecurityDisabled = 54,
   kKafkaStorageError = 56,
   kSaslAuthenticationFailed = 58,
   kUnknownProducerId = 59,
@@ -94,6 +95,8 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kUnreleasedInstanceId = 111,
   kUnsupportedAssignor = 112,
   kStaleMemberEpoch = 113,
+  kMismatchedEndpointType = 114,
+  kUnsupportedEndpointType = 115,
   kInvalidRegularExpression = 128,
 };
 

@@ -162,6 +162,42 @@ struct Metadata {
   };
 };
 
+struct DescribeCluster {
+  static constexpr std::int16_t kFlexibleFrom = 0;
+  // The values of `endpoint_type` (KIP-919).
+  static constexpr std::int8_t kBrokers = 1, kControllers = 2;
+
+  bool wants_operations = false;
+  std::int8_t endpoint_type = kBrokers;
+  // Also list the brokers that are down (KIP-1073).
+  bool wants_fenced = false;
+  void fields(auto& f) { f(wants_operations), f.since(1, endpoint_type), f.since(2, wants_fenced); }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = 0;
+    struct Broker {
+      std::int32_t node = 0;
+      std::string host;
+      std::int32_t port = 0;
+      std::optional<std::string> rack{};
+      bool fenced = false;
+      void fields(auto& f) { f(node), f(host), f(port), f(rack), f.since(2, fenced); }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::optional<std::string> message;
+    std::int8_t endpoint_type = kBrokers;
+    std::string cluster;
+    std::int32_t controller = -1;
+    std::vector<Broker> brokers;
+    std::int32_t operations = kNoOperations;
+    void fields(auto& f) {
+      f(throttle_ms), f(error), f(message), f.since(1, endpoint_type), f(cluster), f(controller);
+      f(brokers), f(operations);
+    }
+  };
+};
+
 // A topic with one element for each partition that a message concerns. The element is a struct, or
 // just the partition number.
 template <class Partition>

@@ -336,4 +336,70 @@ struct DescribeLogDirs {
   };
 };
 
+// An ACL, or a filter for ACLs, in which null matches everything. Lignum refuses the three requests
+// below, so the lists of ACLs in their responses are always empty, and their elements are not
+// modeled.
+struct Acl {
+  std::int8_t resource_type = 0;
+  std::optional<std::string> resource{};
+  std::int8_t pattern_type = 0;
+  std::optional<std::string> principal{}, host{};
+  std::int8_t operation = 0, permission = 0;
+  void fields(auto& f) {
+    f(resource_type), f(resource), f.since(1, pattern_type), f(principal), f(host);
+    f(operation), f(permission);
+  }
+};
+using NoAcls = std::vector<std::int8_t>;
+
+struct DescribeAcls : Acl {
+  static constexpr std::int16_t kFlexibleFrom = 2;
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DescribeAcls::kFlexibleFrom;
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::optional<std::string> message;
+    NoAcls acls{};
+    void fields(auto& f) { f(throttle_ms), f(error), f(message), f(acls); }
+  };
+};
+
+struct CreateAcls {
+  static constexpr std::int16_t kFlexibleFrom = 2;
+  std::vector<Acl> acls;
+  void fields(auto& f) { f(acls); }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = CreateAcls::kFlexibleFrom;
+    struct Outcome {
+      Code error = Code::kNone;
+      std::optional<std::string> message;
+      void fields(auto& f) { f(error), f(message); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Outcome> outcomes;
+    void fields(auto& f) { f(throttle_ms), f(outcomes); }
+  };
+};
+
+struct DeleteAcls {
+  static constexpr std::int16_t kFlexibleFrom = 2;
+  std::vector<Acl> filters;
+  void fields(auto& f) { f(filters); }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DeleteAcls::kFlexibleFrom;
+    struct Outcome {
+      Code error = Code::kNone;
+      std::optional<std::string> message;
+      NoAcls deleted{};
+      void fields(auto& f) { f(error), f(message), f(deleted); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Outcome> outcomes;
+    void fields(auto& f) { f(throttle_ms), f(outcomes); }
+  };
+};
+
 }  // namespace lignum::server::kafka

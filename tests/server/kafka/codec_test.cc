@@ -458,6 +458,41 @@ TEST(KafkaCodec, ConfigRequests) {
       {altered});
 }
 
+TEST(KafkaCodec, DescribeCluster) {
+  expect_recorded<DescribeCluster>(
+      {.wants_operations = true, .endpoint_type = i8("EndpointType"), .wants_fenced = true},
+      {.throttle_ms = throttle(),
+       .error = error_code(),
+       .message = "ErrorMessage",
+       .endpoint_type = i8("EndpointType"),
+       .cluster = "ClusterID",
+       .controller = i32("ControllerID"),
+       .brokers = {{.node = i32("NodeID"),
+                    .host = "Host",
+                    .port = i32("Port"),
+                    .rack = "Rack",
+                    .fenced = true}},
+       .operations = i32("ClusterAuthorizedOperations")});
+}
+
+TEST(KafkaCodec, AclRequests) {
+  const Acl acl{.resource_type = i8("ResourceType"),
+                .resource = "ResourceName",
+                .pattern_type = i8("ResourcePatternType"),
+                .principal = "Principal",
+                .host = "Host",
+                .operation = i8("Operation"),
+                .permission = i8("PermissionType")};
+  expect_recorded<DescribeAcls>(
+      {acl}, {.throttle_ms = throttle(), .error = error_code(), .message = "ErrorMessage"});
+  expect_recorded<CreateAcls>({.acls = {acl}},
+                              {.throttle_ms = throttle(),
+                               .outcomes = {{.error = error_code(), .message = "ErrorMessage"}}});
+  expect_recorded<DeleteAcls>({.filters = {acl}},
+                              {.throttle_ms = throttle(),
+                               .outcomes = {{.error = error_code(), .message = "ErrorMessage"}}});
+}
+
 TEST(KafkaCodec, DescribeLogDirs) {
   expect_recorded<DescribeLogDirs>(
       {.topics = topic_with(i32("Partitions"))},

@@ -289,5 +289,23 @@ TEST_F(KafkaConsumers, TransactionsAreRefused) {
   EXPECT_EQ(client->call(InitProducerId{.transactional_id = "t"}).error, Code::kInvalidRequest);
 }
 
+TEST_F(KafkaNode, DescribeClusterAgreesWithMetadata) {
+  const auto metadata = client->call(Metadata());
+  const auto described = client->call(DescribeCluster{.wants_operations = true});
+  EXPECT_EQ(described.cluster, metadata.cluster);
+  EXPECT_EQ(described.controller, metadata.controller);
+  ASSERT_EQ(described.brokers.size(), 1U);
+  EXPECT_EQ(described.brokers[0].port, app->port());
+  EXPECT_EQ(client->call(DescribeCluster{.endpoint_type = DescribeCluster::kControllers}).error,
+            Code::kMismatchedEndpointType);
+}
+
+TEST_F(KafkaNode, AclRequestsFailAsWithoutAnAuthorizer) {
+  EXPECT_EQ(client->call(DescribeAcls()).error, Code::kSecurityDisabled);
+  const std::vector<Acl> two(2);
+  EXPECT_EQ(client->call(CreateAcls{.acls = two}).outcomes.at(1).error, Code::kSecurityDisabled);
+  EXPECT_EQ(client->call(DeleteAcls{.filters = two}).outcomes.at(1).error, Code::kSecurityDisabled);
+}
+
 }  // namespace
 }  // namespace lignum::server::kafka

@@ -650,6 +650,10 @@ class KafkaPermissions : public KafkaSessions {
     ask(creation_of("app2", 1), topic);
     ask(DeleteRecords{.topics = in_topic<DeleteRecords::Partition>({{.offset = 0}})}, partition);
     ask(InitProducerId(), whole);
+    const auto outcome = [](const auto& reply) { return reply.outcomes.at(0).error; };
+    ask(DescribeAcls(), whole);
+    ask(CreateAcls{.acls = {Acl()}}, outcome);
+    ask(DeleteAcls{.filters = {Acl()}}, outcome);
     ask(DescribeConfigs{.resources = {{.type = kTopicResource, .name = kTopic, .settings = {}}}},
         resource);
     ask(AlterConfigs{.resources = {{.type = kTopicResource, .name = kTopic, .settings = {}}}},
@@ -678,6 +682,7 @@ class KafkaPermissions : public KafkaSessions {
     std::string names;
     for (const Api& api : apis()) {
       const bool needs_no_login = api.key == header_of<SaslHandshake>().key ||
+                                  api.key == header_of<DescribeCluster>().key ||
                                   api.key == kApiVersionsKey || api.key == kSaslAuthenticateKey;
       if (needs_no_login) continue;
       const Code code = errors.at(api.key);
@@ -699,10 +704,22 @@ TEST_F(KafkaPermissions, EveryRequestRejectsUnauthenticatedClient) {
   EXPECT_TRUE(unauthenticated->ended());
 }
 
+// The simulated broker has ID 0, so the cluster's only member counts as another node.
+TEST_F(KafkaPermissions, DescribeClusterListsOtherNodesOnlyAfterLoginAndIfAlive) {
+  EXPECT_EQ(connect()->call(DescribeCluster()).brokers.size(), 1U);
+  const auto eve = log_in("eve", {{"read", "web*"}});
+  EXPECT_EQ(eve->call(DescribeCluster()).brokers.size(), 2U);
+  broker->broker.is_alive = [](NodeId /*node*/) { return false; };
+  EXPECT_EQ(eve->call(DescribeCluster()).brokers.size(), 1U);
+  EXPECT_TRUE(eve->call(DescribeCluster{.wants_fenced = true}).brokers.at(1).fenced);
+}
+
 TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
   const auto eve =
       log_in("eve", {{"read", "web*"}, {"write", "web*"}, {"manage", "web*"}, {"group", "web*"}});
-  EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs ListPartitionReassignments");
+  EXPECT_EQ(allowed(*eve),
+            "ListGroups InitProducerId DescribeAcls CreateAcls DeleteAcls DescribeLogDirs "
+            "ListPartitionReassignments");
   EXPECT_TRUE(eve->call(ListGroups()).groups.empty());
   EXPECT_TRUE(eve->call(Metadata()).topics.empty());
   EXPECT_EQ(eve->call(metadata_of({"missing"})).topics.at(0).error,
@@ -713,19 +730,20 @@ TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
 
 TEST_F(KafkaPermissions, EachPermissionAllowsItsRequests) {
   EXPECT_EQ(allowed(*log_in("w", {{"write", "app*"}})),
-            "Produce Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs "
-            "ListPartitionReassignments");
+            "Produce Metadata ListGroups InitProducerId DescribeAcls CreateAcls DeleteAcls "
+            "DescribeConfigs DescribeLogDirs ListPartitionReassignments");
   EXPECT_EQ(allowed(*log_in("r", {{"read", "app*"}})),
-            "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs "
-            "ListPartitionReassignments");
+            "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeAcls CreateAcls "
+            "DeleteAcls DescribeConfigs DescribeLogDirs ListPartitionReassignments");
   EXPECT_EQ(allowed(*log_in("g", {{"group", kGroup}})),
             "FindCoordinator JoinGroup Heartbeat LeaveGroup SyncGroup DescribeGroups ListGroups "
-            "InitProducerId DescribeLogDirs DeleteGroups ListPartitionReassignments OffsetDelete "
-            "ConsumerGroupHeartbeat ConsumerGroupDescribe");
-  EXPECT_EQ(allowed(*log_in("m", {{"manage", "app*"}})),
-            "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
-            "DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions IncrementalAlterConfigs "
-            "AlterPartitionReassignments ListPartitionReassignments");
+            "InitProducerId DescribeAcls CreateAcls DeleteAcls DescribeLogDirs DeleteGroups "
+            "ListPartitionReassignments OffsetDelete ConsumerGroupHeartbeat ConsumerGroupDescribe");
+  EXPECT_EQ(
+      allowed(*log_in("m", {{"manage", "app*"}})),
+      "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId DescribeAcls "
+      "CreateAcls DeleteAcls DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions "
+      "IncrementalAlterConfigs AlterPartitionReassignments ListPartitionReassignments");
 }
 
 TEST_F(KafkaPermissions, OffsetDeleteRequiresTopicReadPermission) {

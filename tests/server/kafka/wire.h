@@ -30,19 +30,19 @@ struct Kind {
 };
 
 // All request types. A test compares this list with apis().
-using Kinds =
-    std::tuple<Kind<Produce, 0, 9>, Kind<Fetch, 1, 12>, Kind<ListOffsets, 2, 6>,
-               Kind<Metadata, 3, 12>, Kind<OffsetCommit, 8, 9>, Kind<OffsetFetch, 9, 9, 7>,
-               Kind<FindCoordinator, 10, 3>, Kind<JoinGroup, 11, 7>, Kind<Heartbeat, 12, 4>,
-               Kind<LeaveGroup, 13, 4>, Kind<SyncGroup, 14, 5>, Kind<DescribeGroups, 15, 5>,
-               Kind<ListGroups, 16, 5>, Kind<SaslHandshake, 17, 1>, Kind<ApiVersions, 18, 3>,
-               Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>, Kind<DeleteRecords, 21, 2>,
-               Kind<InitProducerId, 22, 5>, Kind<DescribeConfigs, 32, 4>, Kind<AlterConfigs, 33, 2>,
-               Kind<DescribeLogDirs, 35, 2>, Kind<SaslAuthenticate, 36, 2>,
-               Kind<CreatePartitions, 37, 3>, Kind<DeleteGroups, 42, 2>,
-               Kind<IncrementalAlterConfigs, 44, 1>, Kind<AlterPartitionReassignments, 45, 0>,
-               Kind<ListPartitionReassignments, 46, 0>, Kind<OffsetDelete, 47, 0>,
-               Kind<ConsumerGroupHeartbeat, 68, 1>, Kind<ConsumerGroupDescribe, 69, 1>>;
+using Kinds = std::tuple<
+    Kind<Produce, 0, 9>, Kind<Fetch, 1, 12>, Kind<ListOffsets, 2, 6>, Kind<Metadata, 3, 12>,
+    Kind<OffsetCommit, 8, 9>, Kind<OffsetFetch, 9, 9, 7>, Kind<FindCoordinator, 10, 3>,
+    Kind<JoinGroup, 11, 7>, Kind<Heartbeat, 12, 4>, Kind<LeaveGroup, 13, 4>, Kind<SyncGroup, 14, 5>,
+    Kind<DescribeGroups, 15, 5>, Kind<ListGroups, 16, 5>, Kind<SaslHandshake, 17, 1>,
+    Kind<ApiVersions, 18, 3>, Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>,
+    Kind<DeleteRecords, 21, 2>, Kind<InitProducerId, 22, 5>, Kind<DescribeAcls, 29, 3>,
+    Kind<CreateAcls, 30, 3>, Kind<DeleteAcls, 31, 3>, Kind<DescribeConfigs, 32, 4>,
+    Kind<AlterConfigs, 33, 2>, Kind<DescribeLogDirs, 35, 2>, Kind<SaslAuthenticate, 36, 2>,
+    Kind<CreatePartitions, 37, 3>, Kind<DeleteGroups, 42, 2>, Kind<IncrementalAlterConfigs, 44, 1>,
+    Kind<AlterPartitionReassignments, 45, 0>, Kind<ListPartitionReassignments, 46, 0>,
+    Kind<OffsetDelete, 47, 0>, Kind<DescribeCluster, 60, 2>, Kind<ConsumerGroupHeartbeat, 68, 1>,
+    Kind<ConsumerGroupDescribe, 69, 1>>;
 
 template <class Visit>
 void each_kind(Visit visit) {

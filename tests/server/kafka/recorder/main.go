@@ -19,8 +19,9 @@ import (
 var apis = [][3]int16{
 	{0, 0, 9}, {1, 4, 12}, {2, 1, 6}, {3, 0, 12}, {8, 1, 9}, {9, 1, 9}, {10, 0, 3}, {11, 0, 7},
 	{12, 0, 4}, {13, 0, 4}, {14, 0, 5}, {15, 0, 5}, {16, 0, 5}, {17, 0, 1}, {18, 0, 3}, {19, 0, 4},
-	{20, 0, 3}, {21, 0, 2}, {22, 0, 5}, {32, 0, 4}, {33, 0, 2}, {35, 0, 2}, {36, 0, 2}, {37, 0, 3},
-	{42, 0, 2}, {44, 0, 1}, {45, 0, 0}, {46, 0, 0}, {47, 0, 0}, {68, 1, 1}, {69, 0, 1},
+	{20, 0, 3}, {21, 0, 2}, {22, 0, 5}, {29, 0, 3}, {30, 0, 3}, {31, 0, 3}, {32, 0, 4}, {33, 0, 2},
+	{35, 0, 2}, {36, 0, 2}, {37, 0, 3}, {42, 0, 2}, {44, 0, 1}, {45, 0, 0}, {46, 0, 0}, {47, 0, 0},
+	{60, 0, 2}, {68, 1, 1}, {69, 0, 1},
 }
 
 // These keep their defaults: tagged fields, and flags that must differ from their neighbours.
@@ -33,7 +34,8 @@ var untouched = map[string]bool{
 
 // Resets the tagged fields that `untouched` cannot: those in an array, whose elements fill creates
 // without their defaults, and those whose name other messages use for an ordinary field.
-func clearTags(each message) {
+// Also empties the lists of ACLs, which Lignum never fills.
+func clearUnused(each message) {
 	switch typed := each.(type) {
 	case *kmsg.ProduceResponse:
 		typed.Brokers = nil
@@ -47,6 +49,10 @@ func clearTags(each message) {
 		partition.DivergingEpoch.Default()
 		partition.CurrentLeader.Default()
 		partition.SnapshotID.Default()
+	case *kmsg.DescribeACLsResponse:
+		typed.Resources = nil
+	case *kmsg.DeleteACLsResponse:
+		typed.Results[0].MatchingACLs = nil
 	}
 }
 
@@ -90,7 +96,7 @@ type message interface {
 
 func record(each message, kind string, version int16) {
 	fill(reflect.ValueOf(each).Elem(), "")
-	clearTags(each)
+	clearUnused(each)
 	each.SetVersion(version)
 	// Lignum's codec counts the tagged fields of the header as part of the message, except in
 	// ApiVersions.
