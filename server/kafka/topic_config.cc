@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <optional>
@@ -14,7 +17,10 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/consumers/consumer_membership.h"
+#include "server/consumers/coordinator.h"
 #include "server/group/meta/meta_group.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
@@ -27,6 +33,39 @@ namespace lignum::server::kafka {
 namespace {
 
 using ConfigEntry = DescribeConfigs::Response::Entry;
+
+// A topic setting, and the broker setting from which Kafka takes its default.
+using BrokerSynonym = std::pair<std::string_view, std::string_view>;
+constexpr auto kBrokerSynonyms = std::to_array<BrokerSynonym>({
+    {"cleanup.policy", "log.cleanup.policy"},
+    {"compression.gzip.level", "compression.gzip.level"},
+    {"compression.lz4.level", "compression.lz4.level"},
+    {"compression.type", "compression.type"},
+    {"compression.zstd.level", "compression.zstd.level"},
+    {"delete.retention.ms", "log.cleaner.delete.retention.ms"},
+    {"file.delete.delay.ms", "log.segment.delete.delay.ms"},
+    {"flush.messages", "log.flush.interval.messages"},
+    {"flush.ms", "log.flush.interval.ms"},
+    {"index.interval.bytes", "log.index.interval.bytes"},
+    {"local.retention.bytes", "log.local.retention.bytes"},
+    {"local.retention.ms", "log.local.retention.ms"},
+    {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"},
+    {"max.message.bytes", "message.max.bytes"},
+    {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"},
+    {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms"},
+    {"message.timestamp.type", "log.message.timestamp.type"},
+    {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio"},
+    {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"},
+    {"min.insync.replicas", "min.insync.replicas"},
+    {"preallocate", "log.preallocate"},
+    {"retention.bytes", "log.retention.bytes"},
+    {"retention.ms", "log.retention.ms"},
+    {"segment.bytes", "log.segment.bytes"},
+    {"segment.index.bytes", "log.index.size.max.bytes"},
+    {"segment.jitter.ms", "log.roll.jitter.ms"},
+    {"segment.ms", "log.roll.ms"},
+    {"unclean.leader.election.enable", "unclean.leader.election.enable"},
+});
 
 // The value of a list after an APPEND or a SUBTRACT (KIP-339).
 Checked<std::string> edited_list(const IncrementalAlterConfigs::Change& change,
@@ -181,6 +220,51 @@ std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream,
     entries.push_back(*std::move(entry));
   }
   return entries;
+}
+
+std::vector<ConfigEntry> describe_broker_config(const net::RoutingTable& table,
+                                                const MetaDefaults& defaults) {
+  std::vector<ConfigEntry> entries;
+  const auto add = [&entries](std::string_view name, const auto& value, ConfigType type) {
+    entries.push_back({.name = std::string(name),
+                       .value = fmt::format("{}", value),
+                       .read_only = true,
+                       .is_default = true,
+                       .source = DescribeConfigs::Response::kDefault,
+                       .type = static_cast<std::int8_t>(type)});
+  };
+  const net::StreamRoute new_topic{.id = {},
+                                   .name = {},
+                                   .shards = std::vector<GroupId>(defaults.shards),
+                                   .retention_ms = defaults.retention_ms,
+                                   .retention_bytes = defaults.retention_bytes};
+  for (const auto& [topic_name, broker_name] : kBrokerSynonyms) {
+    const ConfigDef& def = *find_config_def(topic_name).value();
+    if (const auto entry = unset_entry(def, new_topic, defaults)) {
+      add(broker_name, entry->value.value_or(""), def.type);
+    }
+  }
+  const std::int16_t replicas = replication_factor(table);
+  add("auto.create.topics.enable", true, ConfigType::kBoolean);
+  add("default.replication.factor", replicas, ConfigType::kInt);
+  add("delete.topic.enable", true, ConfigType::kBoolean);
+  add("group.max.session.timeout.ms", ConsumerMembership::kSessionMaxMs, ConfigType::kInt);
+  add("group.max.size", ConsumerMembership::kMembersMax, ConfigType::kInt);
+  add("group.min.session.timeout.ms", ConsumerMembership::kSessionMinMs, ConfigType::kInt);
+  add("num.partitions", defaults.shards, ConfigType::kInt);
+  add("offsets.retention.minutes", Coordinator::kOffsetRetentionMs / to_millis(kMinute),
+      ConfigType::kInt);
+  add("offsets.topic.replication.factor", replicas, ConfigType::kInt);
+  std::ranges::sort(entries, {}, &ConfigEntry::name);
+  return entries;
+}
+
+std::int16_t replication_factor(const net::RoutingTable& table) {
+  std::size_t replicas = 1;
+  for (const auto& [group, route] : table.group_routes()) {
+    if (group != kMetaGroup) replicas = std::max(replicas, route.replicas.size());
+  }
+  return static_cast<std::int16_t>(replicas);
 }
 
 Checked<void> check_topic_limits(const net::StreamRoute& stream, Bytes batch, TimeMs now) {

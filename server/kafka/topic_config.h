@@ -7,6 +7,7 @@
 // A stream is Lignum's name for a topic, and net::StreamRoute is its entry in the cluster metadata.
 // The handlers in topics.cc and produce.cc call these functions.
 
+#include <cstdint>
 #include <vector>
 
 #include "net/routing/routing_table.h"
@@ -37,6 +38,14 @@ namespace lignum::server::kafka {
 // The current value and the source of each setting of `stream`, sorted by name.
 [[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_config(
     const net::StreamRoute& stream, const MetaDefaults& defaults);
+
+// The settings of every broker, sorted by name: the defaults of topics under their broker names,
+// and the limits of consumer groups. All are read-only.
+[[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_broker_config(
+    const net::RoutingTable& table, const MetaDefaults& defaults);
+
+// The number of replicas that the cluster keeps of each partition.
+[[nodiscard]] std::int16_t replication_factor(const net::RoutingTable& table);
 
 // Checks a produced batch against the limits that were set on its topic: kMessageTooLarge or
 // kInvalidTimestamp. `now` is the node's wall clock. Decompresses the batch only if timestamps are

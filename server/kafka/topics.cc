@@ -185,28 +185,12 @@ Checked<void> add_partitions(Job<CreatePartitions>& job, const CreatePartitions:
 
 using Entries = std::vector<DescribeConfigs::Response::Entry>;
 
-Entries broker_settings(const MetaDefaults& defaults) {
-  Entries entries;
-  const auto add = [&entries](std::string name, std::string value, ConfigType type) {
-    entries.push_back({.name = std::move(name),
-                       .value = std::move(value),
-                       .read_only = true,
-                       .is_default = true,
-                       .source = DescribeConfigs::Response::kDefault,
-                       .type = static_cast<std::int8_t>(type)});
-  };
-  add("auto.create.topics.enable", "true", ConfigType::kBoolean);
-  add("num.partitions", std::to_string(defaults.shards), ConfigType::kInt);
-  add("log.retention.ms", std::to_string(defaults.retention_ms), ConfigType::kLong);
-  return entries;
-}
-
 Checked<Entries> settings_of(const Job<DescribeConfigs>& job,
                              const DescribeConfigs::Resource& resource) {
   Entries entries;
   if (resource.type == kBrokerResource) {
     TRY(job.check({.permission = Permission::kLogin}));
-    entries = broker_settings(job.broker().defaults);
+    entries = describe_broker_config(job.table(), job.broker().defaults);
   } else if (resource.type == kTopicResource) {
     TRY_ASSIGN(stream, job.find_stream(resource.name));
     entries = describe_config(*stream, job.broker().defaults);

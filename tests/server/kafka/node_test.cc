@@ -307,5 +307,20 @@ TEST_F(KafkaNode, AclRequestsFailAsWithoutAnAuthorizer) {
   EXPECT_EQ(client->call(DeleteAcls{.filters = two}).outcomes.at(1).error, Code::kSecurityDisabled);
 }
 
+TEST_F(KafkaNode, BrokerSettingsAreTheDefaultsOfTopics) {
+  const auto value_of = [this](std::int8_t type, const std::string& setting) {
+    const DescribeConfigs request{.resources = {{.type = type,
+                                                 .name = type == kTopicResource ? kTopic : "1",
+                                                 .settings = std::vector{setting}}}};
+    return client->call(request).resources.at(0).settings.at(0).value;
+  };
+  EXPECT_EQ(value_of(kBrokerResource, "message.max.bytes"), "1048588");
+  EXPECT_EQ(value_of(kBrokerResource, "min.insync.replicas"), "1");
+  EXPECT_EQ(value_of(kBrokerResource, "default.replication.factor"), "1");
+  EXPECT_EQ(value_of(kBrokerResource, "delete.topic.enable"), "true");
+  EXPECT_EQ(value_of(kBrokerResource, "log.retention.ms"),
+            value_of(kTopicResource, "retention.ms"));
+}
+
 }  // namespace
 }  // namespace lignum::server::kafka
