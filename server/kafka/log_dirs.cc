@@ -30,6 +30,8 @@ namespace {
 
 // Shards whose size is requested at the same time.
 constexpr std::size_t kSizesAtOnceMax = 1000;
+// The memory of a shard in the list below and in the response.
+constexpr std::size_t kLocalShardBytes = 128;
 
 struct LocalShard {
   // Points into the job's routing table.
@@ -115,7 +117,10 @@ void serve(Job<DescribeLogDirs>& job) {
     job.response.directories.push_back({.error = allowed.error().code, .path = {}});
     return;
   }
-  measure_from(job, std::make_shared<LocalShards>(requested_shards(job)), 0);
+  const auto shards = std::make_shared<LocalShards>(requested_shards(job));
+  const auto charged = job.charge_response(shards->size() * kLocalShardBytes);
+  if (!charged) return job.disconnect(charged.error().message);
+  measure_from(job, shards, 0);
 }
 
 }  // namespace lignum::server::kafka

@@ -46,6 +46,8 @@ using TopicInfo = Metadata::Response::Topic;
 
 // The maximum number of topics that one Metadata request creates. The client retries for the rest.
 constexpr std::size_t kCreatedAtOnceMax = 32;
+// The memory of a topic without its name, or of a partition, in a Metadata response.
+constexpr std::size_t kMetadataItemBytes = 192;
 // A placeholder in the list of all topics for an unauthenticated client, because that response has
 // no other field for an error. An empty list would suggest that there are no topics.
 constexpr const char* kLoginWantedTopic = "log-in-with-SASL_SSL";
@@ -161,6 +163,15 @@ class Description {
     });
   }
 
+  // Charges the response for the chosen topics. On failure, drops them and closes the connection.
+  [[nodiscard]] bool charge() {
+    const auto charged = job_.charge_response(response_bytes_);
+    if (charged) return true;
+    job_.response = {};
+    job_.disconnect(charged.error().message);
+    return false;
+  }
+
   [[nodiscard]] bool creates() const { return created_ > 0; }
 
   void discover_leaders() {
@@ -201,6 +212,10 @@ class Description {
     return topic.error == Code::kNone ? job_.table().find(topic.name) : nullptr;
   }
 
+  void count_bytes(const net::StreamRoute& stream) {
+    response_bytes_ += stream.name.size() + (1 + stream.shards.size()) * kMetadataItemBytes;
+  }
+
   void list_all() {
     if (!logged_in_) {
       const bool refused = logged_in_.error().code == Code::kClusterAuthorizationFailed;
@@ -213,6 +228,7 @@ class Description {
         visible_streams(job_.router(), job_.broker().node.access, job_.link().caller);
     job_.table().visit_after({}, [&](const net::StreamRoute& stream) {
       if (visible(stream.name)) {
+        count_bytes(stream);
         job_.response.topics.push_back(
             {.name = stream.name, .internal = is_internal_stream(stream.name)});
       }
@@ -237,7 +253,7 @@ class Description {
     topic.name = name;
     topic.internal = is_internal_stream(name);
     const auto stream = job_.find_stream(name);
-    if (stream) return;
+    if (stream) return count_bytes(**stream);
     topic.error = stream.error().code;
     const bool may_create =
         job_.request.may_create &&
@@ -300,6 +316,7 @@ class Description {
   // The names point into the request.
   std::set<std::pair<std::string_view, Uuid>> seen_;
   std::size_t created_ = 0;
+  std::size_t response_bytes_ = 0;
   std::map<GroupId, Metadata::Response::Partition> groups_;
   std::map<std::int32_t, BrokerInfo> brokers_;
 };
@@ -349,6 +366,7 @@ void serve(Job<Metadata>& job) {
   const auto steps = std::make_shared<Description>(job);
   steps->choose_topics();
   job.then([&job, steps] {
+    if (!steps->charge()) return;
     if (steps->creates()) job.confirm();
     job.then([&job, steps] {
       steps->discover_leaders();

@@ -225,6 +225,22 @@ std::int32_t Exchange::throttle_ms(RateLimits::Flow flow) const {
       std::min((wait + kMillisecond - Duration(1)) / kMillisecond, kThrottleMaxMs));
 }
 
+Checked<void> Exchange::charge_response(std::size_t bytes) {
+  if (bytes <= free_response_bytes_) {
+    free_response_bytes_ -= bytes;
+    return {};
+  }
+  const auto grown = memory.grow(bytes);
+  if (!grown) return kafka_error(Code::kPolicyViolation, grown.error().message());
+  return {};
+}
+
+void Exchange::disconnect(std::string_view why) {
+  link_->warn(fmt::format("closing the connection: {}", why));
+  link_->closing = true;
+  reply_with({});
+}
+
 void Exchange::call_node(wire::Request request, Payload payload,
                          std::move_only_function<void(const wire::Response&)> then,
                          std::optional<net::Section> section) {

@@ -213,6 +213,14 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // quota for the direction `flow`.
   [[nodiscard]] std::int32_t throttle_ms(RateLimits::Flow flow) const;
 
+  // Charges `bytes` of a response whose size does not follow from the size of the request. The
+  // first 256 KiB are free, so that a client whose fetches fill its share can still look up its
+  // topics.
+  [[nodiscard]] Checked<void> charge_response(std::size_t bytes);
+  // Logs `why`, and closes the connection instead of replying. For a response without an error
+  // code, which the client would take for a complete one.
+  void disconnect(std::string_view why);
+
   // Starts a pending operation. Returns a callback for any thread, which passes its argument to
   // `then` on the reactor and thereby completes the operation.
   template <class T>
@@ -265,6 +273,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   bool yielded_ = false;
   // The number of pending operations.
   std::size_t open_ = 0;
+  std::size_t free_response_bytes_ = std::size_t{256} << 10;
   Task next_;
   Task end_wait_;
   std::optional<std::vector<Payload>> own_reply_;

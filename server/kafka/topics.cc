@@ -37,9 +37,8 @@ constexpr std::size_t kChangesMax = 1000;
 
 // Settings in one DescribeConfigs response: all of about 10,000 topics.
 constexpr std::size_t kDescribedSettingsMax = 400'000;
-// The memory of each, which is charged beyond the first few topics.
+// The memory of each.
 constexpr std::size_t kSettingBytes = 256;
-constexpr std::size_t kPrepaidSettings = 1000;
 
 KafkaError kafka_error_of(const Error& error) {
   const auto with = [&error](Code code) {
@@ -361,10 +360,10 @@ void serve(Job<DescribeConfigs>& job) {
                 ? settings_of(job, resource)
                 : kafka_error(Code::kPolicyViolation,
                               "too many settings in one request; describe fewer topics at once");
-        if (settings && described >= kPrepaidSettings) {
+        if (settings) {
           const std::size_t copies = job.request.wants_synonyms ? 2 : 1;
-          const auto grown = job.memory.grow(settings->size() * copies * kSettingBytes);
-          if (!grown) settings = kafka_error(Code::kPolicyViolation, grown.error().message());
+          const auto charged = job.charge_response(settings->size() * copies * kSettingBytes);
+          if (!charged) settings = std::unexpected(charged.error());
         }
         if (settings) {
           described += settings->size();

@@ -154,6 +154,25 @@ TEST_F(KafkaSessions, StalledClientHoldsLittleMemoryAndIsDropped) {
   EXPECT_TRUE(slow->ended());
 }
 
+TEST_F(KafkaSessions, ListOfAllPartitionsIsChargedToTheMemoryPool) {
+  for (int i = 0; i < 24; ++i) {
+    ASSERT_EQ(client->call(creation_of("wide" + std::to_string(i), 256)).topics.at(0).error,
+              Code::kNone);
+  }
+  net::ServerSession::Options options;
+  options.budgets.memory = net::Budget({.name = "memory", .units = 700'000, .setting = {}});
+  MemoryBroker small(*node, broker->pass_time, options);
+  const auto expect_closed = [&small](auto request) {
+    MemoryClient lister(small);
+    EXPECT_EQ(lister.call(metadata_of({"wide0"})).topics.at(0).partitions.size(), 256U);
+    lister.send(request);
+    EXPECT_FALSE(lister.next_frame());
+  };
+  expect_closed(Metadata());
+  expect_closed(DescribeLogDirs());
+  EXPECT_GT(client->call(Metadata()).topics.size(), 24U);
+}
+
 TEST_F(KafkaSessions, ProduceVersions8And9StoreRecordsWithoutAcks) {
   Produce request = produce_of(testing::make_batch(1, std::nullopt));
   request.acks = 0;
