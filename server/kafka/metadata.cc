@@ -236,17 +236,11 @@ class Description {
     });
   }
 
-  // A topic without permission is unknown too, because IDs are easy to guess.
   void choose(Uuid id, TopicInfo& topic) {
-    const std::optional<StreamId> stream_id = stream_id_of(id);
-    const net::StreamRoute* const stream = stream_id ? job_.table().find(*stream_id) : nullptr;
     topic.id = id;
-    if (stream != nullptr &&
-        check_requirement(job_.router(), job_.broker().node.access, job_.link().caller,
-                          {.permission = Permission::kAnyPermission, .name = stream->name})) {
-      return choose(stream->name, topic);
-    }
-    topic.error = job_.is_current() ? Code::kUnknownTopicId : Code::kLeaderNotAvailable;
+    const auto name = job_.topic_name(id);
+    if (name) return choose(*name, topic);
+    topic.error = name.error().code;
   }
 
   void choose(const std::string& name, TopicInfo& topic) {

@@ -32,6 +32,7 @@
 #include "server/kafka/apis.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/record_messages.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -214,6 +215,18 @@ Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) 
     return kafka_error(Code::kLeaderNotAvailable, "cannot look up topics now; retry later");
   return kafka_error(Code::kUnknownTopicOrPartition,
                      fmt::format("topic '{}' does not exist", name));
+}
+
+Checked<std::string> Exchange::topic_name(Uuid id) const {
+  const std::optional<StreamId> stream_id = stream_id_of(id);
+  const net::StreamRoute* const stream = stream_id ? table_->find(*stream_id) : nullptr;
+  if (stream != nullptr &&
+      check_requirement(router(), broker().node.access, link_->caller,
+                        {.permission = Permission::kAnyPermission, .name = stream->name})) {
+    return stream->name;
+  }
+  if (current_) return kafka_error(Code::kUnknownTopicId, "no topic has this ID");
+  return kafka_error(Code::kLeaderNotAvailable, "cannot look up topics now; retry later");
 }
 
 std::int32_t Exchange::throttle_ms(RateLimits::Flow flow) const {

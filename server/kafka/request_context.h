@@ -209,6 +209,9 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   [[nodiscard]] Checked<void> check(const Requirement& requirement) const;
   // Returns the stream if the client has this request's permission on it.
   [[nodiscard]] Checked<const net::StreamRoute*> find_stream(const std::string& name) const;
+  // Returns the name of the topic with this ID. A topic on which the client has no permission at
+  // all is unknown too, because IDs are easy to guess.
+  [[nodiscard]] Checked<std::string> topic_name(Uuid id) const;
   // The milliseconds for which the client should pause, because its user is above its byte rate
   // quota for the direction `flow`.
   [[nodiscard]] std::int32_t throttle_ms(RateLimits::Flow flow) const;
@@ -312,6 +315,7 @@ class Job final : public Exchange {
     } else if constexpr (requires { request.topics; }) {
       add(on_streams, request.topics);
     }
+    if constexpr (requires { request.targets; }) add(on_streams, request.targets);
     if constexpr (requires { request.resources; }) add(on_streams, request.resources);
     if constexpr (requires { request.groups; }) add(Permission::kGroup, request.groups);
     if constexpr (requires { request.groups.front().topics; }) {

@@ -15,6 +15,7 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -22,11 +23,13 @@
 #include "server/group/meta/meta_group.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/protocol/topic_messages.h"
 #include "server/kafka/request_context.h"
 #include "server/kafka/topic_config.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server::kafka {
 
@@ -53,7 +56,7 @@ KafkaError kafka_error_of(const Error& error) {
 template <class TopicResponse>
 void set_error(TopicResponse& response, const KafkaError& why) {
   response.error = why.code;
-  if constexpr (requires { response.message; }) response.message = why.message;
+  response.message = why.message;
 }
 
 std::unexpected<KafkaError> too_many() {
@@ -62,8 +65,9 @@ std::unexpected<KafkaError> too_many() {
       fmt::format("one request may change at most {} topics; split the request", kChangesMax));
 }
 
-Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
-                                                      const CreateTopics::Topic& topic) {
+// Checks the request for a topic, and returns the stream that it would create, without an ID.
+Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
+                                         const CreateTopics::Topic& topic) {
   const auto found = exchange.find_stream(topic.name);
   if (found)
     return kafka_error(Code::kTopicAlreadyExists,
@@ -89,28 +93,101 @@ Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
     return kafka_error(Code::kInvalidPartitions,
                        fmt::format("a topic has 1 to {} partitions", kShardsPerStreamMax));
   }
-  wire::CreateStreamRequest params;
-  params.set_name(topic.name);
-  params.set_shards(shards);
   TRY_ASSIGN(changes, changes_in(topic.settings));
-  TRY(checked_update({.id = {}, .name = topic.name, .shards = std::vector<GroupId>(shards)},
-                     changes, defaults));
-  encode_config(changes, *params.mutable_config());
-  return params;
+  auto stream =
+      update_stream({.id = {}, .name = topic.name, .shards = std::vector<GroupId>(shards)},
+                    {.retention_ms = defaults.retention_ms,
+                     .retention_bytes = defaults.retention_bytes,
+                     .config = std::move(changes)});
+  if (!stream) return kafka_error(Code::kInvalidConfig, stream.error().message());
+  return *std::move(stream);
 }
 
-// Sends a change to the metadata leader, and logs it.
+bool reports_settings(const Job<CreateTopics>& job) { return job.header().version >= 5; }
+
+void describe_new_topic(const Job<CreateTopics>& job, const net::StreamRoute& stream,
+                        CreateTopics::Response::Topic& response) {
+  if (!reports_settings(job)) return;
+  response.partitions = static_cast<std::int32_t>(stream.shards.size());
+  response.replicas = replication_factor(job.table());
+  for (auto& entry : describe_config(stream, job.broker().defaults)) {
+    response.settings.push_back(
+        {.name = std::move(entry.name), .value = std::move(entry.value), .source = entry.source});
+  }
+}
+
+Checked<void> create_topic(Job<CreateTopics>& job, const CreateTopics::Topic& topic,
+                           CreateTopics::Response::Topic& response) {
+  TRY_ASSIGN(stream, planned_stream(job, topic));
+  // Charged first, because a topic that was created must not be reported as refused.
+  if (reports_settings(job)) TRY(job.charge_response(config_defs().size() * kSettingBytes));
+  if (job.request.validate_only) {
+    describe_new_topic(job, stream, response);
+    return {};
+  }
+  wire::CreateStreamRequest params;
+  params.set_name(topic.name);
+  params.set_shards(static_cast<std::uint32_t>(stream.shards.size()));
+  encode_config(ConfigChanges(stream.config.begin(), stream.config.end()),
+                *params.mutable_config());
+  auto on_reply = [&job, &response, stream = std::move(stream)](
+                      const Result<wire::CreateStreamReply>& made) mutable {
+    if (!made) return set_error(response, kafka_error_of(made.error()));
+    if (made->existed()) {
+      return set_error(response,
+                       {.code = Code::kTopicAlreadyExists,
+                        .message = fmt::format("topic '{}' already exists", response.name)});
+    }
+    response.id = topic_id_of(StreamId(made->stream().id()));
+    // The metadata leader can have other defaults than this node.
+    stream.retention_ms = made->stream().retention_ms();
+    stream.retention_bytes = made->stream().retention_bytes();
+    describe_new_topic(job, stream, response);
+  };
+  create_stream(job, std::move(params), std::move(on_reply));
+  return {};
+}
+
+// Sends a change of the topic `name` to the metadata leader, and logs it.
 template <class TopicResponse>
-void change_metadata(Exchange& exchange, net::Call call, std::string_view action,
+void change_metadata(Exchange& exchange, net::Call call, std::string_view action, std::string name,
                      TopicResponse& response) {
-  exchange.call_cluster(std::move(call), Exchange::kCallTimeout,
-                        [&exchange, action, &response](const Result<wire::Response>& reply) {
-                          if (!reply) set_error(response, kafka_error_of(reply.error()));
-                          exchange.broker().note(exchange.link().caller,
-                                                 {.action = action,
-                                                  .name = response.name,
-                                                  .failure = reply ? "" : reply.error().message()});
-                        });
+  const bool by_id = call.request.delete_stream().id() != 0;
+  exchange.call_cluster(
+      std::move(call), Exchange::kCallTimeout,
+      [&exchange, action, name = std::move(name), by_id,
+       &response](const Result<wire::Response>& reply) {
+        if (!reply) set_error(response, kafka_error_of(reply.error()));
+        if (by_id && response.error == Code::kUnknownTopicOrPartition) {
+          response.error = Code::kUnknownTopicId;
+        }
+        exchange.broker().note(
+            exchange.link().caller,
+            {.action = action, .name = name, .failure = reply ? "" : reply.error().message()});
+      });
+}
+
+Checked<void> delete_topic(Exchange& exchange, const DeleteTopics::Target& target,
+                           DeleteTopics::Response::Topic& response) {
+  const bool by_id = target.id != Uuid();
+  if (by_id && !target.name.empty()) {
+    return kafka_error(Code::kInvalidRequest, "specify the name of a topic or its ID, not both");
+  }
+  TRY_ASSIGN(name, by_id ? exchange.topic_name(target.id) : target.name);
+  response.name = name;
+  TRY_ASSIGN(stream, exchange.find_stream(name));
+  response.id = topic_id_of(stream->id);
+  net::Call call;
+  call.request.mutable_delete_stream()->set_name(name);
+  if (by_id) {
+    // The name may belong to a new topic by the time the deletion is applied.
+    call.request.mutable_delete_stream()->set_id(stream->id.value());
+    call.request.set_min_feature_level(kDeleteByIdLevel.value());
+  }
+  // A retry could delete a new stream with the same name.
+  call.retry = net::Retry::kUnlessStarted;
+  change_metadata(exchange, std::move(call), "delete stream", std::move(name), response);
+  return {};
 }
 
 // So that the client's next request to this node sees the change.
@@ -136,7 +213,7 @@ Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_
   if (update.retention_ms) params.set_retention_ms(*update.retention_ms);
   if (update.retention_bytes) params.set_retention_bytes(*update.retention_bytes);
   encode_config(update.config, *params.mutable_config());
-  change_metadata(exchange, std::move(call), "change stream", response);
+  change_metadata(exchange, std::move(call), "change stream", resource.name, response);
   return {};
 }
 
@@ -178,7 +255,7 @@ Checked<void> add_partitions(Job<CreatePartitions>& job, const CreatePartitions:
   net::Call call;
   call.request.mutable_change_stream()->set_name(topic.name);
   call.request.mutable_change_stream()->set_shards(shards);
-  change_metadata(job, std::move(call), "change stream", response);
+  change_metadata(job, std::move(call), "change stream", topic.name, response);
   return {};
 }
 
@@ -244,35 +321,23 @@ void serve(Job<CreateTopics>& job) {
     const CreateTopics::Topic& topic = job.request.topics[i];
     CreateTopics::Response::Topic& response = job.response.topics[i];
     response.name = topic.name;
-    auto params = i < kChangesMax ? create_request_for(job, topic) : too_many();
-    if (!params) set_error(response, params.error());
-    if (!params || job.request.validate_only) continue;
-    create_stream(
-        job, *std::move(params), [&response](const Result<wire::CreateStreamReply>& made) {
-          if (!made) return set_error(response, kafka_error_of(made.error()));
-          if (!made->existed()) return;
-          set_error(response, {.code = Code::kTopicAlreadyExists,
-                               .message = fmt::format("topic '{}' already exists", response.name)});
-        });
+    const auto started = i < kChangesMax ? create_topic(job, topic, response) : too_many();
+    if (!started) set_error(response, started.error());
   }
   confirm_afterwards(job);
 }
 
 void serve(Job<DeleteTopics>& job) {
-  job.response.topics.resize(job.request.topics.size());
-  for (std::size_t i = 0; i < job.request.topics.size(); ++i) {
+  std::vector<DeleteTopics::Target>& targets = job.request.targets;
+  for (std::string& name : job.request.topics) targets.push_back({.name = std::move(name)});
+  job.response.topics.resize(targets.size());
+  for (std::size_t i = 0; i < targets.size(); ++i) {
+    const DeleteTopics::Target& target = targets[i];
     DeleteTopics::Response::Topic& response = job.response.topics[i];
-    response.name = job.request.topics[i];
-    const auto stream = i < kChangesMax ? job.find_stream(response.name) : too_many();
-    if (!stream) {
-      set_error(response, stream.error());
-      continue;
-    }
-    net::Call call;
-    call.request.mutable_delete_stream()->set_name(response.name);
-    // A retry could delete a new stream with the same name.
-    call.retry = net::Retry::kUnlessStarted;
-    change_metadata(job, std::move(call), "delete stream", response);
+    response.id = target.id;
+    if (target.id == Uuid() || !target.name.empty()) response.name = target.name;
+    const auto started = i < kChangesMax ? delete_topic(job, target, response) : too_many();
+    if (!started) set_error(response, started.error());
   }
   confirm_afterwards(job);
 }

@@ -29,6 +29,7 @@ struct Setting {
 };
 
 struct CreateTopics {
+  static constexpr std::int16_t kFlexibleFrom = 5;
   struct Placement {
     std::int32_t partition = 0;
     std::vector<std::int32_t> nodes;
@@ -49,11 +50,29 @@ struct CreateTopics {
   void fields(auto& f) { f(topics), f(timeout_ms), f.since(1, validate_only); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = CreateTopics::kFlexibleFrom;
+    // The members are those of DescribeConfigs::Response::Entry.
+    struct Entry {
+      std::string name;
+      std::optional<std::string> value;
+      bool read_only = false;
+      std::int8_t source = 0;
+      bool sensitive = false;
+      void fields(auto& f) { f(name), f(value), f(read_only), f(source), f(sensitive); }
+    };
     struct Topic {
       std::string name;
+      Uuid id{};
       Code error = Code::kNone;
       std::optional<std::string> message{};
-      void fields(auto& f) { f(name), f(error), f.since(1, message); }
+      // What the topic has, or would have with `validate_only` (KIP-525).
+      std::int32_t partitions = -1;
+      std::int16_t replicas = -1;
+      std::vector<Entry> settings{};
+      void fields(auto& f) {
+        f(name), f.since(7, id), f(error), f.since(1, message);
+        f.since(5, partitions), f.since(5, replicas), f.since(5, settings);
+      }
     };
     std::int32_t throttle_ms = 0;
     std::vector<Topic> topics;
@@ -62,15 +81,27 @@ struct CreateTopics {
 };
 
 struct DeleteTopics {
-  std::vector<std::string> topics;
+  static constexpr std::int16_t kFlexibleFrom = 4;
+  // Has either a name or an ID.
+  struct Target {
+    std::string name{};
+    Uuid id{};
+    void fields(auto& f) { f(name), f(id); }
+  };
+  std::vector<std::string> topics{};
+  std::vector<Target> targets{};
   std::int32_t timeout_ms = 0;
-  void fields(auto& f) { f(topics), f(timeout_ms); }
+  void fields(auto& f) { f.between(0, 5, topics), f.since(6, targets), f(timeout_ms); }
 
   struct Response {
+    static constexpr std::int16_t kFlexibleFrom = DeleteTopics::kFlexibleFrom;
     struct Topic {
-      std::string name;
+      // Null if the topic was requested by an unknown ID.
+      std::optional<std::string> name;
+      Uuid id{};
       Code error = Code::kNone;
-      void fields(auto& f) { f(name), f(error); }
+      std::optional<std::string> message{};
+      void fields(auto& f) { f(name), f.since(6, id), f(error), f.since(5, message); }
     };
     std::int32_t throttle_ms = 0;
     std::vector<Topic> topics;

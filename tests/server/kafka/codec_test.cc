@@ -401,10 +401,23 @@ TEST(KafkaCodec, TopicAdminRequests) {
        .timeout_ms = i32("TimeoutMillis"),
        .validate_only = true},
       {.throttle_ms = throttle(),
-       .topics = {{.name = "Topic", .error = error_code(), .message = "ErrorMessage"}}});
-  expect_recorded<DeleteTopics>(
-      {.topics = {"TopicNames"}, .timeout_ms = i32("TimeoutMillis")},
-      {.throttle_ms = throttle(), .topics = {{.name = "Topic", .error = error_code()}}});
+       .topics = {
+           {.name = "Topic",
+            .id = kRecordedTopicId,
+            .error = error_code(),
+            .message = "ErrorMessage",
+            .partitions = i32("NumPartitions"),
+            .replicas = i16("ReplicationFactor"),
+            .settings = {
+                {.name = "Name", .value = "Value", .read_only = true, .source = i8("Source")}}}}});
+  expect_recorded<DeleteTopics>({.topics = {"TopicNames"},
+                                 .targets = {{.name = "Topic", .id = kRecordedTopicId}},
+                                 .timeout_ms = i32("TimeoutMillis")},
+                                {.throttle_ms = throttle(),
+                                 .topics = {{.name = "Topic",
+                                             .id = kRecordedTopicId,
+                                             .error = error_code(),
+                                             .message = "ErrorMessage"}}});
   const CreatePartitions::Placement placement{.nodes = {i32("Replicas")}};
   expect_recorded<CreatePartitions>(
       {.topics = {{.name = "Topic",

@@ -322,5 +322,29 @@ TEST_F(KafkaNode, BrokerSettingsAreTheDefaultsOfTopics) {
             value_of(kTopicResource, "retention.ms"));
 }
 
+TEST_F(KafkaNode, CreateTopicsReturnsWhatTheTopicHas) {
+  CreateTopics request = creation_of("orders", 3, {{.name = "retention.bytes", .value = "5000"}});
+  request.topics[0].replicas = 3;
+  request.validate_only = true;
+  const auto checked = client->call(request).topics.at(0);
+  request.validate_only = false;
+  const auto made = client->call(request).topics.at(0);
+  EXPECT_EQ(checked.id, Uuid());
+  EXPECT_EQ(made.id, client->call(metadata_of({"orders"})).topics.at(0).id);
+  const auto texts = [](const auto& settings) {
+    std::string text;
+    for (const auto& each : settings) text += each.name + "=" + each.value.value_or("") + " ";
+    return text;
+  };
+  const auto described = client->call(
+      DescribeConfigs{.resources = {{.type = kTopicResource, .name = "orders", .settings = {}}}});
+  for (const auto& topic : {checked, made}) {
+    EXPECT_EQ(topic.partitions, 3);
+    EXPECT_EQ(topic.replicas, 1);
+    EXPECT_THAT(texts(topic.settings), HasSubstr(" retention.bytes=5000 "));
+    EXPECT_EQ(texts(topic.settings), texts(described.resources.at(0).settings));
+  }
+}
+
 }  // namespace
 }  // namespace lignum::server::kafka

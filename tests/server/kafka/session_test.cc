@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/call.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
@@ -32,6 +33,7 @@
 #include "server/kafka/protocol/topic_messages.h"
 #include "server/kafka/request_context.h"
 #include "server/kafka/topic_pattern.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 #include "tests/server/batches.h"
 #include "tests/server/kafka/memory_broker.h"
@@ -230,6 +232,42 @@ TEST_F(KafkaSessions, ReplicationFactorMustBePositiveOrTheDefault) {
   EXPECT_EQ(create_with(-2), Code::kInvalidReplicationFactor);
   EXPECT_EQ(create_with(-1), Code::kNone);
   EXPECT_EQ(create_with(3), Code::kNone);
+}
+
+Uuid topic_id(MemoryClient& client) { return client.call(metadata_of({kTopic})).topics.at(0).id; }
+
+DeleteTopics::Response::Topic delete_by_id(MemoryClient& client, Uuid id) {
+  return client.call(DeleteTopics{.targets = {{.id = id}}}, 6).topics.at(0);
+}
+
+TEST_F(KafkaSessions, DeletionByIdSparesATopicThatIsRecreatedMeanwhile) {
+  const auto slow = connect();
+  net::Call delayed;
+  const auto forward =
+      std::exchange(broker->broker.call_cluster,
+                    [&delayed](net::Call call, Duration) { delayed = std::move(call); });
+  const Uuid old_id = topic_id(*client);
+  slow->send(DeleteTopics{.targets = {{.id = old_id}}}, 6);
+  ASSERT_TRUE(delayed.request.has_delete_stream());
+  broker->broker.call_cluster = forward;
+  ASSERT_EQ(delete_by_id(*client, old_id).error, Code::kNone);
+  const Uuid new_id = client->call(creation_of(kTopic, 2)).topics.at(0).id;
+  forward(std::move(delayed), kSecond);
+  EXPECT_EQ(slow->receive<DeleteTopics>(6).topics.at(0).error, Code::kUnknownTopicId);
+  EXPECT_EQ(topic_id(*client), new_id);
+}
+
+class KafkaAtFirstLevel : public KafkaSessions {
+ protected:
+  KafkaAtFirstLevel() { cell.feature_level = kFirstFeatureLevel; }
+};
+
+TEST_F(KafkaAtFirstLevel, TopicsAreDeletedOnlyByName) {
+  const auto refused = delete_by_id(*client, topic_id(*client));
+  EXPECT_EQ(refused.error, Code::kPolicyViolation);
+  EXPECT_TRUE(refused.message.value_or("").contains("logctl cluster finalize"));
+  EXPECT_EQ(client->call(DeleteTopics{.targets = {{.name = kTopic}}}, 6).topics.at(0).error,
+            Code::kNone);
 }
 
 TEST_F(KafkaSessions, ReassignmentIsRefusedAndNoneIsListed) {
@@ -745,6 +783,16 @@ TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
             Code::kTopicAuthorizationFailed);
   const auto member = log_in("member", {{"group", kGroup}});
   EXPECT_TRUE(member->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
+}
+
+TEST_F(KafkaPermissions, DeletionByIdNeedsManageAndRevealsNoName) {
+  const Uuid id = topic_id(*client);
+  const auto hidden = delete_by_id(*log_in("eve", {{"manage", "web*"}}), id);
+  EXPECT_EQ(hidden.error, Code::kUnknownTopicId);
+  EXPECT_EQ(hidden.name, std::nullopt);
+  EXPECT_EQ(delete_by_id(*log_in("r", {{"read", "app*"}}), id).error,
+            Code::kTopicAuthorizationFailed);
+  EXPECT_EQ(delete_by_id(*log_in("m", {{"manage", "app*"}}), id).error, Code::kNone);
 }
 
 TEST_F(KafkaPermissions, EachPermissionAllowsItsRequests) {

@@ -35,7 +35,7 @@ using Kinds = std::tuple<
     Kind<OffsetCommit, 8, 9>, Kind<OffsetFetch, 9, 9, 7>, Kind<FindCoordinator, 10, 3>,
     Kind<JoinGroup, 11, 7>, Kind<Heartbeat, 12, 4>, Kind<LeaveGroup, 13, 4>, Kind<SyncGroup, 14, 5>,
     Kind<DescribeGroups, 15, 5>, Kind<ListGroups, 16, 5>, Kind<SaslHandshake, 17, 1>,
-    Kind<ApiVersions, 18, 3>, Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>,
+    Kind<ApiVersions, 18, 3>, Kind<CreateTopics, 19, 7>, Kind<DeleteTopics, 20, 6, 5>,
     Kind<DeleteRecords, 21, 2>, Kind<InitProducerId, 22, 5>, Kind<DescribeAcls, 29, 3>,
     Kind<CreateAcls, 30, 3>, Kind<DeleteAcls, 31, 3>, Kind<DescribeConfigs, 32, 4>,
     Kind<AlterConfigs, 33, 2>, Kind<DescribeLogDirs, 35, 2>, Kind<SaslAuthenticate, 36, 2>,
