@@ -47,18 +47,22 @@ class RemoteLeaders {
 };
 
 // Keeps clients from flooding the node's log: allows each warning once per minute, and at most
-// kPerMinuteMax distinct ones. Thread-safe.
+// kPerMinuteMax distinct ones for each of kAccountsMax accounts. Some failures are reported only in
+// the log, so one account must not use up the allowance of the others. Thread-safe.
 class Warnings {
  public:
   static constexpr std::size_t kPerMinuteMax = 30;
+  static constexpr std::size_t kAccountsMax = 32;
 
-  // Returns true if the caller should log this warning now, and counts it as logged.
-  [[nodiscard]] bool is_new(const std::string& text, MonotonicTime now) EXCLUDES(mutex_);
+  // Returns true if the caller should log this warning now, and counts it as logged. All clients
+  // that lack a required login share the empty `account`.
+  [[nodiscard]] bool is_new(const std::string& account, const std::string& text, MonotonicTime now)
+      EXCLUDES(mutex_);
 
  private:
   Mutex mutex_;
   std::int64_t minute_ GUARDED_BY(mutex_) = 0;
-  std::set<std::string> logged_ GUARDED_BY(mutex_);
+  std::map<std::string, std::set<std::string>> logged_ GUARDED_BY(mutex_);
 };
 
 // The node as a Kafka broker. Owned by App, and shared by all Kafka sessions. The functions are

@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -78,11 +79,13 @@ std::optional<NodeId> RemoteLeaders::get(GroupId group) {
   return known_[group].leader;
 }
 
-bool Warnings::is_new(const std::string& text, MonotonicTime now) {
+bool Warnings::is_new(const std::string& account, const std::string& text, MonotonicTime now) {
   const std::int64_t minute = now.time_since_epoch() / kMinute;
   const MutexLock lock(mutex_);
   if (std::exchange(minute_, minute) != minute) logged_.clear();
-  return logged_.size() < kPerMinuteMax && logged_.insert(text).second;
+  if (logged_.size() >= kAccountsMax && !logged_.contains(account)) return false;
+  std::set<std::string>& texts = logged_[account];
+  return texts.size() < kPerMinuteMax && texts.insert(text).second;
 }
 
 void ConnectionState::warn(std::string_view what) {
@@ -90,7 +93,7 @@ void ConnectionState::warn(std::string_view what) {
   std::ranges::replace_if(name, [](char each) { return each < ' ' || each > '~'; }, '?');
   const std::string text = fmt::format("Kafka client '{}' at {}: {}", name,
                                        caller.address.substr(0, caller.address.rfind(':')), what);
-  if (broker.warnings.is_new(text, broker.node.router.now().monotonic)) broker.warn(text);
+  if (broker.warnings.is_new(account, text, broker.node.router.now().monotonic)) broker.warn(text);
 }
 
 void Exchange::start() {

@@ -795,6 +795,17 @@ TEST_F(KafkaPermissions, DeletionByIdNeedsManageAndRevealsNoName) {
   EXPECT_EQ(delete_by_id(*log_in("m", {{"manage", "app*"}}), id).error, Code::kNone);
 }
 
+TEST_F(KafkaPermissions, ClientsWithoutLoginCannotSilenceWarningsAboutOthers) {
+  std::string last;
+  broker->broker.warn = [&last](const std::string& text) { last = text; };
+  for (int i = 0; i < 100; ++i) {
+    MemoryClient(*broker, "10.0.0." + std::to_string(i) + ":1")
+        .write(framed({.key = 999, .client = {}}, ""));
+  }
+  client->call(InitProducerId{.transactional_id = "t"});
+  EXPECT_TRUE(last.contains("no transactions")) << last;
+}
+
 TEST_F(KafkaPermissions, EachPermissionAllowsItsRequests) {
   EXPECT_EQ(allowed(*log_in("w", {{"write", "app*"}})),
             "Produce Metadata ListGroups InitProducerId DescribeAcls CreateAcls DeleteAcls "
