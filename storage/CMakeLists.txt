@@ -155,6 +155,7 @@ lignum_library(lignum_query
     query/prefilter.cc
     query/query.cc
     query/statistic_format.cc
+    query/decimal_sum.cc
     query/lexer.cc
     query/unicode.cc
     query/text_forms.cc

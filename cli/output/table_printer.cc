@@ -74,12 +74,13 @@ std::string readable_time(std::string_view cell, Column::Type type, const PrintO
   return text.substr(0, text.find('.') + (type == Column::Type::kSeconds ? 0 : kFractionBytes));
 }
 
-std::string readable_cell(std::optional<std::string_view> cell, Column::Type type,
+std::string readable_cell(std::optional<std::string_view> cell, const Column& column,
                           const PrintOptions& options) {
+  const Column::Type type = column.type;
   if (!cell) return type == Column::Type::kText ? "(none)" : "-";
   if (type == Column::Type::kText) return visible(single_line(storage::without_colors(*cell)));
   if (type != Column::Type::kNumber) return readable_time(*cell, type, options);
-  return query::statistic_text(query::number_in(*cell).value_or(0));
+  return query::statistic_text(query::number_in(*cell).value_or(0), column.may_round);
 }
 
 }  // namespace
@@ -114,7 +115,7 @@ std::string TablePrinter::take() {
 std::vector<std::string> TablePrinter::aligned_cells(const ReadRecord& row) const {
   std::vector<std::string> cells;
   for (const Column& column : columns_) {
-    std::string cell = readable_cell(query::cell_of(column.name, row), column.type, options_);
+    std::string cell = readable_cell(query::cell_of(column.name, row), column, options_);
     // A long last cell does not move other columns.
     cells.push_back(&column == &columns_.back() ? std::move(cell)
                                                 : shortened_cell(std::move(cell)));

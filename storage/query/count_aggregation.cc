@@ -14,6 +14,7 @@
 #include "storage/format/level.h"
 #include "storage/query/condition.h"
 #include "storage/query/count_types.h"
+#include "storage/query/decimal_sum.h"
 #include "storage/query/matching.h"
 
 namespace lignum::query {
@@ -74,7 +75,7 @@ void add_number(Numbers& numbers, double number, std::uint64_t times) {
   numbers.least = numbers.count == 0 ? number : std::min(numbers.least, number);
   numbers.most = numbers.count == 0 ? number : std::max(numbers.most, number);
   numbers.count += times;
-  numbers.sum += number * static_cast<double>(times);
+  numbers.sum = decimal_add(numbers.sum, number, times);
   numbers.rounded[to_three_digits(number)] += times;
 }
 
@@ -83,7 +84,7 @@ void add_numbers(Numbers& numbers, const Numbers& more) {
   numbers.least = numbers.count == 0 ? more.least : std::min(numbers.least, more.least);
   numbers.most = numbers.count == 0 ? more.most : std::max(numbers.most, more.most);
   numbers.count += more.count;
-  numbers.sum += more.sum;
+  numbers.sum = decimal_add(numbers.sum, more.sum);
   for (const auto& [number, times] : more.rounded) numbers.rounded[number] += times;
 }
 

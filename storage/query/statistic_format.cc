@@ -3,40 +3,66 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <cmath>
 #include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "storage/query/count_types.h"
+#include "storage/query/decimal_sum.h"
 #include "storage/text/units.h"
 
 namespace lignum::query {
 
-std::string statistic_text(double statistic) {
-  constexpr double kExactMax = 1e15;
-  const double size = std::abs(statistic);
-  if (size < 100 || !(size < kExactMax)) return fmt::format("{:.3g}", statistic);
-  return (statistic < 0 ? "-" : "") + grouped(static_cast<std::uint64_t>(std::llround(size)));
+namespace {
+
+// Keeps all digits before the decimal point of a number below kWholeMax.
+double with_digits(double number, int digits) {
+  // A subnormal number is a zero that decimal_add() has marked.
+  if (std::fpclassify(number) == FP_SUBNORMAL) return 0;
+  const double size = std::abs(number);
+  if (size >= std::pow(10.0, digits - 1) && size < kWholeMax) return std::rint(number);
+  const std::string text = fmt::format("{:.{}g}", number, digits);
+  std::from_chars(text.data(), text.data() + text.size(), number);
+  return number;
 }
 
-std::string statistic_json(std::string_view name, double statistic) {
-  constexpr double kTwelveDigits = 1e11;
-  if (!std::isfinite(statistic)) return "null";
+int reliable_digits(const Numbers& numbers) { return is_exact(numbers.sum) ? 15 : 12; }
+
+}  // namespace
+
+std::string statistic_json(double statistic) {
+  return std::isfinite(statistic) ? fmt::format("{}", statistic) : "null";
+}
+
+std::string statistic_text(double statistic, bool may_round) {
   const double size = std::abs(statistic);
-  const bool is_sum = name == "sum" || name == "avg";
-  if (size < kWholeMax &&
-      (statistic == std::floor(statistic) || (is_sum && size >= kTwelveDigits))) {
-    return fmt::format("{:.0f}", statistic);
+  if (size < 100 || !(size < kWholeMax)) {
+    return may_round ? fmt::format("{:.3g}", statistic) : fmt::format("{}", statistic);
   }
-  return is_sum ? fmt::format("{:.12g}", statistic) : fmt::format("{}", statistic);
+  const double shown = may_round ? std::round(size) : size;
+  const std::string digits = fmt::format("{}", shown);
+  return (statistic < 0 ? "-" : "") + grouped(static_cast<std::uint64_t>(shown)) +
+         digits.substr(std::min(digits.find('.'), digits.size()));
+}
+
+double printed_sum(const Numbers& numbers) {
+  return with_digits(numbers.sum, reliable_digits(numbers));
+}
+
+double printed_average(const Numbers& numbers) {
+  return with_digits(numbers.sum / static_cast<double>(numbers.count), reliable_digits(numbers));
 }
 
 bool is_rounded(const Numbers& numbers) {
+  if (!is_exact(numbers.sum) || !is_exact(numbers.least) || !is_exact(numbers.most)) return true;
+  // A partial sum from 2^52 on cannot carry the mark of decimal_add().
   const double size = std::max(std::abs(numbers.least), std::abs(numbers.most));
   const bool may_cancel = numbers.least < 0 && numbers.most > 0;
   const double sum = may_cancel ? size * static_cast<double>(numbers.count) : std::abs(numbers.sum);
-  return !(sum < kWholeMax);
+  const bool has_fraction =
+      numbers.least != std::floor(numbers.least) || numbers.most != std::floor(numbers.most);
+  return sum >= (has_fraction ? kWholeMax / 2 : kWholeMax);
 }
 
 }  // namespace lignum::query

@@ -3,23 +3,24 @@
 // Formats the sums, averages and percentiles of counts and pipelines. The functions are pure.
 
 #include <string>
-#include <string_view>
 
 #include "storage/query/count_types.h"
 
 namespace lignum::query {
 
-// 2^53: a double holds all integers below it.
-inline constexpr double kWholeMax = 9'007'199'254'740'992.0;
+// Returns a JSON number with all digits of `statistic`, or "null" if it is not finite.
+[[nodiscard]] std::string statistic_json(double statistic);
 
-// Returns the human-readable form: all integer digits, and at least three significant digits.
-[[nodiscard]] std::string statistic_text(double statistic);
+// Returns the human-readable form. With `may_round`, it keeps only
+// the integer digits, and at least three significant digits.
+[[nodiscard]] std::string statistic_text(double statistic, bool may_round);
 
-// Returns a JSON number, or "null" if `statistic` is not finite. If `name` is "sum" or "avg", omits
-// the last digits, which depend on the summation order.
-[[nodiscard]] std::string statistic_json(std::string_view name, double statistic);
+// Return the values to print. An average is rounded to 15 digits. If the sum is not exact, both are
+// rounded to 12, because the rest depend on the summation order. `numbers` must not be empty.
+[[nodiscard]] double printed_sum(const Numbers& numbers);
+[[nodiscard]] double printed_average(const Numbers& numbers);
 
-// True if digits before the decimal point may have been lost, in a number or in a partial sum.
+// True if digits may have been lost, in a number or in a partial sum.
 [[nodiscard]] bool is_rounded(const Numbers& numbers);
 
 }  // namespace lignum::query

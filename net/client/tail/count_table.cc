@@ -55,13 +55,17 @@ constexpr std::array<std::string_view, 7> kStatistics = {"sum", "avg", "min", "p
 
 // Returns the statistics in the order of kStatistics. `numbers` must not be empty.
 std::array<double, kStatistics.size()> statistics_of(const Numbers& numbers) {
-  return {numbers.sum,
-          numbers.sum / static_cast<double>(numbers.count),
+  return {query::printed_sum(numbers),
+          query::printed_average(numbers),
           numbers.least,
           query::percentile(numbers, 50),
           query::percentile(numbers, 90),
           query::percentile(numbers, 99),
           numbers.most};
+}
+
+std::string statistic_cell(std::string_view name, double statistic) {
+  return query::statistic_text(statistic, /*may_round=*/name == "avg" || name.starts_with('p'));
 }
 
 // Returns the JSON members for a row's statistics, each preceded by a comma.
@@ -70,8 +74,7 @@ std::string numbers_json(const Numbers& numbers) {
   if (numbers.count == 0) return text;
   const auto statistics = statistics_of(numbers);
   for (std::size_t i = 0; i < kStatistics.size(); ++i) {
-    text += fmt::format(R"(,"{}":{})", kStatistics.at(i),
-                        query::statistic_json(kStatistics.at(i), statistics.at(i)));
+    text += fmt::format(R"(,"{}":{})", kStatistics.at(i), query::statistic_json(statistics.at(i)));
   }
   return query::is_rounded(numbers) ? text + R"(,"rounded":true)" : text;
 }
@@ -347,8 +350,8 @@ std::string CountTable::chart(Zone zone) const {
     cells.resize(names.size(), "(others)");
     cells.push_back(grouped(row.records));
     if (row.numbers.count > 0) {
-      std::ranges::transform(statistics_of(row.numbers), std::back_inserter(cells),
-                             query::statistic_text);
+      std::ranges::transform(kStatistics, statistics_of(row.numbers), std::back_inserter(cells),
+                             statistic_cell);
     } else if (!has_statistics && row.records > 0) {
       // Show at least one bar segment, even for one record among millions.
       cells.emplace_back(std::max<std::uint64_t>(1, row.records * kBarMax / most), '#');

@@ -320,7 +320,9 @@ class StageParser {
           fmt::format("this function needs a field, as in {}(duration_ms)", name.characters));
     }
     Column column{.name = default_column_name(name.characters, field),
-                  .type = Column::Type::kNumber};
+                  .type = Column::Type::kNumber,
+                  .may_round = aggregate->function == Aggregate::Function::kAvg ||
+                               aggregate->function == Aggregate::Function::kPercentile};
     if (field) {
       TRY_ASSIGN(input, column_of(*field));
       aggregate->field = field->characters;

@@ -23,6 +23,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
+#include "storage/query/decimal_sum.h"
 #include "storage/query/pipeline/distinct_counter.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/frequent_items.h"
@@ -275,8 +276,7 @@ class StatsStage final : public Collector {
     }
     if (has_rounded_) {
       report.warnings.emplace_back(
-          "approximate: numbers with more than 15 digits are rounded, and such sums have 12 "
-          "digits");
+          "approximate: numbers and sums with more than 15 digits are rounded");
     }
     for (const AggregatedField& field : fields_) {
       if (field.non_numbers == 0) continue;
@@ -347,7 +347,7 @@ class StatsStage final : public Collector {
       add_number(summary.numbers, *number, times);
     } else {
       add_numbers(summary.numbers, {.count = times,
-                                    .sum = *number * static_cast<double>(times),
+                                    .sum = times == 1 ? *number : decimal_add(0, *number, times),
                                     .least = *number,
                                     .most = *number,
                                     .rounded = {}});
@@ -415,19 +415,17 @@ class StatsStage final : public Collector {
     }
     const Numbers& numbers = summary.numbers;
     if (numbers.count == 0) return std::nullopt;
-    if (function == kPercentile) return statistic_json("", percentile(numbers, aggregate.percent));
+    if (function == kPercentile) return statistic_json(percentile(numbers, aggregate.percent));
     if (function == kMin || function == kMax) {
       const double extreme = function == kMin ? numbers.least : numbers.most;
       if (aggregate.of_time)
         return time_cell(static_cast<TimeMs>(std::clamp(extreme, -kWholeMax, kWholeMax)));
-      has_rounded_ = has_rounded_ || std::abs(extreme) >= kWholeMax;
-      return statistic_json("", extreme);
+      has_rounded_ = has_rounded_ || !is_exact(extreme);
+      return statistic_json(extreme);
     }
     has_rounded_ = has_rounded_ || is_rounded(numbers);
     if (!std::isfinite(numbers.sum)) return std::nullopt;
-    return function == kSum
-               ? statistic_json("sum", numbers.sum)
-               : statistic_json("avg", numbers.sum / static_cast<double>(numbers.count));
+    return statistic_json(function == kSum ? printed_sum(numbers) : printed_average(numbers));
   }
 
   const StageSpec& stage_;

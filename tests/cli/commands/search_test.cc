@@ -224,10 +224,10 @@ TEST_F(SearchTest, ComputesSumAndPercentilesOfNumericField) {
   add("b", {{.name = "ms", .value = "slow"}}, Level::kWarn);
   add("c", {{.name = "ms", .value = "-1234.5"}}, Level::kError);
   EXPECT_EQ(print({"count", "app", "--by", "level", "--of", "ms"}),
-            "level  records     sum     avg     min     p50     p90     p99     max\n"
-            "error        1  -1,235  -1,235  -1,235  -1,235  -1,235  -1,235  -1,235\n"
+            "level  records       sum     avg       min     p50     p90     p99       max\n"
+            "error        1  -1,234.5  -1,235  -1,234.5  -1,235  -1,235  -1,235  -1,234.5\n"
             "warn         1\n"
-            "info       100   5,050    50.5       1      50      90      99     100\n");
+            "info       100     5,050    50.5         1      50      90      99       100\n");
   EXPECT_EQ(print({"count", "app", "--of", "ms", "-o", "json", "level:info..warn"}),
             R"({"records":101,"numbers":100,"sum":5050,"avg":50.5,"min":1,"p50":50,"p90":90,)"
             R"("p99":99,"max":100})"

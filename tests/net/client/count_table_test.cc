@@ -106,7 +106,30 @@ TEST(CountTable, RoundedNumbersAreMarked) {
   EXPECT_THAT(printed({1e17, 1, -1e17}), HasSubstr("rounded"));
   EXPECT_THAT(printed({1e308, 1e308}), HasSubstr("rounded"));
   EXPECT_THAT(printed({1700000000.123456}), HasSubstr(R"("max":1700000000.123456)"));
-  EXPECT_THAT(printed({1234567890123.25}), HasSubstr(R"("sum":1234567890123,)"));
+  EXPECT_THAT(printed({1234567890123.25}), HasSubstr(R"("sum":1234567890123.25,)"));
+  EXPECT_THAT(printed({12345678901.23, 0.04}), HasSubstr(R"("sum":12345678901.27,)"));
+  EXPECT_THAT(printed({1e10, 0.01, -1e10}), HasSubstr(R"("sum":0.01,)"));
+  EXPECT_THAT(printed({1e10, 0.01, -1e10}), Not(HasSubstr("rounded")));
+  EXPECT_THAT(printed({1763556497.161513790}), HasSubstr("rounded"));
+  EXPECT_THAT(printed({0, 1e10, 1e-9, 5}), HasSubstr("rounded"));
+  EXPECT_THAT(printed({9e15, 0.25}), HasSubstr("rounded"));
+  EXPECT_THAT(printed({1e17, -1e17}), HasSubstr(R"("sum":0,)"));
+}
+
+TEST(CountTable, LongSumOfCentsIsExact) {
+  CountTable tally({.field = "", .of = "n"}, TimeZone::utc());
+  std::uint64_t total = 0;
+  for (std::uint64_t i = 1; i <= 20'000; ++i) {
+    const std::uint64_t cents = i * i * 7919 % 1'000'000'007;
+    const std::uint64_t times = 1 + i % 3;
+    total += cents * times;
+    Counts counts = counts_of(std::nullopt, times);
+    query::add_number(counts.numbers[{}], static_cast<double>(cents) / 100, times);
+    ASSERT_TRUE(tally.add(counts));
+  }
+  EXPECT_THAT(tally.json(),
+              HasSubstr(fmt::format(R"("sum":{},)", static_cast<double>(total) / 100)));
+  EXPECT_THAT(tally.json(), Not(HasSubstr("rounded")));
 }
 
 WallTime utc(std::string_view text) { return *parse_time(text, WallTime(), TimeZone::utc()); }

@@ -257,7 +257,7 @@ class PipelineModel {
     std::ranges::sort(numbers);
     const double sum = std::accumulate(numbers.begin(), numbers.end(), 0.0);
     if (function == "sum") return fmt::format("{}", sum);
-    if (function == "avg") return fmt::format("{:.12g}", sum / static_cast<double>(numbers.size()));
+    if (function == "avg") return fmt::format("{:.15g}", sum / static_cast<double>(numbers.size()));
     if (function == "min") return fmt::format("{}", numbers.front());
     if (function == "max") return fmt::format("{}", numbers.back());
     const std::size_t percent = function == "p50" ? 50 : 90;

@@ -108,6 +108,16 @@ TEST(StatsStage, AggregatesEachGroup) {
               ElementsAre("b|2|2|2|35|17.5|5|30|5", "-|1|0|0|-|-|-|-|-", "a|1|1|1|10|10|10|10|10"));
 }
 
+TEST(StatsStage, FractionsAreExactOrReportedAsRounded) {
+  const auto amounts = with_values({"12345678901.23", "0.04"});
+  EXPECT_THAT(rows_of("| stats sum(v), avg(v)", amounts),
+              ElementsAre("12345678901.27|6172839450.635"));
+  EXPECT_TRUE(run_pipeline("| stats sum(v)", amounts)->report.warnings.empty());
+  EXPECT_THAT(
+      run_pipeline("| stats max(v)", with_values({"1763556497.161513790"}))->report.warnings,
+      ElementsAre(HasSubstr("rounded")));
+}
+
 TEST(StatsStage, ReturnsRowForEmptyInputOnlyWithoutGroups) {
   EXPECT_THAT(rows_of("| stats count(), max(v)", {}), ElementsAre("0|-"));
   EXPECT_THAT(rows_of("| stats count() by v", {}), IsEmpty());
