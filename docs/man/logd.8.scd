@@ -127,6 +127,11 @@ rejected.
 	a loopback address, HTTP also accepts these names in the Host header of unauthenticated
 	clients.
 
+*--tls-hsts* _DURATION_ (*LOGD_TLS_HSTS*, _tls.hsts_)
+	How long a browser that has reached the node over HTTPS refuses plain HTTP to that host name, on
+	all ports: 1s to 365d, or *off*. It has no effect with *--insecure*, or for localhost.
+	Default: 365d.
+
 *--log-level* _LEVEL_ (*LOGD_LOG_LEVEL*, _log.level_)
 	trace, debug, info, warn or error. Default: info.
 

@@ -359,6 +359,7 @@ http::HttpServerOptions App::Impl::http_options(const HostPort& address) const {
           .port = address.port,
           .tls = keys_.server().get(),
           .plain_text = is_loopback(address.host) || settings_.options.insecure,
+          .hsts = settings_.options.insecure ? std::nullopt : settings_.options.tls_hsts,
           .public_url = settings_.options.http_public_url};
 }
 

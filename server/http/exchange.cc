@@ -69,6 +69,20 @@ std::string date_header() {
   return fmt::format("Date: {:%a, %d %b %Y %H:%M:%S} GMT\r\n", now);
 }
 
+// Replies contain text that writers of records control, so a browser must never guess their type.
+std::string security_headers(const Request& request, const Exchange::Options& options) {
+  std::string headers = "X-Content-Type-Options: nosniff\r\n";
+  // HSTS (RFC 6797) applies to all ports of a host. Through a tunnel to localhost, it would make
+  // the browser refuse every other plaintext server on the user's machine.
+  const std::string_view host = request.header("host");
+  const std::string_view name = host.substr(0, host.find(':'));
+  if (options.tls != nullptr && options.hsts && !name.empty() && name != "localhost") {
+    headers += fmt::format("Strict-Transport-Security: max-age={}\r\n",
+                           *options.hsts / std::chrono::seconds(1));
+  }
+  return headers;
+}
+
 }  // namespace
 
 unsigned status_of(const Error& error) {
@@ -163,7 +177,10 @@ bool Exchange::send(std::string_view bytes, bool more) {
 std::string Exchange::head_of(const Reply& reply) const {
   const std::size_t bytes = reply.body.size() + reply.static_body.size();
   std::string head = fmt::format("HTTP/1.1 {} {}\r\n", reply.status, reason_of(reply.status));
-  head += date_header();
+  head += date_header() + security_headers(request_, options_);
+  // A browser's disk cache would keep records after they were erased.
+  const auto is_cache_control = [](const auto& header) { return header.first == "Cache-Control"; };
+  if (std::ranges::none_of(reply.headers, is_cache_control)) head += "Cache-Control: no-store\r\n";
   if (bytes > 0) head += fmt::format("Content-Type: {}\r\n", reply.type);
   if (reply.status != 204 && reply.status != 304)
     head += fmt::format("Content-Length: {}\r\n", bytes);
@@ -194,7 +211,8 @@ void Exchange::begin(std::string_view type) {
   // Without X-Accel-Buffering, nginx holds followed records back until its buffer is full.
   send(fmt::format("HTTP/1.1 200 OK\r\n{}Content-Type: {}\r\nCache-Control: no-store\r\n"
                    "X-Accel-Buffering: no\r\n{}{}\r\n",
-                   date_header(), type, options_.chunks ? "Transfer-Encoding: chunked\r\n" : "",
+                   date_header() + security_headers(request_, options_), type,
+                   options_.chunks ? "Transfer-Encoding: chunked\r\n" : "",
                    options_.keep_alive ? "" : "Connection: close\r\n"),
        false);
 }

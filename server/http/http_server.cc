@@ -320,6 +320,7 @@ class HttpSession {
   void begin_exchange(Exchange::Options options) {
     options.loopback = server_.loopback;
     options.tls = connection_->tls();
+    options.hsts = server_.options.hsts;
     options.caller = caller_;
     if (parser_) {
       options.caller.name = view_of(parser_->get()["User-Agent"]).substr(0, kCallerNameMax);

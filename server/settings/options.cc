@@ -401,6 +401,8 @@ std::vector<Setting> section_settings() {
        "private key for tls.cert_file (PEM, unencrypted)"},
       {"tls.names", text(&Options::tls_names),
        "additional host names for the cluster-signed certificate (comma-separated)"},
+      {"tls.hsts", value_or("off", &Options::tls_hsts, parse_maintenance_period, exact_period),
+       "how long browsers insist on HTTPS for this host name, on all ports (1s to 365d, or off)"},
       {"log.level", text(&Options::log_level, check_log_level),
        "trace, debug, info, warn or error"},
       {"log.format", value(&Options::log_format, parse_log_format, print_log_format),

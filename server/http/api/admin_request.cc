@@ -32,8 +32,7 @@ Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange,
 }
 
 Reply admin_reply(const boost::json::object& object) {
-  return {.body = boost::json::serialize(object) + "\n",
-          .headers = {{"Cache-Control", "no-store"}}};
+  return {.body = boost::json::serialize(object) + "\n"};
 }
 
 Result<std::int64_t> admin_amount(std::string_view what, const boost::json::value& value) {

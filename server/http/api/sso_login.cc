@@ -40,9 +40,8 @@ namespace lignum::server::http {
 
 namespace {
 
-Reply uncached_json_reply(const boost::json::object& object) {
-  return {.body = boost::json::serialize(object) + "\n",
-          .headers = {{"Cache-Control", "no-store"}}};
+Reply sso_reply(const boost::json::object& object) {
+  return {.body = boost::json::serialize(object) + "\n"};
 }
 
 // `login` is null for a caller who needs none.
@@ -89,7 +88,7 @@ Reply list_login_providers(const AccessTable& users) {
         {"display_name",
          boost::json::string(provider->display_name.empty() ? name : provider->display_name)}});
   }
-  return uncached_json_reply({{"providers", std::move(providers)}});
+  return sso_reply({{"providers", std::move(providers)}});
 }
 
 // One POST request below /v1/sso/NAME. run() blocks.
@@ -108,7 +107,7 @@ struct SsoLoginStep {
     if (name == "code") return redeem_code(*given);
     if (name == "token") return poll_device_flow(*given);
     TRY_ASSIGN(started, client->start_device_flow());
-    return uncached_json_reply(started);
+    return sso_reply(started);
   }
 
   static Result<std::string> required(const boost::json::object& given, std::string_view member) {
@@ -125,7 +124,7 @@ struct SsoLoginStep {
     out["state"] = started.state;
     out["nonce"] = started.nonce;
     out["code_verifier"] = started.code_verifier;
-    return uncached_json_reply(out);
+    return sso_reply(out);
   }
 
   // Creates the session, and makes it that of `caller`.
@@ -153,8 +152,7 @@ struct SsoLoginStep {
                                               .redirect_uri = redirect_uri,
                                               .issuer = sso::string_member(given, "iss")}));
     TRY_ASSIGN(session, open_session(verified));
-    Reply reply =
-        uncached_json_reply(describe_login(*context.node.router.users(), caller.login.get()));
+    Reply reply = sso_reply(describe_login(*context.node.router.users(), caller.login.get()));
     reply.headers.push_back(session_cookie_header(session_cookie_name(context.node), session.key,
                                                   client->provider().session));
     // A proxy may have terminated TLS, so only the page's address tells.
@@ -166,7 +164,7 @@ struct SsoLoginStep {
     TRY_ASSIGN(device_code, required(given, "device_code"));
     TRY_ASSIGN(polled, client->poll_device_flow(device_code));
     if (const auto* const pending = std::get_if<sso::DevicePending>(&polled)) {
-      return uncached_json_reply({{"pending", boost::json::string(pending->reason)}});
+      return sso_reply({{"pending", boost::json::string(pending->reason)}});
     }
     TRY_ASSIGN(session, open_session(std::get<sso::VerifiedIdentity>(polled)));
     const ServiceContext& node = context.node;
@@ -181,7 +179,7 @@ struct SsoLoginStep {
     }
     boost::json::object out = describe_login(*node.router.users(), caller.login.get());
     out["connection_string"] = format_connection_string(line);
-    return uncached_json_reply(out);
+    return sso_reply(out);
   }
 };
 
@@ -216,7 +214,7 @@ void serve_sso_login(const SsoLoginContext& context, Exchange& exchange,
 
 HandlerResult serve_whoami(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
-  return uncached_json_reply(
+  return sso_reply(
       describe_login(*backend.authenticator.node().router.users(), exchange.caller().login.get()));
 }
 
@@ -234,7 +232,7 @@ HandlerResult serve_logout(const HandlerContext& backend, Exchange& exchange) {
     // An earlier attempt may have succeeded.
     if (!ended && ended.error().code() != Errc::kNotFound) return std::unexpected(ended.error());
   }
-  Reply reply = uncached_json_reply({});
+  Reply reply = sso_reply({});
   reply.headers.push_back(session_cookie_header(session_cookie_name(node), {}, Duration::zero()));
   return reply;
 }

@@ -91,7 +91,6 @@ Reply serve_page(const Request& request) {
                .body = {},
                .headers = {{"Cache-Control", "no-cache"},
                            {"ETag", tag},
-                           {"X-Content-Type-Options", "nosniff"},
                            {"Referrer-Policy", "same-origin"},
                            {"Content-Security-Policy", kPagePolicy}},
                .static_body = is_cached ? std::string_view() : file->second.text};

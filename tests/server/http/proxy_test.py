@@ -8,6 +8,7 @@ import http.client
 import os
 import shutil
 import socket
+import ssl
 import subprocess
 import unittest
 import unittest.mock
@@ -20,7 +21,26 @@ PROXIED = {"Host": "logs.example.com", "X-Forwarded-For": "192.0.2.7", "X-Forwar
 RECORDS = "/v1/streams/app/records"
 
 
+def hsts_of(case, path, host):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    connection = http.client.HTTPSConnection("127.0.0.1", case.node.port(), timeout=60, context=context)
+    case.addCleanup(connection.close)
+    connection.request("GET", path, None, {"Host": host, "Authorization": f"Bearer {case.admin}"})
+    return connection.getresponse().headers["Strict-Transport-Security"]
+
+
 class WithUsers(HttpCase):
+    def test_every_kind_of_reply_has_the_security_headers(self):
+        self.call(RECORDS, b"line", key=self.admin)
+        for path in "/", "/livez", "/missing", "/v1/streams", RECORDS:
+            headers = self.call(path, headers=PROXIED, key=self.admin).headers
+            self.assertEqual(headers.get_all("X-Content-Type-Options"), ["nosniff"], path)
+            self.assertEqual(headers.get_all("Cache-Control"), ["no-cache" if path == "/" else "no-store"], path)
+            self.assertNotIn("Strict-Transport-Security", headers, path)
+            self.assertEqual(hsts_of(self, path, "logs.example.com"), "max-age=31536000", path)
+        self.assertIsNone(hsts_of(self, "/", "localhost:7402"))
+
     def test_any_host_is_served_with_a_login(self):
         for path in "/", "/livez", "/readyz":
             self.assertEqual(self.call(path, headers=PROXIED).status, 200, path)
@@ -115,6 +135,9 @@ class Insecure(HttpCase):
     @classmethod
     def flags(cls):
         return ["--insecure"]
+
+    def test_browsers_may_keep_using_plain_http(self):
+        self.assertIsNone(hsts_of(self, "/v1/streams", "logs.example.com"))
 
     def test_unknown_host_name_needs_a_login(self):
         self.assertEqual(self.call("/v1/streams", headers=PROXIED).status, 403)
