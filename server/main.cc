@@ -28,6 +28,7 @@
 #include "server/process/supervisor_interface.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
+#include "storage/io/core_dumps.h"
 #ifdef LIGNUM_TEST_FEATURE_LEVEL
 #include "storage/format/feature_level.h"
 #endif
@@ -187,6 +188,7 @@ int run(int argc, char** argv) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  lignum::disable_core_dumps();
   lignum::set_fatal_message_writer(print_fatal);
   std::set_terminate(end_for_exception);
   try {

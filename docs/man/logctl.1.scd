@@ -654,6 +654,8 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 
 *LIGNUM_BACKUP_ENV* names the file with the variables for S3. Default: /etc/lignum/backup.env.
 
+*LIGNUM_CORE_DUMPS*=1 allows core dumps, which contain the key or token in use.
+
 # EXIT STATUS
 
 *0*

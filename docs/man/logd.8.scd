@@ -300,6 +300,10 @@ Each setting has a *LOGD\_\** variable; see *SETTINGS*.
 	A file with NAME=VALUE lines for these AWS variables, which is read on each use. The
 	environment takes precedence. Default: /etc/lignum/backup.env.
 
+*LIGNUM_CORE_DUMPS*
+	With the value 1, allows core dumps, and debuggers that do not run as root. A dump contains the
+	token, keys and records.
+
 # SIGNALS
 
 *SIGTERM*, *SIGINT*

@@ -26,7 +26,7 @@ class Memory(HttpCase):
     def tearDown(self):
         process = pathlib.Path(f"/proc/{self.node.process.pid}")
         # A sanitizer has shadow memory, and keeps freed blocks.
-        if not re.search(rb"__[at]san_init", (process / "exe").read_bytes()):
+        if not re.search(rb"__[at]san_init", (self.node.programs / "logd").read_bytes()):
             peak_kib = int(re.search(r"VmHWM:\s*(\d+)", (process / "status").read_text())[1])
             self.assertLess(peak_kib >> 10, LIMIT_MIB)
 

@@ -170,7 +170,9 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with tempfile.TemporaryDirectory() as directory:
         port_file = Path(directory) / 'port'
+        # Without the variable, only root may write to clear_refs.
         process = subprocess.Popen([
+            'env', 'LIGNUM_CORE_DUMPS=1',
             Path(sys.argv[1]) / 'logd', '--data', Path(directory) / 'data', '--listen', '127.0.0.1:0',
             '--http', 'off', '--groups', '2', '--port-file', port_file])
         try:
