@@ -46,6 +46,7 @@
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
 #include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::cli {
 
@@ -270,7 +271,7 @@ void list_unverified(const net::BackupRepository& repository, const std::string&
   const std::string why = repository.keys().check(backup).error().message();
   listing.table.add({rfc3339(wall_time(backup.cutoff_us()), zone), grouped(backup.streams()),
                      grouped(backup.records()), human_bytes(backup.bytes()), "-",
-                     repository.cluster(), "UNVERIFIED: " + why});
+                     repository.cluster(), "UNVERIFIED: " + visible(why)});
   json::object line = to_json(name, backup);
   line["authenticated"] = false;
   line["unverified"] = json::array(1, json::value(why));
@@ -281,7 +282,7 @@ void list_unverified(const net::BackupRepository& repository, const std::string&
 void list_unsupported(const net::BackupRepository& repository, const std::string& name,
                       const std::string& why, Listing& listing) {
   listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", repository.cluster(),
-                     "UNSUPPORTED: " + why});
+                     "UNSUPPORTED: " + visible(why)});
   const json::object line{{"cluster", repository.cluster()},
                           {"name", name},
                           {"unsupported", json::array(1, json::value(why))}};
@@ -374,10 +375,13 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
     return terminal.data(json::serialize(line) + "\n");
   }
   for (const std::string& corruption : found.corruption)
-    terminal.data("CORRUPT: " + corruption + "\n");
-  for (const std::string& why : found.unverified) terminal.data("UNVERIFIED: " + why + "\n");
-  for (const std::string& why : found.unsupported) terminal.data("UNSUPPORTED: " + why + "\n");
-  for (const std::string& lack : found.incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
+    terminal.data("CORRUPT: " + visible(corruption) + "\n");
+  for (const std::string& why : found.unverified)
+    terminal.data("UNVERIFIED: " + visible(why) + "\n");
+  for (const std::string& why : found.unsupported)
+    terminal.data("UNSUPPORTED: " + visible(why) + "\n");
+  for (const std::string& lack : found.incomplete)
+    terminal.data("INCOMPLETE: " + visible(lack) + "\n");
   terminal.data(fmt::format(
       "{} of {} backups can be restored ({} read)\n",
       found.backups - found.corruption.size() - found.unverified.size() - found.unsupported.size(),

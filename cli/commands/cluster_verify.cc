@@ -313,7 +313,8 @@ std::string difference_text(const ShardComparison::Difference& difference) {
 
 void print_text(Terminal& terminal, const ReplicaCheck& check, const Summary& summary) {
   for (const auto& [node, error] : check.lost) {
-    terminal.data(fmt::format("node {} does not respond: {}\n", node.value(), error.message()));
+    terminal.data(
+        fmt::format("node {} does not respond: {}\n", node.value(), visible(error.message())));
   }
   for (const ShardVerdict& shard : check.shards) {
     if (shard.records) continue;

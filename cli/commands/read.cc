@@ -936,6 +936,7 @@ Outcome run_read(Session& session, const ReadOptions& options) {
   adapted.print.color = session.terminal.color();
   adapted.print.zone = session.global.zone;
   if (session.terminal.data_is_tty()) adapted.print.escaping = Escaping::kVisible;
+  if (options.print.format == OutputFormat::kRaw) session.terminal.set_raw();
   TRY_ASSIGN(wanted, query::Query::parse(options.query));
   std::vector<query::Condition> highlights = wanted.highlights();
   if (options.highlight) {

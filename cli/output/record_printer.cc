@@ -377,7 +377,10 @@ std::string print_record(const ReadRecord& record, const PrintOptions& options) 
     return options.escaping == Escaping::kVisible ? visible_lines(text) : text;
   }
   std::string text = format_text(record, options);
-  if (options.escaping == Escaping::kVisible && options.format != OutputFormat::kRaw) {
+  // JSON does not allow \xNN. Terminal::data() escapes what its serializer has left.
+  const bool is_json =
+      options.format == OutputFormat::kJson || options.format == OutputFormat::kJsonPretty;
+  if (options.escaping == Escaping::kVisible && options.format != OutputFormat::kRaw && !is_json) {
     text = visible_lines(text);
   }
   if (options.decorate && options.format <= OutputFormat::kCat) text = options.decorate(text);

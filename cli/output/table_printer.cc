@@ -142,12 +142,12 @@ std::string TablePrinter::unaligned_text(const ReadRecord& row) const {
       parts.back().erase(0, 1);
     }
   }
-  if (options_.escaping == Escaping::kVisible && format != OutputFormat::kRaw) {
-    for (std::string& part : parts) part = visible(storage::without_colors(part));
-  }
   if (format == OutputFormat::kJson) return fmt::format("{{{}}}\n", fmt::join(parts, ","));
   if (format == OutputFormat::kJsonPretty) {
     return fmt::format("{{\n  {}\n}}\n", fmt::join(parts, ",\n  "));
+  }
+  if (options_.escaping == Escaping::kVisible && format != OutputFormat::kRaw) {
+    for (std::string& part : parts) part = visible(storage::without_colors(part));
   }
   if (format == OutputFormat::kVerbose) return fmt::format("{}\n\n", fmt::join(parts, "\n"));
   return fmt::format("{}\n", fmt::join(parts, format == OutputFormat::kLogfmt ? " " : "\t"));

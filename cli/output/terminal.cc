@@ -42,6 +42,32 @@ void write_status(std::string_view text) {
   static_cast<void>(std::fwrite(text.data(), 1, text.size(), stderr));
 }
 
+// U+009B and U+009D begin escape sequences, as ESC does. In JSON these characters occur only within
+// strings, so the escapes do not change its value.
+void append_for_terminal(std::string_view text, std::string& out) {
+  while (!text.empty()) {
+    const std::string_view character = text.substr(0, character_bytes(text));
+    if (character.empty()) {
+      out += "\\ufffd";
+    } else if (character >= "\x7f" && character <= "\xc2\x9f") {
+      out += fmt::format("\\u{:04x}", static_cast<unsigned char>(character.back()));
+    } else {
+      out += character;
+    }
+    text.remove_prefix(std::max<std::size_t>(character.size(), 1));
+  }
+}
+
+// Messages can quote records, names and the replies of other programs.
+std::string visible_message(std::string_view text) {
+  std::string out;
+  for (std::size_t end = text.find('\n'); end != std::string_view::npos; end = text.find('\n')) {
+    out += visible(text.substr(0, end)) + '\n';
+    text.remove_prefix(end + 1);
+  }
+  return out + visible(text);
+}
+
 }  // namespace
 
 Terminal::Terminal(ColorChoice color)
@@ -66,7 +92,11 @@ void Terminal::give_up(int reason) {
 }
 
 void Terminal::data(std::string_view text) {
-  buffer_ += text;
+  if (data_is_tty_ && !raw_) {
+    append_for_terminal(text, buffer_);
+  } else {
+    buffer_ += text;
+  }
   if (buffer_.size() >= kBufferBytes) flush();
 }
 
@@ -106,12 +136,12 @@ void Terminal::status(std::string_view text) {
 void Terminal::notice(std::string_view text) {
   flush();
   end_progress();
-  write_status(fmt::format("{}\n", text));
+  write_status(visible_message(text) + '\n');
 }
 
 void Terminal::progress(std::string_view text) {
   if (quiet_ || !status_is_tty_ || line_has_data_) return;
-  write_status(fmt::format("\r\x1b[K{}", text));
+  write_status(fmt::format("\r\x1b[K{}", visible(text)));
   in_progress_ = true;
 }
 
@@ -127,7 +157,7 @@ void Terminal::error(std::string_view text) {
 void Terminal::ask(std::string_view text) {
   flush();
   end_progress();
-  write_status(text);
+  write_status(visible_message(text));
 }
 
 std::string Table::text() const {

@@ -1,9 +1,11 @@
 #!/usr/bin/env -S python3 -B
-"""Long searches show progress on a terminal, and Ctrl-C stops them on the node.
+"""Long searches show progress on a terminal, and Ctrl-C stops them on the node. Control characters in
+their results do not reach the terminal.
 
     tests/e2e/search_progress_test.py build/dev/bin
 """
 
+import json
 import os
 import pty
 import random
@@ -123,6 +125,22 @@ class SearchProgress(NodeCase):
         self.assertEqual(run.process.wait(60), 0, run.screen())
         self.assertEqual(run.screen(), ["125", ""])
         self.assertNotIn(", 0 s", run.output())
+
+
+class ControlCharacters(NodeCase):
+    def printed(self, *words):
+        run = Run(self, "-q", *words)
+        self.assertEqual(run.process.wait(60), 0)
+        return run.output()
+
+    def test_json_is_escaped_and_keeps_its_value(self):
+        value = "a\x9b2J\x7f\x1b]\x80\x9f\xa0\u20ac"
+        self.logctl("append", "app", "--create", "--json", stdin=json.dumps({"msg": value, "v": value}))
+        for words in ["count", "app", "--by", "v"], ["read", "app"], ["read", "app", "| top v"]:
+            text = self.printed(*words, "-o", "json")
+            self.assertNotRegex(text, "[\x1b\x7f-\x9f]")
+            self.assertEqual([json.loads(text)], self.logctl_json(*words))
+        self.assertIn(value, self.printed("read", "app", "-o", "raw"))
 
 
 if __name__ == "__main__":
