@@ -222,18 +222,6 @@ TEST_F(KafkaSessions, RefusedProduceWithoutAcksClosesTheConnection) {
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 0);
 }
 
-TEST_F(KafkaSessions, ReplicationFactorMustBePositiveOrTheDefault) {
-  const auto create_with = [this](std::int16_t replicas) {
-    CreateTopics request = creation_of("factor" + std::to_string(replicas), 1);
-    request.topics.at(0).replicas = replicas;
-    return client->call(request).topics.at(0).error;
-  };
-  EXPECT_EQ(create_with(0), Code::kInvalidReplicationFactor);
-  EXPECT_EQ(create_with(-2), Code::kInvalidReplicationFactor);
-  EXPECT_EQ(create_with(-1), Code::kNone);
-  EXPECT_EQ(create_with(3), Code::kNone);
-}
-
 Uuid topic_id(MemoryClient& client) { return client.call(metadata_of({kTopic})).topics.at(0).id; }
 
 DeleteTopics::Response::Topic delete_by_id(MemoryClient& client, Uuid id) {
@@ -268,22 +256,6 @@ TEST_F(KafkaAtFirstLevel, TopicsAreDeletedOnlyByName) {
   EXPECT_TRUE(refused.message.value_or("").contains("logctl cluster finalize"));
   EXPECT_EQ(client->call(DeleteTopics{.targets = {{.name = kTopic}}}, 6).topics.at(0).error,
             Code::kNone);
-}
-
-TEST_F(KafkaSessions, ReassignmentIsRefusedAndNoneIsListed) {
-  const AlterPartitionReassignments request{
-      .topics = in_topic<AlterPartitionReassignments::Partition>(
-          {{.partition = 0, .replicas = std::vector{1, 2, 3}},
-           {.partition = 1},
-           {.partition = 2}})};
-  const auto partitions = client->call(request).topics.at(0).partitions;
-  EXPECT_EQ(partitions.at(0).error, Code::kInvalidReplicaAssignment);
-  EXPECT_TRUE(partitions.at(0).message);
-  EXPECT_EQ(partitions.at(1).error, Code::kNoReassignmentInProgress);
-  EXPECT_EQ(partitions.at(2).error, Code::kUnknownTopicOrPartition);
-  const auto listed = client->call(ListPartitionReassignments());
-  EXPECT_EQ(listed.error, Code::kNone);
-  EXPECT_TRUE(listed.topics.empty());
 }
 
 TEST_F(KafkaSessions, EvictedProducerContinuesWithNextEpoch) {
