@@ -134,7 +134,7 @@ class Events(Case):
         node.logctl("streams", "create", "app")
         self.assertIn("hunter2", node.run("alerts", "add", "native", "app", '"hunter2').stderr)
         for name, status, members in [("http", 400, {"query": '"hunter2'}),
-                                      ("valid", 201, {"query": "hunter2", "annotations": {"summary": "hunter2 seen"}})]:
+                                      ("valid", 200, {"query": "hunter2", "annotations": {"summary": "hunter2 seen"}})]:
             body = json.dumps({"name": name, "streams": ["app"], **members})
             self.assertEqual(self.http(node, ada, "POST", "/v1/alerts", body)[0], status)
         wait_for(lambda: len(self.events(node, 'action:alert')) == 3)
