@@ -74,9 +74,8 @@ bool DeliveryPlanner::should_repeat(const Route& route, const Input& input,
   }
   // The other kinds page someone with each request, and must get them in order.
   if (!input.is_current || now.wall < wall_time(input.state->rule().muted_until_us())) return false;
-  // The outbox is empty although the last request failed, so a notification has expired.
-  if (route.backoff > Duration::zero()) return true;
-  return receiver.kind() == schema::AlertReceiver::WEBHOOK &&
+  // Slack is reminded only if its last request failed, and has expired from the outbox since.
+  return (receiver.kind() == schema::AlertReceiver::WEBHOOK || route.backoff > Duration::zero()) &&
          now.monotonic >= route.delivered_at.value_or(route.created_at) + kRepeatWebhooksEvery;
 }
 

@@ -195,7 +195,7 @@ TEST_F(EvaluatorTest, RejectedNotificationDoesNotBlockLaterOnes) {
   response = Error(Errc::kInvalidArgument, "status 400");
   fire();
   EXPECT_THAT(pass(1), ElementsAre("+panics"));
-  EXPECT_THAT(pass(2), ::testing::Contains("-panics"));
+  EXPECT_THAT(pass(3), ::testing::Contains("-panics"));
   response.reset();
   EXPECT_THAT(pass(2), ElementsAre("-panics"));
   EXPECT_EQ(events(schema::AlertEvent::DROPPED), 1);
