@@ -82,16 +82,18 @@ int Redactor::redact_rule(schema::AlertRule& rule) {
 
 int Redactor::redact_series(schema::AlertRuleState& state) {
   int replaced = 0;
-  std::map<Labels, schema::AlertSeries> kept;
-  for (schema::AlertSeries& series : *state.mutable_series()) {
-    const int values = redact_labels(*series.mutable_labels());
+  auto& all = *state.mutable_series();
+  for (auto at = all.begin(); at != all.end();) {
+    const int values = redact_labels(*at->mutable_labels());
     replaced += values;
     // An alert stays until the next evaluation resolves it, so that receivers learn of its end.
-    if (values > 0 && state.rule().query().metric()) continue;
-    kept[decode_labels(series.labels())].Swap(&series);
+    at = values > 0 && state.rule().query().metric() ? all.erase(at) : at + 1;
   }
-  state.clear_series();
-  for (auto& [labels, series] : kept) state.add_series()->Swap(&series);
+  if (replaced == 0 || state.rule().query().metric()) return replaced;
+  std::map<Labels, schema::AlertSeries> sorted;
+  for (schema::AlertSeries& series : all) sorted[decode_labels(series.labels())].Swap(&series);
+  all.Clear();
+  for (auto& [labels, series] : sorted) all.Add()->Swap(&series);
   return replaced;
 }
 
