@@ -55,13 +55,28 @@ class Owners(AlertsCase):
             self.append(stream, {"msg": "x"})
         self.logctl("alerts", "add", "all", "*", "| stats count() by _stream", "--every", "1s", "--owner", "bob")
         self.wait_until(lambda: self.status("all")["firing_count"] == 2, "it fires")
-        self.logctl("users", "set", "bob", "--read", "web,other")
+        self.logctl("users", "set", "bob", "--revoke", "read secret", "--read", "other")
         self.wait_until(lambda: "may no longer read" in (self.status("all")["error"] or ""), "it fails")
         self.assertEqual(self.status("all")["firing_count"], 3)
         self.logctl("alerts", "set", "all", "--owner", "eve")
         self.wait_until(lambda: self.status("all")["state"] == "firing", "it works again")
         for command in "describe", "history":
             self.assertNotIn("secret", self.logctl("alerts", command, "all", login=eve))
+
+    def test_scrape_leaves_out_the_excess_of_one_owner(self):
+        _, key = self.add_user("root", "--admin")
+        self.add_user("greedy", "--read", "pods")
+        self.append("pods", {"msg": "started"})
+        # Each takes 270 KB of the response.
+        for name, owner in [*((f"{'m' * 240}{number}", "greedy") for number in range(10, 44)), ("z", "root")]:
+            self.logctl("metrics", "add", name, "pods", "pod:* | stats count() by pod", "--every", "1s",
+                        "--owner", owner)
+        self.append("pods", *({"msg": "x", "pod": number} for number in range(1000)))
+
+        def is_cut():
+            text = self.http("GET", "/metrics/logs", key=key)[1]
+            return 'z_total{pod="7"} 1' in text and 'm43"} 0' in text and 8 << 20 < len(text) < 9_000_000
+        self.wait_until(is_cut, "only the last metrics of that owner are missing")
 
 
 if __name__ == "__main__":
