@@ -227,7 +227,7 @@ void App::Impl::watch_directory() {
     front_ends_->clients().on_tick();
     front_ends_->sso().on_tick();
     if (syslog_) syslog_->on_tick();
-    if (const auto needed = removal_->on_tick(); !needed) end(needed.error());
+    if (const auto needed = removal_->on_tick(links_->others()); !needed) end(needed.error());
     watch_catch_up();
     if (http_) http_->on_tick();
     if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);

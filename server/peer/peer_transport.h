@@ -98,6 +98,8 @@ class PeerTransport {
   void announce();
   // Returns the host:port of `node`, or nullopt if it is unknown. May be called from any thread.
   [[nodiscard]] std::optional<std::string> address_of(NodeId node) const;
+  // The members except this one, as far as they are known.
+  [[nodiscard]] std::vector<NodeId> others() const;
   // False if the node has sent no gossip for more than two gossip periods (12 seconds). May be
   // called from any thread.
   [[nodiscard]] bool is_alive(NodeId node) const;
@@ -125,8 +127,6 @@ class PeerTransport {
   [[nodiscard]] net::PeerMessage gossip(NodeId to) EXCLUDES(mutex_);
   void observe(const net::NodeGossip& gossip) EXCLUDES(mutex_);
   void learn(const net::KnownAddress& reported);
-  // The members except this one, as far as they are known.
-  [[nodiscard]] std::vector<NodeId> others() const;
   void store_addresses();
   void check_clock();
   // Logs that no other node is reachable, after ten seconds and then every minute.

@@ -17,7 +17,6 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -51,20 +50,18 @@ bool works_without(NodeId node, const StatusByNode& replicas) {
 
 }  // namespace
 
-bool proves_removal(const wire::ClusterReply& members, const net::RoutingTable& table,
+bool proves_removal(const wire::ClusterReply& members, const wire::Response& confirmed,
                     NodeId self) {
-  const auto is_self = [self](const net::NodeRoute& node) { return node.replica.node == self; };
-  const bool has_joined =
-      table.is_former_member(self) || std::ranges::any_of(table.nodes(), is_self);
-  return has_joined && members.epoch() >= table.epoch().value() && !members.nodes().empty() &&
+  return confirmed.has_resolve() && members.epoch() >= confirmed.resolve().epoch() &&
+         !members.nodes().empty() &&
          std::ranges::count(members.nodes(), self.value(), &wire::ClusterNode::node) == 0;
 }
 
-std::optional<GroupId> group_that_may_need(NodeId self, const net::RoutingTable& table,
+std::optional<GroupId> group_that_may_need(NodeId self, std::span<const GroupId> hosted,
                                            std::span<const wire::StatReply> reports) {
   std::map<GroupId, StatusByNode> groups;
   groups.try_emplace(kMetaGroup);
-  for (const auto& [group, route] : table.group_routes()) groups.try_emplace(group);
+  for (const GroupId group : hosted) groups.try_emplace(group);
   for (const wire::StatReply& report : reports) {
     for (const wire::GroupStatus& status : report.groups())
       groups[GroupId(status.group())][report.node_id()] = &status;
@@ -75,7 +72,7 @@ std::optional<GroupId> group_that_may_need(NodeId self, const net::RoutingTable&
   return std::nullopt;
 }
 
-Result<void> RemovalMonitor::on_tick() {
+Result<void> RemovalMonitor::on_tick(std::span<const NodeId> peers) {
   const auto is_open = [](const std::future<wire::Response>& reply) {
     return reply.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
   };
@@ -90,12 +87,16 @@ Result<void> RemovalMonitor::on_tick() {
     return {};
   }
   const bool asked_for_reports = members_.has_value();
-  const std::vector<wire::StatReply> reports = take_replies(*table);
+  const std::vector<wire::StatReply> reports = take_replies();
   if (!members_) {
-    for (const net::NodeRoute& member : table->nodes()) ask(member.replica.node, member.address);
+    for (const NodeId peer : peers) ask(peer, {});
     return {};
   }
-  const std::optional<GroupId> group = group_that_may_need(self_, *table, reports);
+  // The table cannot name the groups: after a crash it is as old as the last checkpoint, or empty.
+  const auto replicas = node_.router.hosted_groups();
+  std::vector<GroupId> hosted;
+  for (const auto& [id, replica] : *replicas) hosted.push_back(id);
+  const std::optional<GroupId> group = group_that_may_need(self_, hosted, reports);
   if (!group) {
     return fail(
         Errc::kCorrupt,
@@ -114,15 +115,18 @@ Result<void> RemovalMonitor::on_tick() {
   return {};
 }
 
-std::vector<wire::StatReply> RemovalMonitor::take_replies(const net::RoutingTable& table) {
+std::vector<wire::StatReply> RemovalMonitor::take_replies() {
+  // ask() puts the resolve request of each node directly before its cluster request.
+  wire::Response response;
   std::vector<wire::StatReply> reports;
   for (std::future<wire::Response>& reply : std::exchange(replies_, {})) {
-    const wire::Response response = reply.get();
+    const wire::Response previous = std::exchange(response, reply.get());
     // Another cluster may have taken over an address. This also skips failed requests.
     if (response.stat().cluster_id() == node_.info.cluster_id) reports.push_back(response.stat());
     const wire::ClusterReply& members = response.cluster();
     if (members.bootstrap().cluster_id() != node_.info.cluster_id) continue;
-    if (proves_removal(members, table, self_) && (!members_ || members.epoch() > members_->epoch()))
+    if (proves_removal(members, previous, self_) &&
+        (!members_ || members.epoch() > members_->epoch()))
       members_ = members;
   }
   return reports;
@@ -131,8 +135,12 @@ std::vector<wire::StatReply> RemovalMonitor::take_replies(const net::RoutingTabl
 void RemovalMonitor::ask(NodeId member, const std::string& address) {
   const std::string target = node_.address_of(member).value_or(address);
   if (member == self_ || target.empty()) return;
-  std::vector<net::Call> calls(1);
-  calls.front().request.mutable_cluster();
+  std::vector<net::Call> calls(2);
+  wire::ResolveRequest& resolve = *calls.front().request.mutable_resolve();
+  resolve.set_linearizable(true);
+  // Only the epoch is needed, but without a name the reply would list all streams.
+  resolve.add_names("logs");
+  calls.back().request.mutable_cluster();
   if (members_) calls.emplace_back().request.mutable_stat();
   for (net::Call& call : calls) {
     const auto reply = std::make_shared<std::promise<wire::Response>>();

@@ -13,24 +13,23 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/service/dispatch.h"
 
 namespace lignum::server {
 
-// True if another node's list of `members` proves that `self`, whose metadata is `table`, was
-// removed. A node that lags behind proves nothing, because it may not know yet that `self` has
-// joined.
-[[nodiscard]] bool proves_removal(const wire::ClusterReply& members, const net::RoutingTable& table,
-                                  NodeId self);
+// True if another node's list of `members` proves that `self` was removed. A node that lags behind
+// may not know yet that `self` has joined, so the list must be as new as `confirmed`, the same
+// node's response to a linearizable resolve request.
+[[nodiscard]] bool proves_removal(const wire::ClusterReply& members,
+                                  const wire::Response& confirmed, NodeId self);
 
 // Returns a group that may still need the removed node `self` for a quorum, or nullopt if the
 // `reports` of the members prove that none does: in each group, the leader and all its voters have
-// the same configuration, without `self`.
+// the same configuration, without `self`. `hosted` are the data groups with a replica on `self`.
 [[nodiscard]] std::optional<GroupId> group_that_may_need(NodeId self,
-                                                         const net::RoutingTable& table,
+                                                         std::span<const GroupId> hosted,
                                                          std::span<const wire::StatReply> reports);
 
 // Polls the other nodes while this one is out of contact with the metadata group, or knows that it
@@ -42,13 +41,14 @@ class RemovalMonitor {
 
   // Evaluates the last poll and starts the next. Does not block. Called about once a second. Fails
   // with kCorrupt if the node was removed and no group needs it; the process should then exit.
-  [[nodiscard]] Result<void> on_tick();
+  // `peers` are the other nodes that this one knows.
+  [[nodiscard]] Result<void> on_tick(std::span<const NodeId> peers);
   // Says why this node keeps running although it was removed. Otherwise empty.
   [[nodiscard]] const std::string& pending() const { return pending_; }
 
  private:
   // Consumes replies_: updates members_, and returns the status reports.
-  [[nodiscard]] std::vector<wire::StatReply> take_replies(const net::RoutingTable& table);
+  [[nodiscard]] std::vector<wire::StatReply> take_replies();
   // Uses `address` unless gossip has supplied one.
   void ask(NodeId member, const std::string& address);
 

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/types.h"
@@ -123,26 +124,24 @@ TEST_F(CatchUp, FormationNeedsAnAnswerFromEveryFounderAndThreeVoters) {
 
 using Removal = CatchUp;
 
-TEST_F(Removal, IsProvedOnlyByANodeThatHasSeenTheJoin) {
-  table_ = net::RoutingTable(Epoch(7), {}, {});
-  configure({1, 2, 4}, {1, 2, 4});
-  table_.set_next_node(NodeId(5));
+TEST_F(Removal, IsProvedOnlyByACurrentListOfMembers) {
   wire::ClusterReply members;
   members.set_epoch(8);
   members.add_nodes()->set_node(1);
-  EXPECT_FALSE(proves_removal(members, table_, NodeId(1)));
-  EXPECT_TRUE(proves_removal(members, table_, NodeId(3)));
-  EXPECT_TRUE(proves_removal(members, table_, NodeId(4)));
-  EXPECT_FALSE(proves_removal(members, table_, NodeId(5)));
-  members.set_epoch(6);
-  EXPECT_FALSE(proves_removal(members, table_, NodeId(4)));
+  wire::Response confirmed;
+  EXPECT_FALSE(proves_removal(members, confirmed, NodeId(3)));
+  confirmed.mutable_resolve()->set_epoch(8);
+  EXPECT_TRUE(proves_removal(members, confirmed, NodeId(3)));
+  EXPECT_FALSE(proves_removal(members, confirmed, NodeId(1)));
+  members.set_epoch(7);
+  EXPECT_FALSE(proves_removal(members, confirmed, NodeId(3)));
 }
 
 TEST_F(Removal, NodeIsNeededUntilAllVotersAgreeThatItIsNot) {
   const auto needed_after = [this](const auto& change) {
     configure({1, 2, 4}, {1, 2, 4});
     change();
-    return group_that_may_need(NodeId(3), table_, reports_);
+    return group_that_may_need(NodeId(3), std::vector{GroupId(1)}, reports_);
   };
   EXPECT_EQ(needed_after([] {}), std::nullopt);
   EXPECT_EQ(needed_after([&] { configure({1, 2, 3}, {1, 2, 3}); }), GroupId(0));
