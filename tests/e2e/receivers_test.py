@@ -136,11 +136,12 @@ class Restrictions(AlertsCase):
                        check=True, timeout=60)
         self.node.stop()
         self.node.restart()
-        for self.node in self.node, self.start_node(copy, LOCAL):
-            self.wait_until(lambda: self.http("GET", "/v1/receivers", key=self.admin)[0] == 200, "it serves")
-            listed = self.http("GET", "/v1/receivers", key=self.admin)[1]
-            self.assertEqual(listed["rule_owners"], [])
-            self.assertIn({"name": "kept", "kind": "webhook", "allow": ["ada"]}, listed["receivers"])
+        for node, directory in (self.node, self.directory), (self.start_node(copy, LOCAL), copy):
+            listed = subprocess.run([self.programs / "logctl", "--endpoints", node.endpoint, "--token-file",
+                                     directory / "data/token", "--timeout", "30s", "receivers", "ls"],
+                                    capture_output=True, text=True, check=True, timeout=60)
+            self.assertIn("storing rules is restricted to administrators", listed.stderr)
+            self.assertRegex(listed.stdout, "kept +webhook +ada")
 
 
 class Places(AlertsCase):
