@@ -224,6 +224,7 @@ std::vector<Attack> native_reads() {
       {"a back-test", "/v1/alerts/-/backtest", 200, R"({"streams":["small"],"query":"| top msg"})"},
       {"the receivers", "/v1/receivers"},
       {"a large restriction", "/v1/alerts/-/restriction", 413, repeated(" ", kMiB), "", "PUT"},
+      {"a large allow list", "/v1/receivers/x/restriction", 413, repeated(" ", kMiB), "", "PUT"},
       {"the metrics from logs", "/metrics/logs"},
       {"the cluster", "/v1/cluster?resources"},
       {"the roles", "/v1/roles"},
