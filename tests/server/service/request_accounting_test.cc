@@ -67,7 +67,7 @@ TEST_F(RequestAccounting, ForwardedRecordsAreChargedWhenTheyArrive) {
 TEST_F(RequestAccounting, PatternOfAnInternalSearchIsChargedToItsUser) {
   Call call{.request = testing::read_request(1, 0, 0), .payload = {}, .caller = Caller::node()};
   call.request.set_account("eve");
-  call.request.mutable_read()->set_query(R"(path~"a.b")");
+  call.request.mutable_read()->set_query(R"(path:~"a.b")");
   Search search(*context, call);
   ASSERT_TRUE(search.query().has_value());
   EXPECT_EQ(pool.usage(1).largest.at(0).account.name, "eve");
