@@ -224,10 +224,11 @@ Result<Change> login_change(const wire::ExternalLogin& login, const ServiceConte
   if (context.router.feature_level() >= kSsoExtensionsLevel) {
     identity.issued = wall_time(login.issued_us());
     // A person's claims have just come from the provider, so they are the newest whatever its clock
-    // says.
+    // says. With an equal time, the token that has set the stored claims could restore them.
     const User* const known = users->find_external(identity);
-    if (login.wants_key() && known != nullptr)
-      identity.issued = std::max(identity.issued, known->identity.issued);
+    if (login.wants_key() && known != nullptr && known->identity.issued >= identity.issued) {
+      identity.issued = known->identity.issued.value_or(WallTime()) + kMillisecond;
+    }
   }
   if (login.claims().empty()) return demotion_change(login, identity, *users);
   identity.claims = users->matched_claims(identity);

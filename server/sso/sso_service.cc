@@ -395,10 +395,8 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
     const auto next = cache_.upper_bound(key);
     cache_.erase(next == cache_.end() ? cache_.begin() : next);
   }
-  cache_.insert_or_assign(key, CachedLogin{.login = shared,
-                                           .claims = std::move(claims),
-
-                                           .cached_at = now.monotonic});
+  cache_.insert_or_assign(
+      key, CachedLogin{.login = shared, .claims = std::move(claims), .cached_at = now.monotonic});
   return shared;
 }
 

@@ -166,8 +166,10 @@ class Logins(ProviderCase):
         self.expect(401, "get a new token", self.call("/v1/whoami", billing))
         self.expect(403, "has no role", self.call("/v1/whoami", none))
         self.assertEqual(self.visible(session), ["shop-web"])
-        self.assertEqual(self.visible(bearer(self.token(age=-50, groups=["billing"]))), ["billing-db"])
+        ahead = bearer(self.token(age=-50, groups=["billing"]))
+        self.assertEqual(self.visible(ahead), ["billing-db"])
         self.assertEqual(self.visible(self.session()), ["shop-web"], "a login is always the newest")
+        self.expect(401, "get a new token", self.call("/v1/whoami", ahead))
 
     def test_session_without_a_role_is_locked_out(self):
         session = self.session()
