@@ -78,8 +78,9 @@ void drop_unverified(std::string_view name, std::initializer_list<std::string_vi
 // nested object. Other names with dots are common, such as "https://example.com/roles".
 bool imitates_nested_claim(const json::object& parent, std::string_view path,
                            std::string_view key) {
-  // These are Keycloak's client IDs, among which "app" and "app.v2" are unrelated.
-  if (path == "resource_access.") return false;
+  // These are Keycloak's client IDs, among which "app" and "app.v2" are unrelated. Each is an
+  // object, unlike an imitation of "app.roles".
+  if (path == "resource_access." && parent.at(key).is_object()) return false;
   for (std::size_t dot = key.find('.'); dot != std::string_view::npos;
        dot = key.find('.', dot + 1)) {
     const std::string_view outer = key.substr(0, dot);

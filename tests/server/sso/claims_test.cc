@@ -73,6 +73,8 @@ TEST_F(Claims, NameWithDotsDoesNotImitateAnObject) {
   EXPECT_TRUE(matches("a.b=y", R"("a":{"b":"y"},"a.b":"x")"));
   EXPECT_FALSE(matches("a.b.c=x", R"("a":{"b":[{"c":"y"}],"b.c":"x"})"));
   EXPECT_FALSE(matches("realm_access.roles=x", R"("realm_access.roles":"x")"));
+  EXPECT_FALSE(
+      matches("resource_access.a.roles=x", R"("resource_access":{"a":{},"a.roles":["x"]})"));
   EXPECT_TRUE(matches("https://a.com/roles=x", R"("https://a.com/roles":["x"])"));
   EXPECT_TRUE(matches("kubernetes.io.namespace=x", R"("kubernetes.io":{"namespace":"x"})"));
   EXPECT_TRUE(matches("resource_access.a.v2.roles=x",
