@@ -61,9 +61,10 @@ void drop_unverified(std::string_view name, std::initializer_list<std::string_vi
   const bool other_may_deny = is_same || !has_claim(other, name);
   other.erase(name);
   for (const std::string_view flag : flags) {
-    // Amazon Cognito sends the flag as a string.
+    // Some providers, such as Amazon Cognito, send the flag as a string.
     const auto denies = [flag](const json::object& claims) {
-      return claims.contains(flag) && claims.at(flag) != true && claims.at(flag) != "true";
+      return claims.contains(flag) && claims.at(flag) != true && claims.at(flag) != "true" &&
+             claims.at(flag) != "1";
     };
     const bool is_denied = denies(source) || (other_may_deny && denies(other));
     if (is_denied || !is_same) other.erase(flag);

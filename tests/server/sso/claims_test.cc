@@ -64,6 +64,7 @@ TEST_F(Claims, FlagVouchesOnlyForTheAddressOfItsSource) {
   EXPECT_TRUE(matches("email=a@x", email, R"("email":"b@x",)" + no));
   EXPECT_FALSE(matches("email_verified=true", email, R"("email":"b@x",)" + yes));
   EXPECT_FALSE(matches("email=*", email + R"(,"xms_edov":false)"));
+  EXPECT_TRUE(matches("email=*", email + R"(,"xms_edov":"1")"));
   EXPECT_FALSE(matches("phone_number=1", R"("phone_number":"1","phone_number_verified":"false")"));
 }
 
