@@ -221,16 +221,19 @@ Result<void> check_room_for(const AccessTable& users, const ExternalIdentity& id
                             WallTime now) {
   constexpr std::size_t kRationedFrom = kUsersMax - 1000;
   constexpr std::size_t kReservedForLocalUsers = 100;
-  if (users.size() < kRationedFrom || users.find_external(identity) != nullptr) return {};
+  const auto is_valid = [now](const UserKey& key) { return key.expires > now; };
+  // UserTable evicts these when it needs their places.
+  const auto is_idle = [&](const User& user) {
+    return user.kind == UserKind::kExternal && user.last_login <= now - 2 * kLastLoginStep &&
+           std::ranges::none_of(user.keys, is_valid);
+  };
+  // The place of an idle user counts as free, so its return takes one.
+  const User* const known = users.find_external(identity);
+  if (users.size() < kRationedFrom || (known != nullptr && !is_idle(*known))) return {};
   std::size_t used = 0;
   std::map<std::string_view, std::size_t> members;
-  const auto is_valid = [now](const UserKey& key) { return key.expires > now; };
   for (const auto& [name, user] : users) {
-    // UserTable evicts these when it needs their places.
-    const bool is_idle = user.kind == UserKind::kExternal &&
-                         user.last_login <= now - 2 * kLastLoginStep &&
-                         std::ranges::none_of(user.keys, is_valid);
-    if (is_idle) continue;
+    if (is_idle(user)) continue;
     ++used;
     for (const std::string& role : user.roles) ++members[role];
   }

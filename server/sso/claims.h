@@ -31,9 +31,9 @@ namespace lignum::server::sso {
                                           const ExternalIdentity& identity,
                                           std::vector<std::string> omissions);
 
-// Fails with kOverloaded if `identity` is a new user, the table is nearly full, and each of its
-// roles has its share. A team that can create subjects, such as service accounts, could otherwise
-// keep all other teams from logging in, and administrators from adding users.
+// Fails with kOverloaded if `identity` is a new or idle user, the table is nearly full, and each of
+// its roles has its share. A team that can create subjects, such as service accounts, could
+// otherwise keep all other teams from logging in, and administrators from adding users.
 [[nodiscard]] Result<void> check_room_for(const AccessTable& users,
                                           const ExternalIdentity& identity, WallTime now);
 

@@ -124,6 +124,11 @@ TEST_F(Claims, OneRoleCannotFillTheUserTable) {
   EXPECT_TRUE(check_room_for(users, member, WallTime()).has_value());
   EXPECT_TRUE(check_room_for(users, convert(R"("groups":"small")"), WallTime()).has_value());
   EXPECT_TRUE(check_room_for(users, newcomer, WallTime(2 * kDay)).has_value());
+  users.put({.name = "idle",
+             .kind = UserKind::kExternal,
+             .identity = newcomer,
+             .last_login = WallTime(-2 * kDay)});
+  EXPECT_FALSE(check_room_for(users, newcomer, WallTime()).has_value());
 }
 
 }  // namespace
