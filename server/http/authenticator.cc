@@ -111,11 +111,15 @@ std::string_view session_key(const Request& request, const ServiceContext& node)
                                    : site == "same-origin" || (site == "none" && only_reads);
   if (cookies.empty() || !is_own) return {};
   const std::string prefix = session_cookie_name(node) + "=";
+  std::string_view key;
   for (const auto part : cookies | std::views::split(';')) {
     const std::string_view cookie = strip(std::string_view(part), " ");
-    if (cookie.starts_with(prefix)) return cookie.substr(prefix.size());
+    if (!cookie.starts_with(prefix)) continue;
+    // Another host of the domain has set one of the two, and the request does not say which.
+    if (!key.empty()) return {};
+    key = cookie.substr(prefix.size());
   }
-  return {};
+  return key;
 }
 
 std::unexpected<Error> unverified_user_error() {

@@ -171,6 +171,13 @@ class Logins(ProviderCase):
         self.assertEqual(self.visible(self.session()), ["shop-web"], "a login is always the newest")
         self.expect(401, "get a new token", self.call("/v1/whoami", ahead))
 
+    def test_second_cookie_does_not_replace_the_session(self):
+        grant = {"code": "c", "nonce": "n", "code_verifier": "v", "redirect_uri": REDIRECT_URI}
+        own, planted = (self.call("/v1/sso/corp/code", SAME_ORIGIN, grant).headers["Set-Cookie"].partition(";")[0]
+                        for _ in range(2))
+        self.assertEqual(self.call("/v1/whoami", {"Cookie": f"{own}; other=1"}).status, 200)
+        self.assertEqual(self.call("/v1/whoami", {"Cookie": f"{planted}; {own}"}).status, 401)
+
     def test_session_without_a_role_is_locked_out(self):
         session = self.session()
         self.logctl("roles", "set", "shop-team", "--unmatch", "corp:groups=shop")
