@@ -69,6 +69,9 @@ void OtlpRecords::add(OtlpLogRecord log) {
     record.time = static_cast<TimeMs>(time / kNanosPerMilli);
     sent.time_ns = static_cast<std::int64_t>(time);
     has_fine_times_ = has_fine_times_ || time % kNanosPerSecond != 0;
+    clock_advances_ =
+        clock_advances_ || time % kNanosPerMilli != 0 || previous_time_.value_or(time) != time;
+    previous_time_ = time;
   }
   record.fields = std::move(log.attributes);
 
@@ -102,8 +105,8 @@ void OtlpRecords::add(OtlpLogRecord log) {
 Result<PushBatch> OtlpRecords::take() && {
   auto batch = std::move(records_).take();
   // With whole-second timestamps, two distinct events may be identical and arrive in separate
-  // requests.
-  if (batch) batch->repeatable = batch->repeatable && has_fine_times_;
+  // requests. So may those that a loop logs within one tick of a millisecond clock.
+  if (batch) batch->repeatable = batch->repeatable && has_fine_times_ && clock_advances_;
   return batch;
 }
 

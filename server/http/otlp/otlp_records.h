@@ -68,6 +68,9 @@ class OtlpRecords {
   std::vector<Field> scope_;
   // True if any timestamp has a fractional second.
   bool has_fine_times_ = false;
+  // True if two timestamps differ, or one has digits below the millisecond.
+  bool clock_advances_ = false;
+  std::optional<std::uint64_t> previous_time_;
 };
 
 }  // namespace lignum::server::http

@@ -105,6 +105,16 @@ TEST_F(RepeatedPushTest, RetriedOtlpRecordsAreStoredOnce) {
   EXPECT_EQ(records("otel"), "{\"records\":3}\n");
 }
 
+TEST_F(RepeatedPushTest, EqualOtlpRequestsWithinOneMillisecondAreAllStored) {
+  for (int i = 0; i < 3; ++i) send(log("1797912751123000000", "refused"));
+  EXPECT_EQ(records("otel"), "{\"records\":3}\n");
+  for (int i = 0; i < 2; ++i) {
+    send(R"({"resourceLogs":[{"scopeLogs":[{"logRecords":[
+        {"timeUnixNano":"1797912751123000000"},{"timeUnixNano":"1797912751124000000"}]}]}]})");
+  }
+  EXPECT_EQ(records("otel"), "{\"records\":5}\n") << "with two timestamps it is a retry";
+}
+
 TEST_F(RepeatedPushTest, RequestLargerThanBatchIsStoredOnce) {
   std::string values;
   for (int i = 0; i < 40; ++i) {
