@@ -63,8 +63,8 @@ namespace {
 // Used by one thread.
 class ContentAppend {
  public:
-  // `recent` must outlive this object. A `salt` other than 0 makes the batches differ from those of
-  // an equal request.
+  // `recent` must outlive this object. A `salt` other than 0 makes the batches differ from equal
+  // ones of another request.
   ContentAppend(const KnownStream& stream, RecentLines& recent, Deduplication deduplication,
                 std::uint64_t salt)
       : stream_(stream), recent_(recent), deduplication_(deduplication), salt_(salt) {}
@@ -305,12 +305,29 @@ Result<void> append_together(AuthorizedClient& client, std::span<ContentAppend> 
   return {};
 }
 
+// Returns the salt for ContentAppend, which is equal for a request and its retry.
+std::uint64_t salt_of(const PushBatch& batch, Deduplication deduplication) {
+  // If only some records have an ID, the others may be new events although the request is equal.
+  if (!batch.repeatable) return std::hash<std::string>()(writer_name());
+  const bool has_one_stream = std::ranges::all_of(batch.records, [&batch](const PushRecord& sent) {
+    return sent.stream == batch.records.front().stream;
+  });
+  if (has_one_stream || deduplication == Deduplication::kByContent) return 0;
+  // The timestamps or IDs that tell two requests apart may all belong to other streams.
+  std::uint64_t salt = 0;
+  for (const PushRecord& sent : batch.records) {
+    const std::uint64_t mark =
+        static_cast<std::uint64_t>(sent.time_ns.value_or(0)) ^ (sent.id ? sent.id->hash : 0);
+    salt = XXH3_64bits_withSeed(&mark, sizeof(mark), salt);
+  }
+  return salt;
+}
+
 RequestAppender::Outcome append_deduplicated(const HandlerContext& backend, const Streams& streams,
                                              PushBatch batch, Deduplication deduplication,
+                                             std::uint64_t salt,
                                              std::vector<std::uint32_t>& duplicates) {
   constexpr std::size_t kTogetherMax = 16;
-  // If only some records have an ID, the others may be new events although the request is equal.
-  const std::uint64_t salt = batch.repeatable ? 0 : std::hash<std::string>()(writer_name());
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
   for (const auto& [name, stream] : streams) {
@@ -337,13 +354,13 @@ RequestAppender::Outcome append_deduplicated(const HandlerContext& backend, cons
 // that `deduplication` recognizes, as far as this node remembers it.
 RequestAppender::Outcome append_sent(const HandlerContext& backend, const Streams& streams,
                                      PushBatch batch, Deduplication deduplication,
-                                     std::vector<std::uint32_t>& duplicates) {
+                                     std::uint64_t salt, std::vector<std::uint32_t>& duplicates) {
   const bool has_ids = std::ranges::any_of(
       batch.records, [](const PushRecord& sent) { return sent.id.has_value(); });
   for (PushRecord& sent : batch.records) reserve_capacity(sent.record);
   RequestAppender::Outcome outcome =
       batch.repeatable || has_ids
-          ? append_deduplicated(backend, streams, std::move(batch), deduplication, duplicates)
+          ? append_deduplicated(backend, streams, std::move(batch), deduplication, salt, duplicates)
           : append_new(backend, std::move(batch.records));
   if (outcome.error && outcome.error->code() == Errc::kNotFound) {
     // One of them was deleted: the sender repeats the request, which creates it again.
@@ -519,6 +536,8 @@ Result<PushBatch> read_push(const HandlerContext& backend, const Request& reques
 PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushBatch batch,
                         Deduplication deduplication) {
   backend.rejections.invalid_records += batch.refused;
+  // This includes the records of rejected streams, as `batch.repeatable` does.
+  const std::uint64_t salt = salt_of(batch, deduplication);
   auto streams = resolve_streams(backend, exchange, batch);
   if (!streams) return {.error = streams.error()};
   PushOutcome outcome{.rejected = batch.refused,
@@ -532,8 +551,8 @@ PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushB
   std::uint64_t bytes = 0;
   for (const PushRecord& sent : batch.records) bytes += quota_bytes_of(sent.record);
   if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
-  const RequestAppender::Outcome appended =
-      append_sent(backend, streams->usable, std::move(batch), deduplication, outcome.duplicates);
+  const RequestAppender::Outcome appended = append_sent(backend, streams->usable, std::move(batch),
+                                                        deduplication, salt, outcome.duplicates);
   outcome.error = appended.error;
   outcome.appended = appended.appended;
   return outcome;

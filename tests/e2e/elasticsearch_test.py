@@ -102,6 +102,14 @@ class Bulk(ElasticsearchCase):
         self.statuses(with_id.replace(b'"7"', b'"8"'))
         self.assertEqual([record["fields"]["document_id"] for record in self.records("id")], ["7", "8"])
 
+    def test_requests_that_differ_only_in_another_stream_are_both_stored(self):
+        for time in LATER, LATER, "2026-12-19T10:00:00.252Z":
+            self.statuses(bulk_of(("same", {"@timestamp": TIME}), ("differs", {"@timestamp": time})))
+        self.assertEqual(self.count("same"), 2)
+        for identifier in "aab":
+            self.statuses(bulk_of(("same", {"@timestamp": TIME})) + item_of("index", identifier, "x"), "/differs/_bulk")
+        self.assertEqual(self.count("same"), 4)
+
     def test_further_members_of_an_action_are_ignored(self):
         self.assertEqual(self.statuses(b'{"index":{"_index":"extra","pipeline":null},"attempts":0}\n{}\n'), [201])
         self.assertEqual(self.count("extra"), 1)
