@@ -207,7 +207,9 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
     for (std::size_t bytes = 0; end_ < lines_.size() && bytes < kBatchBytes; ++end_) {
       const Line& line = lines_[end_];
       if (!line.skipped) TRY(add_record(builder, line.record));
-      fingerprints.push_back(line.fingerprint);
+      // An index action does not repeat a create action, which may have been skipped.
+      fingerprints.push_back(line.id && line.id->must_be_new ? ~line.fingerprint
+                                                             : line.fingerprint);
       bytes += bytes_of(line.record);
     }
   }

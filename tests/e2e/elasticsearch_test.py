@@ -164,6 +164,12 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(self.statuses(body, "/versions/_bulk"), statuses)
         self.assertCountEqual([record["msg"] for record in self.records("versions")], ["a1", "b1", "b2", "b1"])
 
+    def test_index_after_a_conflict_is_stored(self):
+        self.statuses(item_of("create", "a", "old"), "/forced/_bulk")
+        for action, statuses in ("create", [409, 201]), ("index", [201, 200]):
+            self.assertEqual(self.statuses(item_of(action, "a", "new") + item_of(action, "b", "b"), "/forced/_bulk"), statuses)
+        self.assertCountEqual([record["msg"] for record in self.records("forced")], ["old", "new", "b"])
+
     def test_ignored_pipelines_and_policies_are_logged(self):
         for pipeline in ["_none", "", "in-action"] + ["repeated"] * 5:
             self.assertEqual(self.statuses(item_of("create", None, "a", pipeline=pipeline), "/piped/_bulk"), [201])
