@@ -258,11 +258,11 @@ bool retries_only_items(const Request& request) {
 
 Reply elasticsearch_error(const Error& error) {
   Reply reply = reply_to(error);
-  // Clients show the reason in "root_cause". The Java client fails on further members, such as
-  // "code".
-  reply.body = fmt::format(R"({{"error":{{"root_cause":[{{{0}}}],{0}}},"status":{1}}})",
-                           elastic_cause(error), reply.status) +
-               "\n";
+  // Clients show the reason in "root_cause". They ignore "code", which is that of reply_to().
+  reply.body =
+      fmt::format(R"({{"error":{{"root_cause":[{{{0}}}],{0}}},"status":{1},"code":"{2}"}})",
+                  elastic_cause(error), reply.status, json_error_code(error.code())) +
+      "\n";
   return with_product_header(std::move(reply));
 }
 
