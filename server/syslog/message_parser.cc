@@ -260,6 +260,10 @@ bool begins_with_tag(std::string_view text) {
 // never a wrong host.
 bool is_host(std::string_view word, std::string_view rest) {
   if (word.empty() || word.ends_with(':') || leading_name(word, "-_.:") != word) return false;
+  // The log of an application: "ERROR db: timeout".
+  constexpr auto kLevelWords = std::to_array<std::string_view>(
+      {"TRACE", "DEBUG", "INFO", "NOTICE", "WARN", "WARNING", "ERROR", "CRITICAL", "FATAL"});
+  if (std::ranges::count(kLevelWords, word) > 0) return false;
   if (begins_with_tag(rest)) return true;
   if (rest.empty() || is_number(word) || word.ends_with('.')) return false;
   const bool is_prose =
@@ -289,8 +293,9 @@ bool take_origin(std::string_view& text, MessageParts& parts) {
   // UniFi gateways repeat the host before the tag, and F5 puts the severity there.
   std::string_view tag = rest;
   const std::string_view extra = take_word(tag);
-  if ((extra == host || std::ranges::count(kSeverityNames, extra) > 0) && begins_with_tag(tag))
-    rest = tag;
+  const bool has_extra =
+      (extra == host || std::ranges::count(kSeverityNames, extra) > 0) && begins_with_tag(tag);
+  if (has_extra) rest = tag;
   if (is_unifi_device(host)) {
     // The version would make it another host after each upgrade.
     const std::size_t version = host.find(",v");
@@ -301,6 +306,9 @@ bool take_origin(std::string_view& text, MessageParts& parts) {
     return false;
   }
   parts.host = host;
+  // The priority may be missing, or say something else.
+  if (has_extra && extra != host)
+    parts.fields.push_back({.name = "severity_text", .value = std::string(extra)});
   // Without a tag, further spaces are the indentation of the text.
   text = take_tag(rest, parts) ? rest
                                : text.substr(std::min(leading_word(text).size() + 1, text.size()));

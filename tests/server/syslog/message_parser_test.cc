@@ -158,9 +158,9 @@ TEST(SyslogParser, ReadsCiscoFormats) {
 }
 
 TEST(SyslogParser, FirstWordOfTextIsNotTheHost) {
-  for (const char* const text :
-       {"Connection closed by peer", "link is down", "DHCP lease ended", "Port 3 is down",
-        "2048 bytes sent", "Done. Next", "Disk 90% full", "Rebooting"}) {
+  for (const char* const text : {"Connection closed by peer", "link is down", "DHCP lease ended",
+                                 "Port 3 is down", "2048 bytes sent", "Done. Next", "Disk 90% full",
+                                 "Rebooting", "ERROR db: timeout", "INFO [main] started"}) {
     expect_examples({{fmt::format("<13>Dec  9 10:00:00 {}", text), "2026-12-09 10:00:00",
                       fmt::format("host=10.0.0.1 | {}", text)}});
   }
@@ -173,7 +173,8 @@ TEST(SyslogParser, ReadsHeadersOfOtherDevices) {
       {"Dec  9 10:00:00 gw sshd[7]: x", kLocal, "host=gw app=sshd pid=7 | x"},
       {"<13>Dec  9 10:00:00 gw gw sshd[7]: x", kLocal, "host=gw app=sshd pid=7 | x"},
       {"<13>Dec  9 10:00:00 gw  a: x", kLocal, "host=gw app=a | x"},
-      {"<13>Dec  9 10:00:00 lb notice tmm[7]: x", kLocal, "host=lb app=tmm pid=7 | x"},
+      {"<13>Dec  9 10:00:00 lb notice tmm[7]: x", kLocal,
+       "host=lb app=tmm pid=7 severity_text=notice | x"},
       {"<13>Dec  9 10:00:00 MikroTik link down", kLocal, "host=MikroTik | link down"},
       {"<13>Dec  9 10:00:00 waf CEF:0|a|b", kLocal, "host=waf | CEF:0|a|b"},
       {"<13>Dec  9 10:00:00 U7,00005e0053af,v4.0.1: a: x", kLocal,
