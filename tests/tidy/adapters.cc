@@ -48,6 +48,7 @@ const Names kServerAdapters = {"server/alerts/alert_service.",
                                "server/peer/join.",
                                "server/peer/peer_link.",
                                "server/process/",
+                               "server/sso/oidc_client.",
                                "server/syslog/message_writer.",
                                "server/syslog/udp_receiver."};
 const Names kTools = {"cli/", "jepsen/live/", "jepsen/seed_runner.", "tests/"};
