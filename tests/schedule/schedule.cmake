@@ -28,7 +28,7 @@ set_tests_properties(
   Simulator.KafkaClientsAreDeterministicAndMakeProgress
   Simulator.PermanentLossOfHalfTheVotersLosesNoData
   Simulator.WipedNodeRejoinsAsNewMemberWithoutDataLoss SingleRun.ShrinksCrash
-  Verify.ReportsCorruptStateDatabase alerts_Permissions audit_Floods
+  Verify.ReportsCorruptStateDatabase alerts_Permissions alerts_missed_records audit_Floods
   audit_Outages audit_coverage backup_s3
   client_install compaction disk_limit_load elasticsearch.PythonClient elasticsearch.Rsyslog
   elasticsearch.JavaClient elasticsearch.NodeClients syslog.Senders
