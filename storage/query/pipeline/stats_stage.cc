@@ -342,7 +342,8 @@ class StatsStage final : public Collector {
     if (!field.needs_numbers) return;
     const std::optional<double> number = number_from(value, row, field);
     if (!number) {
-      field.non_numbers += times;
+      // Access logs and JSON write these for a missing value, so they indicate no wrong format.
+      if (!value.empty() && value != "-" && value != "null") field.non_numbers += times;
     } else if (field.needs_histogram) {
       add_number(summary.numbers, *number, times);
     } else {

@@ -248,6 +248,7 @@ TEST_F(MissedRecordsTest, SkippedEvaluationsDoNotCountAsPending) {
 
 TEST_F(MissedRecordsTest, FieldWithoutNumbersIsReported) {
   query.set_text("| stats p99(ms)");
+  for (const char* none : {"ms=-", R"({"ms":null})", R"({"ms":""})"}) cluster.add_line(none, "a");
   start("started");
   EXPECT_EQ(failure(), "");
   cluster.add_line("ms=slow", "a");
