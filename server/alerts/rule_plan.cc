@@ -490,10 +490,6 @@ bool RulePlan::is_settled(const Samples& active) const {
   return only_counts_ && active.empty() == is_absence_;
 }
 
-bool RulePlan::has_patterns() const {
-  return query_.logql() || std::ranges::any_of(query_.streams(), is_stream_pattern);
-}
-
 Result<std::vector<RulePlan::Source>> RulePlan::resolve(std::span<const std::string> readable,
                                                         net::Grant& memory,
                                                         const Check& check) const {

@@ -143,8 +143,6 @@ class RulePlan {
   [[nodiscard]] bool alerts_below() const;
   // True if further records could not change that the condition holds for exactly these series.
   [[nodiscard]] bool is_settled(const Samples& active) const;
-  // False if the rule names each of its streams.
-  [[nodiscard]] bool has_patterns() const;
 
   // Returns one source for each selector. `readable` has the sorted names of the streams that the
   // rule may read; patterns select no internal ones. Fails with kNotFound if a named stream is not

@@ -60,7 +60,12 @@ Result<schema::AlertCoverage> update_coverage(const Scan& scan, const RulePlan& 
   }
   if (kept < before.streams()) {
     after.set_deleted_us(to_micros(scan.now));
-    if (kept == 0 || !plan.has_patterns()) after.set_replaced_us(to_micros(scan.now));
+    const bool has_new_named =
+        std::ranges::any_of(plan.query().streams(), [&](const std::string& name) {
+          return std::ranges::binary_search(streams, name) &&
+                 owner.id_of(name).value() > before.newest_stream();
+        });
+    if (kept == 0 || has_new_named) after.set_replaced_us(to_micros(scan.now));
   }
   return after;
 }

@@ -157,6 +157,15 @@ TEST_F(MissedRecordsTest, RecreatedStreamFailsTheRuleForOneWindow) {
   EXPECT_EQ(failure(), "");
 }
 
+TEST_F(MissedRecordsTest, RecreatedStreamIsNoticedBesideAPattern) {
+  cluster.streams = {"app", "web"};
+  query.add_streams("w*");
+  start();
+  cluster.ids["app"] = StreamId(9);
+  pass(1);
+  EXPECT_THAT(failure(), HasSubstr("a stream was deleted"));
+}
+
 TEST_F(MissedRecordsTest, DeletedStreamOfAPatternMattersOnlyIfTheWindowIsReadAgain) {
   use_pattern();
   start();
