@@ -139,7 +139,7 @@ void RuleScanner::close_interval(Target& target) {
 void RuleScanner::note_trimmed(std::string_view stream, WallTime newest) {
   const std::string reason = fmt::format(
       "records of '{}' that the rule needs were deleted by retention, eviction or a trim; keep "
-      "records for longer than the rule's window and interval",
+      "records for longer than the rule's window and interval, or leave that stream out",
       stream);
   for (std::size_t rule = 0; rule < rules_.size(); ++rule) {
     keep_latest(results_[rule].lost,
