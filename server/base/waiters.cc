@@ -95,7 +95,7 @@ void ReadWaiters::on_requested(const Result<std::uint64_t>& id) {
 void ReadWaiters::on_read_ready(const raft::ReadState& read, Index applied) {
   CHECK(requests_ > 0);
   --requests_;
-  // A callback may add or end other reads, so each one is looked up anew.
+  // A callback may add or end other reads, so each one is looked up again.
   while (unconfirmed_.contains(read.id)) {
     Waiter waiter = std::move(unconfirmed_.extract(unconfirmed_.lower_bound(read.id)).mapped());
     if (!read.index) {

@@ -20,6 +20,7 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "storage/io/sleep.h"
 #include "tests/net/raw_client.h"
 
 namespace lignum::net {
@@ -44,7 +45,7 @@ class TestHandler final : public RequestHandler {
 
   void handle(const RequestContext& context, wire::Request request, Payload payload,
               Reply reply) override {
-    if (request.acts_for() == kSlowUser) std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    if (request.acts_for() == kSlowUser) interruptible_sleep(std::chrono::milliseconds(5));
     if (request.has_stat()) {
       wire::Response response;
       response.mutable_stat()->set_connections(7);
