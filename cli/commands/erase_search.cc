@@ -11,6 +11,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -25,6 +26,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/parse/line_parser.h"
+#include "storage/query/condition.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/matching.h"
 #include "storage/query/query.h"
@@ -97,27 +99,48 @@ EraseTarget erase_target_of(const ReadRecord& record) {
           .position = {.offset = record.offset, .append_time = record.append_time}};
 }
 
+// Leaves of a query's tree.
+using QueryTerms = std::set<const query::Node*>;
+
+void add_matching_terms(const query::Node& node, const ReadRecord& record, QueryTerms& terms) {
+  if (node.children.empty() && query::matches(node, record)) terms.insert(&node);
+  for (const query::Node& child : node.children) add_matching_terms(child, record, terms);
+}
+
+// Evaluates a query for a record that matches exactly these of its terms.
+bool holds_with_terms(const query::Node& node, const QueryTerms& terms) {
+  if (node.children.empty()) return terms.contains(&node);
+  const auto holds = [&](const query::Node& child) { return holds_with_terms(child, terms); };
+  if (node.kind == query::Node::Kind::kNot) return !holds(node.children.front());
+  return node.kind == query::Node::Kind::kAll ? std::ranges::all_of(node.children, holds)
+                                              : std::ranges::any_of(node.children, holds);
+}
+
 // Joins the parts of split records, and reports those that match. Parts can arrive in any order,
 // because a shipper may spread them over the shards, and more than once.
 class PartJoiner {
  public:
   explicit PartJoiner(const EraseSearch& search) : search_(search) {}
 
-  // `selected` is true if the part is in the range, and matches the query.
-  void add(const ReadRecord& record, const PartMark& mark, bool selected) {
-    constexpr std::size_t kOverheadBytes = 256;
+  void add(const ReadRecord& record, const PartMark& mark, bool in_range) {
+    constexpr std::size_t kOverheadBytes = 384;
+    constexpr std::size_t kTermBytes = 48;
     const std::string id(mark.id);
-    const std::string edges = edges_of(record);
+    Content content{.edges = edges_of(record),
+                    .terms = {},
+                    .has_text = search_.text && has_text(record, *search_.text)};
+    add_matching_terms(search_.wanted.root(), record, content.terms);
     SplitRecord& split = open_[id];
     // Another record has had this ID, and its writer did not finish it.
-    const auto known = split.edges.find(mark.ordinal);
-    if (known != split.edges.end() && known->second != edges) close(std::exchange(split, {}));
-    split.edges[mark.ordinal] = edges;
+    const auto known = split.contents.find(mark.ordinal);
+    if (known != split.contents.end() && known->second != content) close(std::exchange(split, {}));
+    split.contents[mark.ordinal] = content;
     split.parts.push_back(erase_target_of(record));
     if (mark.is_last) split.count = mark.ordinal;
-    split.selected = split.selected || selected;
-    split.has_text = split.has_text || (search_.text && has_text(record, *search_.text));
-    const std::size_t bytes = kOverheadBytes + id.size() + edges.size();
+    split.selected =
+        split.selected || (in_range && holds_with_terms(search_.wanted.root(), content.terms));
+    const std::size_t bytes =
+        kOverheadBytes + id.size() + content.edges.size() + kTermBytes * content.terms.size();
     split.bytes += bytes;
     bytes_ += bytes;
     // With a remainder, a second copy of the record has begun.
@@ -136,17 +159,29 @@ class PartJoiner {
   [[nodiscard]] std::uint64_t incomplete() const { return incomplete_; }
 
  private:
+  // What is kept of a part.
+  struct Content {
+    // The result of edges_of().
+    std::string edges;
+    QueryTerms terms;
+    bool has_text = false;
+
+    bool operator==(const Content&) const = default;
+  };
+
   struct SplitRecord {
     std::vector<EraseTarget> parts;
-    // The result of edges_of() for each ordinal.
-    std::map<std::uint64_t, std::string> edges;
+    // By ordinal.
+    std::map<std::uint64_t, Content> contents;
     // The ordinal of the last part; 0 until that has arrived.
     std::uint64_t count = 0;
     std::size_t bytes = 0;
+    // A part is in the range, and matches the query by itself.
     bool selected = false;
-    bool has_text = false;
 
-    [[nodiscard]] bool is_complete() const { return count > 0 && edges.size() == count; }
+    [[nodiscard]] bool is_complete() const {
+      return count > 0 && contents.size() == count && contents.rbegin()->first == count;
+    }
   };
 
   // Returns the value without its middle, which a text that crosses a cut cannot reach. A NUL takes
@@ -164,16 +199,22 @@ class PartJoiner {
     constexpr std::size_t kShownBytes = 200;
     bytes_ -= split.bytes;
     if (!split.selected) return;
-    if (!split.is_complete()) ++incomplete_;
     std::string joined;
-    for (const auto& [ordinal, edges] : split.edges) {
-      if (ordinal > 1 && !split.edges.contains(ordinal - 1)) joined += '\0';
-      joined += edges;
+    QueryTerms terms;
+    bool part_has_text = false;
+    for (const auto& [ordinal, content] : split.contents) {
+      if (ordinal > 1 && !split.contents.contains(ordinal - 1)) joined += '\0';
+      joined += content.edges;
+      terms.insert(content.terms.begin(), content.terms.end());
+      part_has_text = part_has_text || content.has_text;
     }
-    if (search_.text && !split.has_text && !contains_in_any_form(joined, *search_.text)) return;
+    // Another part may have a term that the query excludes.
+    if (!holds_with_terms(search_.wanted.root(), terms)) return;
+    if (!split.is_complete()) ++incomplete_;
+    if (search_.text && !part_has_text && !contains_in_any_form(joined, *search_.text)) return;
     search_.on_match(split.parts, [&] {
       const EraseTarget& first = split.parts.front();
-      const std::string_view start = split.edges.begin()->second;
+      const std::string_view start = split.contents.begin()->second.edges;
       return fmt::format("{}/{} from offset {}, in {} parts: {}...\n",
                          search_.where.streams.front(), first.shard.value(),
                          first.position.offset.value(), split.parts.size(),
@@ -232,7 +273,7 @@ Result<void> search_split_records(Session& session, const EraseSearch& search,
   TRY(scan_to_erase(session, std::move(what), on_gap, [&](const ReadRecord& record) {
     const auto mark = part_mark_of(record);
     const bool in_range = overlaps(record.shard, record.offset, record.offset.next());
-    if (mark) joiner.add(record, *mark, in_range && search.wanted.matches(record));
+    if (mark) joiner.add(record, *mark, in_range);
   }));
   if (session.interrupted.load()) return {};
   joiner.close_all();

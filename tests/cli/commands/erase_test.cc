@@ -181,6 +181,26 @@ TEST_F(EraseCommandTest, QueryErasesAllPartsOfAMatchAndWarnsOfMissingOnes) {
   EXPECT_THAT(result.err, testing::HasSubstr("parts are missing from 1 of"));
 }
 
+TEST_F(EraseCommandTest, KeepsASplitRecordIfAnyPartHasAnExcludedTerm) {
+  add_part("a1", "keep");
+  add_part("a2$", "ann");
+  add_part("b1", "drop");
+  add_part("b2$", "ann");
+  EXPECT_TRUE(run_logctl(client_, {"erase", "long", "--query=ann -keep", "--yes"}).outcome);
+  EXPECT_EQ(erased_offsets(), " 2 3");
+}
+
+TEST_F(EraseCommandTest, KeepsAnotherRecordWithTheSameIdAndEdges) {
+  const std::string dots(1000, '.');
+  add_part("a1", dots + "ann" + dots);
+  add_part("a1", dots + "bob" + dots);
+  add_part("a2$", "rest");
+  for (const char* const filter : {"--text=ann", "--query=ann"}) {
+    EXPECT_TRUE(run_logctl(client_, {"erase", "long", filter, "--yes"}).outcome);
+  }
+  EXPECT_EQ(erased_offsets(), " 0 0");
+}
+
 TEST_F(EraseCommandTest, FindsATextWithColorsOrInAnUndecodableMessage) {
   add("odd", "key=\x1b[1mab\x1b[0m");
   add("odd", "", {{.name = "undecodable", .value = "a2V5PWFi"}});
