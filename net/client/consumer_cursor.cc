@@ -81,6 +81,23 @@ Result<std::vector<std::string>> add_new_streams(Client& client,
   return added;
 }
 
+// Returns the first retained offset of each shard. There are none if the stream is missing or
+// forbidden, which the tail reports.
+Result<net::TailPositions> retained_starts(Client& client, const std::string& name) {
+  net::TailPositions positions;
+  const auto stream = client.describe_stream(name);
+  if (!stream) {
+    const Errc code = stream.error().code();
+    if (code == Errc::kNotFound || code == Errc::kPermissionDenied) return positions;
+    return std::unexpected(stream.error());
+  }
+  for (const StreamDescription::Shard& shard : stream->shards) {
+    if (shard.unavailable) return std::unexpected(*shard.unavailable);
+    positions[{.stream = stream->id, .shard = shard.number}].offset = shard.start;
+  }
+  return positions;
+}
+
 }  // namespace
 
 Result<std::optional<std::string>> ConsumerCursor::load(std::span<const std::string> streams) {
@@ -103,13 +120,20 @@ Result<std::optional<std::string>> ConsumerCursor::load(std::span<const std::str
     return std::unexpected(net::unexpected_reply());
   }
   if (page.groups().empty()) return std::nullopt;
-  net::TailPositions positions = committed_positions(page.groups(0), streams);
+  const wire::ConsumerGroupInfo& group = page.groups(0);
+  net::TailPositions positions = committed_positions(group, streams);
   // Offsets are stored by stream ID, so a recreated stream has none. The reader has run before, and
   // must not fall back to a start such as "the last 10 records". If it has other offsets, a stream
   // from before its last commit was merely added to its list, and begins with what is retained.
-  const WallTime since = positions.empty() ? WallTime() : wall_time(page.groups(0).active_us());
+  const WallTime since = group.shards().empty() ? WallTime() : wall_time(group.active_us());
   TRY_ASSIGN(added, add_new_streams(client_, streams, since, positions));
   new_streams_ = std::move(added);
+  if (positions.empty() && !streams.empty()) {
+    // A cursor needs one stream. The tail begins the others in the same way.
+    TRY_ASSIGN(starts, retained_starts(client_, streams.front()));
+    positions = std::move(starts);
+    if (!positions.empty()) new_streams_.assign(streams.begin(), streams.end());
+  }
   if (positions.empty()) return std::nullopt;
   return net::format_cursor(positions);
 }

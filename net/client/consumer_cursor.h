@@ -45,7 +45,7 @@ class ConsumerCursor {
   // group does not exist. A tail that starts from it reads shards without an offset from their
   // first record, such as those of a stream that was deleted and created again.
   [[nodiscard]] Result<std::optional<std::string>> load(std::span<const std::string> streams);
-  // The streams without offsets that the last load() has placed at offset 0.
+  // The streams without offsets that the last load() has placed at their first record.
   [[nodiscard]] const std::vector<std::string>& new_streams() const { return new_streams_; }
 
   // Stores the positions in `cursor`, and creates the consumer group if necessary. Offsets in other

@@ -169,6 +169,13 @@ class Resuming(GroupCase):
         self.assertEqual(done.stdout, "a\nb\n")
         self.assertIn("new or recreated", done.stderr)
 
+    def test_name_can_be_reused_on_an_older_trimmed_stream(self):
+        self.create("used", "a")
+        self.create("older", "expired", "b", "c")
+        self.logctl("streams", "trim", "older/0", "--before", "1", "--yes")
+        self.assertEqual(self.read("reused", "used"), ["a"])
+        self.assertEqual(self.read("reused", "older", "-n", "1", command="tail"), ["b", "c"])
+
     def test_records_trimmed_from_a_new_stream_or_shard_are_a_gap(self):
         self.create("late-a", "a")
         stores = ["--group", "late"], ["--cursor-file", self.directory / "late"]
