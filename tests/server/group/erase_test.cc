@@ -268,7 +268,11 @@ TEST_F(EraseTest, RefusesAnErasureAfterWhichItsBatchWouldNotFit) {
   ASSERT_EQ(code_of(clients->call(leader(), append_request(stream, 0), make_dense_batch())),
             Errc{});
   // Only the last offset of the range is in the dense batch.
-  EXPECT_EQ(code_of(ask(erase_request(stream, 1, 2))), Errc::kTooLarge);
+  const auto refused = ask(erase_request(stream, 1, 2));
+  EXPECT_EQ(code_of(refused), Errc::kTooLarge);
+  // `logctl erase` recognizes this text.
+  EXPECT_THAT(refused.response.failure().message(),
+              ::testing::HasSubstr("cannot erase only some of the offsets"));
   EXPECT_EQ(values(leader()).size(), 2 + kDenseRecords);
   trim(3);
   EXPECT_EQ(code_of(ask(erase_request(stream, 2, 1))), Errc::kTooLarge);
