@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <chrono>
 #include <cstddef>
@@ -25,7 +24,6 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/matching.h"
@@ -44,20 +42,7 @@ constexpr Duration kPartSpreadMax = kHour;
 // The memory for split records whose remaining parts are awaited. A writer can forge any number.
 constexpr std::size_t kOpenPartBytesMax = std::size_t{128} << 20;
 
-// True if `value` contains `text` as it is, with JSON escapes, or with color codes, which a text
-// that was copied from a terminal lacks.
-bool contains_in_any_form(std::string_view value, std::string_view text) {
-  const auto contains = [text](std::string_view form) {
-    return form.contains(text) ||
-           (storage::may_have_colors(form) && storage::without_colors(form).contains(text));
-  };
-  if (contains(value)) return true;
-  if (!value.contains('\\')) return false;
-  // JSON inside a JSON string is escaped twice.
-  std::array<std::string, 2> buffers;
-  const std::string_view once = query::unescaped(value, buffers[0]);
-  return contains(once) || contains(query::unescaped(once, buffers[1]));
-}
+using query::contains_in_any_form;
 
 // True if a name or a value of the record contains `text`.
 bool has_text(const ReadRecord& record, std::string_view text) {

@@ -22,14 +22,11 @@ namespace lignum::server::alerts {
 
 namespace {
 
-// True if `value` is long enough to have been cut, and the cut has left the beginning of `text`.
-bool is_cut_within(std::string_view value, std::string_view text) {
-  // A cut is moved to the boundary of a character, and may be followed by a hash.
-  constexpr std::size_t kEndingBytesMax = 24;
+// True if `value` ends with a beginning of `text`, apart from up to `ending_bytes` other bytes.
+bool ends_within(std::string_view value, std::string_view text, std::size_t ending_bytes) {
   // A shorter beginning could be there by chance.
   constexpr std::size_t kBeginningBytesMin = 8;
-  if (value.size() + kEndingBytesMax < kLabelValueBytesMax) return false;
-  const std::size_t end = value.size() - kEndingBytesMax;
+  const std::size_t end = value.size() - std::min(value.size(), ending_bytes);
   const std::string_view beginning = text.substr(0, kBeginningBytesMin);
   for (std::size_t at = value.find(beginning); at != std::string_view::npos;
        at = value.find(beginning, at + 1)) {
@@ -38,10 +35,41 @@ bool is_cut_within(std::string_view value, std::string_view text) {
   return false;
 }
 
+// True if `value` may have been cut, and the cut has left the beginning of `text`.
+bool is_cut_within(std::string_view value, std::string_view text) {
+  // A cut may split a character or move to its boundary, and may be followed by a hash.
+  constexpr std::size_t kEndingBytesMax = 24;
+  // LogQL quotes 100 bytes of a value in __error_details__, and release 1.0 stored that as an
+  // error.
+  const std::size_t quote_end = value.rfind("...\" is not ");
+  if (quote_end != std::string_view::npos &&
+      ends_within(value.substr(0, quote_end), text, kEndingBytesMax)) {
+    return true;
+  }
+  return value.size() + kEndingBytesMax >= kLabelValueBytesMax &&
+         ends_within(value, text, kEndingBytesMax);
+}
+
+// Undoes what visible() does to color codes.
+std::string with_escape_characters(std::string value) {
+  constexpr std::string_view kShown = "\\x1b";
+  for (std::size_t at = value.find(kShown); at != std::string::npos; at = value.find(kShown, at)) {
+    value.replace(at, kShown.size(), "\x1b");
+  }
+  return value;
+}
+
+// Returns `text` as it appears within the name of a label, or unchanged if too little would remain.
+std::string within_label_name(const std::string& text) {
+  const std::string name = query::label_name("_" + text).substr(1);
+  const auto kept = std::ranges::count_if(name, [](char c) { return c != '_'; });
+  return std::cmp_less(kept, Redactor::kTextBytesMin) ? text : name;
+}
+
 }  // namespace
 
 Redactor::Redactor(std::string text, const RuleSet& rules)
-    : text_(std::move(text)), visible_(visible(text_)) {
+    : text_(std::move(text)), visible_(visible(text_)), in_name_(within_label_name(text_)) {
   for (const auto& [name, rule] : rules.rules) {
     schema::AlertRule copy = *rule;
     if (redact_rule(copy) > 0) defining_rules_.insert(name);
@@ -49,25 +77,34 @@ Redactor::Redactor(std::string text, const RuleSet& rules)
 }
 
 bool Redactor::is_in(std::string_view value) const {
-  std::string buffer;
-  return value.contains(text_) || value.contains(visible_) ||
-         query::unescaped(value, buffer).contains(text_) || is_cut_within(value, visible_);
+  return value.contains(visible_) || query::contains_in_any_form(value, text_) ||
+         (value.contains('\\') &&
+          query::contains_in_any_form(with_escape_characters(std::string(value)), text_)) ||
+         is_cut_within(value, visible_);
+}
+
+std::string Redactor::placeholder_for(const std::string& value) {
+  return fmt::format("[erased {}]", numbers_.try_emplace(value, numbers_.size() + 1).first->second);
 }
 
 int Redactor::redact_value(std::string& value) {
   if (!is_in(value)) return 0;
-  const std::size_t number = numbers_.try_emplace(value, numbers_.size() + 1).first->second;
-  value = fmt::format("[erased {}]", number);
+  value = placeholder_for(value);
   return 1;
 }
 
 int Redactor::redact_labels(LabelList& labels) {
   int replaced = 0;
   for (schema::AlertLabel& label : labels) {
-    replaced += redact_value(*label.mutable_value());
+    // A pair of logfmt is one text in its record, and a history shows a label the same way.
+    if (is_in(label.value()) ||
+        (text_.contains('=') && is_in(label.name() + "=" + label.value()))) {
+      label.set_value(placeholder_for(label.value()));
+      ++replaced;
+    }
     // The parsers of LogQL take the names of labels from records too.
-    if (redact_value(*label.mutable_name()) == 0) continue;
-    label.set_name(query::label_name(label.name()));
+    if (!label.name().contains(in_name_)) continue;
+    label.set_name(query::label_name(placeholder_for(label.name())));
     ++replaced;
   }
   return replaced;

@@ -34,6 +34,7 @@ class Redactor {
 
  private:
   [[nodiscard]] bool is_in(std::string_view value) const;
+  [[nodiscard]] std::string placeholder_for(const std::string& value);
   // These return the number of values that they have replaced.
   int redact_value(std::string& value);
   int redact_labels(LabelList& labels);
@@ -43,6 +44,8 @@ class Redactor {
   const std::string text_;
   // The text as labels and errors store it, with control characters escaped.
   const std::string visible_;
+  // The text as the name of a label stores it, with underscores in place of punctuation.
+  const std::string in_name_;
   std::set<std::string> defining_rules_;
   // Numbers the values of the current entry, so that different series remain different.
   std::map<std::string, std::size_t> numbers_;

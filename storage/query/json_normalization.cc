@@ -1,6 +1,7 @@
 #include "storage/query/json_normalization.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
@@ -8,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "storage/parse/line_parser.h"
 #include "storage/query/unicode.h"
 
 namespace lignum::query {
@@ -146,6 +148,19 @@ std::string with_excess_quoted(std::string_view json) {
     }
   }
   return out;
+}
+
+bool contains_in_any_form(std::string_view value, std::string_view text) {
+  const auto contains = [text](std::string_view form) {
+    return form.contains(text) ||
+           (storage::may_have_colors(form) && storage::without_colors(form).contains(text));
+  };
+  if (contains(value)) return true;
+  if (!value.contains('\\')) return false;
+  // JSON inside a JSON string is escaped twice.
+  std::array<std::string, 2> buffers;
+  const std::string_view once = unescaped(value, buffers[0]);
+  return contains(once) || contains(unescaped(once, buffers[1]));
 }
 
 }  // namespace lignum::query

@@ -23,6 +23,10 @@ inline constexpr std::size_t kJsonDepthMax = 32;
 // The search index stores its words, so a change requires a new version of its keys.
 [[nodiscard]] std::optional<std::string> with_strings_unescaped(std::string_view text);
 
+// True if `value` contains `text` as it is, with JSON escapes, or with color codes, which a text
+// that was copied from a terminal lacks.
+[[nodiscard]] bool contains_in_any_form(std::string_view value, std::string_view text);
+
 // False if no number in `json` has more digits than a double holds. False positives are possible.
 [[nodiscard]] bool may_have_long_number(std::string_view json);
 

@@ -109,5 +109,28 @@ TEST_F(RedactionTest, FindsTextInErrorsAndInNamesOfLabels) {
   EXPECT_FALSE(redactor.redact(entry));
 }
 
+TEST_F(RedactionTest, FindsTextInFormsThatRulesStore) {
+  const auto finds = [this](const std::string& text, const char* name, const std::string& value) {
+    schema::AlertLogEntry entry;
+    schema::AlertLabel& label = *entry.add_events()->add_labels();
+    label.set_name(name);
+    label.set_value(value);
+    Redactor redactor(text, *cluster.rules());
+    const bool found = redactor.redact(entry);
+    EXPECT_FALSE(redactor.redact(entry)) << text;
+    return found;
+  };
+  EXPECT_TRUE(finds("7ann@example.com", "quota7ann_example_com", "5"));
+  EXPECT_FALSE(finds("ann@example.com", "user", "ann_example_com"));
+  EXPECT_FALSE(finds("?!e", "__error__", "5"));
+  EXPECT_TRUE(finds("user=hunter2", "user", "hunter2"));
+  EXPECT_FALSE(finds("user=hunter2", "user", "ann"));
+  EXPECT_TRUE(finds("key: hunter2", "msg", R"(key: \x1b[1mhunter2\x1b[0m)"));
+  EXPECT_TRUE(finds(R"(hun"ter2)", "msg", R"(hun\\\"ter2)"));
+  const std::string quoted = "ms=\"" + std::string(100, 'x') + "...\" is not a number";
+  EXPECT_TRUE(finds(std::string(150, 'x'), "details", quoted));
+  EXPECT_FALSE(finds(std::string(150, 'y'), "details", quoted));
+}
+
 }  // namespace
 }  // namespace lignum::server::alerts::model
