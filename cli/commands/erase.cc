@@ -70,8 +70,8 @@ constexpr const char* kRemainingCopies = R"(copies can remain (docs/operating/er
   - in earlier backups, until they expire; restoring one brings the records back
   - in trimmed or expired records, which stay on disk until the next purge (purge_interval), and
     in a batch that a trim has cut, until you trim past it
-  - in alerts, metrics and their history; an administrator removes them with
-    'logctl erase __alerts --text TEXT'
+  - in alerts, metrics and their history, and rules can still send them to receivers; an
+    administrator removes them with 'logctl erase __alerts --text TEXT'
   - in streams that you did not name or may not read
   - in your searches: clear the web UI's recent and saved queries, and the history of your browser
     and shell

@@ -31,6 +31,8 @@ constexpr std::string_view kAlertsStreamName = "__alerts";
 
 constexpr const char* kRemainingAlertCopies = R"(copies remain:
   - on each node's disk until it has rewritten the affected segments, and in earlier backups
+  - in labels that have only a part of the text, or a transformed one; check 'logctl alerts history'
+    and /metrics/logs, and repeat the command with the value that they show
   - at the receivers that were notified, and in the Prometheus that scrapes /metrics/logs
   - in the metadata log, if the definition of a rule has ever contained the text
 rules copy the text again from any record that still contains it)";

@@ -36,7 +36,8 @@ class Erasing(AlertsCase):
                 metrics(), str(self.status("failures")), self.logctl("alerts", "history", "failures"),
                 self.stored("__alerts"))]
         self.wait_until(lambda: self.status("failures")["firing_count"] and all(places()), "the rules copy it")
-        self.logctl("erase", "auth", "--text", "hunter2", "--yes")
+        self.assertIn("rules can still send them",
+                      self.run_logctl("erase", "auth", "--text", "hunter2", "--yes").stderr)
         self.refused(4, "not an administrator", *ERASE, "--dry-run", login=bob)
         self.refused(2, "--text alone", *ERASE, "--yes", "--since", "1h")
         self.refused(2, "fewer than 3 bytes", "erase", "__alerts", "--text", "h", "--yes")
