@@ -296,7 +296,7 @@ void AlertService::Impl::start_delivery(Delivery delivery) {
 
 Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
                                                const std::function<bool()>& canceled) {
-  TRY(check_delivery(delivery, *deps_.node.router.users()));
+  TRY_ASSIGN(permitted, permitted_part(delivery, *deps_.node.router.users()));
   // The owner pays for expanding its templates. The delivery does not wait for the owner's quota,
   // because the notifications of other owners wait for the same receiver.
   const std::string& name = delivery.notification.rule().owner();
@@ -310,10 +310,10 @@ Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
   // This is not the account of the owner's windows, which may be full for days.
   TRY_ASSIGN(memory, deps_.node.budgets.memory.try_acquire(
                          {.name = (name.empty() ? Caller::kNode : name) + " (notifications)"}, 0));
-  return send_notification(delivery, {.public_url = deps_.public_url,
-                                      .now = now().wall,
-                                      .memory = std::move(memory),
-                                      .send = send});
+  return send_notification(permitted, {.public_url = deps_.public_url,
+                                       .now = now().wall,
+                                       .memory = std::move(memory),
+                                       .send = send});
 }
 
 Result<void> AlertService::Impl::deliver(const Delivery& delivery,

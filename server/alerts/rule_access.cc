@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "net/proto/rules.pb.h"
@@ -84,28 +85,29 @@ Result<void> check_receivers(const schema::AlertRule& rule, const RuleSet& rules
   return {};
 }
 
-Result<void> check_delivery(const Delivery& delivery, const AccessTable& users) {
-  const std::string& owner = delivery.notification.rule().owner();
+Result<Delivery> permitted_part(Delivery delivery, const AccessTable& users) {
+  const std::string owner = delivery.notification.rule().owner();
   const schema::AlertReceiver& receiver = *delivery.receiver;
   const Result<void> allowed = check_may_notify(owner, receiver, users);
-  if (allowed) return {};
-  const auto& alerts = delivery.notification.series();
-  // A removed owner has lost its roles, but the receiver must learn that the rule has stopped.
-  if (!users.contains(owner) &&
-      std::ranges::any_of(alerts, [](const auto& alert) { return !alert.error().empty(); })) {
-    return {};
-  }
+  if (allowed) return delivery;
+  bool has_left = false;
   if (delivery.state) {
     const schema::AlertRule& current = delivery.state->rule();
-    const bool has_left = delivery.state->removed() || current.paused() ||
-                          std::ranges::count(current.receivers(), receiver.name()) == 0;
-    // The owner cannot undo any of that, so it cannot flood the receiver with resolutions.
-    if (has_left &&
-        std::ranges::all_of(alerts, [](const auto& alert) { return alert.resolved_us() != 0; })) {
-      return {};
-    }
-    if (!has_left && check_may_notify(current.owner(), receiver, users)) return {};
+    // The owner cannot undo any of this, so it cannot flood the receiver with resolutions.
+    has_left = delivery.state->removed() || current.paused() ||
+               std::ranges::count(current.receivers(), receiver.name()) == 0;
+    if (!has_left && check_may_notify(current.owner(), receiver, users)) return delivery;
   }
+  // The state would add the rule's other firing alerts to the request.
+  delivery.state = nullptr;
+  for (const auto& alert : std::exchange(*delivery.notification.mutable_series(), {})) {
+    // A removed owner has lost its roles, but the receiver must learn that the rule has stopped.
+    const bool reports_removal = !alert.error().empty() && !users.contains(owner);
+    if (reports_removal || (has_left && alert.resolved_us() != 0)) {
+      *delivery.notification.add_series() = alert;
+    }
+  }
+  if (!delivery.notification.series().empty()) return delivery;
   return fail(Errc::kInvalidArgument, allowed.error().message());
 }
 

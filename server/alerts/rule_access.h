@@ -32,7 +32,8 @@ namespace lignum::server::alerts {
 [[nodiscard]] Result<void> check_receivers(const schema::AlertRule& rule, const RuleSet& rules,
                                            const AccessTable& users);
 // Checks the receiver again, because the list or the owner may have changed since the rule was
-// stored. Fails with kInvalidArgument instead, like a rejection by the receiver.
-[[nodiscard]] Result<void> check_delivery(const Delivery& delivery, const AccessTable& users);
+// stored. Returns what may be sent. Fails with kInvalidArgument if that is nothing, like a
+// rejection by the receiver.
+[[nodiscard]] Result<Delivery> permitted_part(Delivery delivery, const AccessTable& users);
 
 }  // namespace lignum::server::alerts

@@ -109,6 +109,20 @@ class Restrictions(AlertsCase):
         self.wait_until(lambda: self.receiver.alerts("/pager", "earlier"), "it notifies for its new owner")
         self.wait_until(lambda: "[ada,bob] (was everyone)" in self.logctl("audit", "-o", "json"), "it is audited")
 
+    def test_excluded_rule_fires_nothing_while_it_is_resolved(self):
+        joe, _ = self.add_user("joe", "--read", "sums")
+        self.append("sums", {"msg": "started"})
+        self.logctl("alerts", "add", "joes", "sums", "| stats sum(change) by service", "--window", "10m",
+                    "--every", "1s", "--notify", self.hook("closed"), login=joe)
+        self.logctl("receivers", "restrict", "closed", "--admins")
+        self.append("sums", *({"msg": "x", "service": name, "change": 1} for name in ("cart", "pay")))
+        self.wait_until(lambda: "delivery_failed" in self.logctl("alerts", "history", "joes"), "both fire")
+        self.append("sums", {"msg": "x", "service": "cart", "change": -1})
+        self.wait_until(lambda: "resolved" in self.logctl("alerts", "history", "joes"), "one has ended")
+        self.logctl("alerts", "pause", "joes", login=joe)
+        self.wait_until(lambda: len(self.receiver.bodies("/closed")) == 2, "both are resolved")
+        self.assertEqual([alert["status"] for alert in self.receiver.alerts("/closed", "joes")], ["resolved"] * 2)
+
     def test_excluded_owner_can_only_silence_its_rules(self):
         kim, _ = self.add_user("kim", "--read", "app")
         lee, _ = self.add_user("lee", "--read", "app")

@@ -21,6 +21,7 @@
 #include "raft/base/time.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/notification_format.h"
+#include "server/alerts/rule_access.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
 #include "server/process/outbound_http.h"
@@ -177,6 +178,18 @@ TEST_F(DeliveryTest, RemovedReceiverGetsTheAlertsResolved) {
   adopt();
   fire({"b", "c"});
   EXPECT_THAT(groups(), ElementsAre("r firing +a", "r firing +b +a", "r resolved -a -b"));
+}
+
+TEST_F(DeliveryTest, RemovedOwnerReportsOnlyItsFailureToARestrictedReceiver) {
+  flapping("r", "eve");
+  note_failure(Error(Errc::kNotFound, "no owner"), cluster.now, Report::kNow, entry);
+  const auto receiver = std::make_shared<schema::AlertReceiver>();
+  receiver->mutable_allowed()->add_names("ada");
+  const auto part = permitted_part(
+      {.receiver = receiver, .notification = current_alerts(entry.state(), cluster.now)}, {});
+  ASSERT_TRUE(part);
+  ASSERT_EQ(part->notification.series_size(), 1);
+  EXPECT_EQ(part->notification.series(0).error(), "no owner");
 }
 
 TEST_F(DeliveryTest, FullOutboxKeepsResolutions) {
