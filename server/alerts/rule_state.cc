@@ -176,6 +176,21 @@ void carry_over(const schema::AlertNotification& dropped, schema::AlertNotificat
   }
 }
 
+// A rule's series and its failure are separate groups, so a notification about one does not make
+// up for a rejected one about the other. Changes of the same group are left behind, because they
+// could get `next` rejected too.
+void carry_over_other_group(const schema::AlertNotification& rejected,
+                            schema::AlertNotification& next) {
+  std::set<bool> groups;
+  for (const schema::AlertSeries& series : next.series()) groups.insert(series.error().empty());
+  schema::AlertNotification other;
+  *other.mutable_rule() = rejected.rule();
+  for (const schema::AlertSeries& series : rejected.series()) {
+    if (!groups.contains(series.error().empty())) *other.add_series() = series;
+  }
+  carry_over(other, next);
+}
+
 // Adds `notification` to the outbox, unless it has no series or no receivers.
 void enqueue(schema::AlertNotification notification, WallTime now, schema::AlertLogEntry& entry) {
   if (notification.series().empty() || notification.receivers().empty()) return;
@@ -478,13 +493,15 @@ void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogE
   // A notification that is rejected again must not block the next one, but nothing would make up
   // for the last.
   const bool is_retry = std::ranges::count(notification->failed(), result.receiver) > 0;
-  const bool has_next = std::any_of(notification + 1, outbox.end(), [&](const auto& each) {
-    return is_for(each, result.receiver);
-  });
-  if (!result.error || (result.error->code() == Errc::kInvalidArgument && is_retry && has_next)) {
+  const auto next = std::find_if(notification + 1, outbox.end(),
+                                 [&](const auto& each) { return is_for(each, result.receiver); });
+  if (!result.error ||
+      (result.error->code() == Errc::kInvalidArgument && is_retry && next != outbox.end())) {
+    if (result.error) carry_over_other_group(*notification, *next);
     add_event(result.error ? Event::DROPPED : Event::DELIVERED, now, message, entry);
     waiting.erase(receiver);
     erase_finished(*entry.mutable_state());
+    if (result.error) limit_outbox(kOutboxNotificationsMax, now, entry);
   } else if (!is_retry) {
     add_event(Event::DELIVERY_FAILED, now, message, entry);
     notification->add_failed(result.receiver);

@@ -204,6 +204,20 @@ TEST_F(DeliveryTest, FullOutboxKeepsResolutions) {
   EXPECT_EQ(sent.front(), "r firing +b -a");
 }
 
+TEST_F(DeliveryTest, NotificationOfAFailureDoesNotDisplaceARejectedResolution) {
+  fire({"a"});
+  flush();
+  status = 400;
+  fire({});
+  flush();
+  note_failure(Error(Errc::kUnavailable, "no leader"), cluster.now, Report::kNow, entry);
+  cluster.now += kMinute;
+  flush();
+  status = 200;
+  cluster.now += kMinute;
+  EXPECT_THAT(groups(), ElementsAre("r resolved -a", "r/failing firing +"));
+}
+
 TEST_F(DeliveryTest, ExpiredNotificationIsMadeUpFor) {
   status = 503;
   fire({"a"});
