@@ -48,13 +48,17 @@ std::string writer_name() {
 
 RequestAppender::RequestAppender(Client& client, const net::Budget& buffer,
                                  const std::string& account)
-    : client_(client), grant_(*buffer.try_acquire({.name = account}, 0)) {}
+    : client_(client), buffer_(buffer), grant_(*buffer.try_acquire({.name = account}, 0)) {}
 
 Result<void> RequestAppender::try_add(std::string_view stream, const BorrowedRecord& record,
                                       std::size_t bytes) {
   {
     const MutexLock lock(mutex_);
-    if (open_bytes_ + bytes > grant_.units()) TRY(grant_.grow(std::max(bytes, kGrantStepBytes)));
+    if (open_bytes_ + bytes > grant_.units()) {
+      const Result<void> grown = grant_.grow(std::max(bytes, kGrantStepBytes));
+      // A request may be larger than the pool, because its earlier records leave the buffer.
+      if (!grown) return std::unexpected(open_bytes_ > 0 ? buffer_.exhausted() : grown.error());
+    }
     open_bytes_ += bytes;
   }
   Result<void> queued = client_.append_view(stream, record, *this, bytes);

@@ -83,6 +83,7 @@ class RequestAppender final : public AppendListener {
   void release(std::size_t bytes) REQUIRES(mutex_);
 
   Client& client_;
+  const net::Budget buffer_;
   Mutex mutex_;
   ConditionVariable changed_;
   // The size of the records that have no outcome yet, and the grant that covers it.

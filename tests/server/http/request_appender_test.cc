@@ -36,7 +36,10 @@ TEST(RequestAppenderTest, StuckRecordsOfOneUserLeaveSpaceForOthers) {
   client.cancel();
   flood.join();
   EXPECT_NE(ada.wait().error.value().code(), Errc::kOverloaded);
-  EXPECT_EQ(eve.wait().appended, 0U);
+  // The records beyond the share have waited for it instead of being refused.
+  const RequestAppender::Outcome flooded = eve.wait();
+  EXPECT_NE(flooded.error.value().code(), Errc::kTooLarge);
+  EXPECT_EQ(flooded.appended, 0U);
   EXPECT_EQ(buffer.usage().held, 0U);
 }
 
