@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -167,19 +168,28 @@ void change_metadata(Exchange& exchange, net::Call call, std::string_view action
       });
 }
 
+Checked<std::string> target_name(const Exchange& exchange, const DeleteTopics::Target& target) {
+  if (target.id == Uuid()) return target.name;
+  if (target.name.empty()) return exchange.topic_name(target.id);
+  return kafka_error(Code::kInvalidRequest, "specify the name of a topic or its ID, not both");
+}
+
+// `mentions` says how often the request refers to each topic.
 Checked<void> delete_topic(Exchange& exchange, const DeleteTopics::Target& target,
+                           const std::map<std::string, int>& mentions,
                            DeleteTopics::Response::Topic& response) {
-  const bool by_id = target.id != Uuid();
-  if (by_id && !target.name.empty()) {
-    return kafka_error(Code::kInvalidRequest, "specify the name of a topic or its ID, not both");
-  }
-  TRY_ASSIGN(name, by_id ? exchange.topic_name(target.id) : target.name);
+  TRY_ASSIGN(name, target_name(exchange, target));
   response.name = name;
   TRY_ASSIGN(stream, exchange.find_stream(name));
   response.id = topic_id_of(stream->id);
+  // A producer could create the topic again between two deletions.
+  if (const auto found = mentions.find(name); found != mentions.end() && found->second > 1) {
+    return kafka_error(Code::kInvalidRequest,
+                       "the request lists this topic more than once; remove the duplicates");
+  }
   net::Call call;
   call.request.mutable_delete_stream()->set_name(name);
-  if (by_id) {
+  if (target.id != Uuid()) {
     // The name may belong to a new topic by the time the deletion is applied.
     call.request.mutable_delete_stream()->set_id(stream->id.value());
     call.request.set_min_feature_level(kDeleteByIdLevel.value());
@@ -330,13 +340,18 @@ void serve(Job<CreateTopics>& job) {
 void serve(Job<DeleteTopics>& job) {
   std::vector<DeleteTopics::Target>& targets = job.request.targets;
   for (std::string& name : job.request.topics) targets.push_back({.name = std::move(name)});
+  std::map<std::string, int> mentions;
+  for (std::size_t i = 0; i < std::min(targets.size(), kChangesMax); ++i) {
+    if (const auto name = target_name(job, targets[i])) ++mentions[*name];
+  }
   job.response.topics.resize(targets.size());
   for (std::size_t i = 0; i < targets.size(); ++i) {
     const DeleteTopics::Target& target = targets[i];
     DeleteTopics::Response::Topic& response = job.response.topics[i];
     response.id = target.id;
     if (target.id == Uuid() || !target.name.empty()) response.name = target.name;
-    const auto started = i < kChangesMax ? delete_topic(job, target, response) : too_many();
+    const auto started =
+        i < kChangesMax ? delete_topic(job, target, mentions, response) : too_many();
     if (!started) set_error(response, started.error());
   }
   confirm_afterwards(job);

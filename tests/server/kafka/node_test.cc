@@ -346,6 +346,14 @@ TEST_F(KafkaNode, CreateTopicsReturnsWhatTheTopicHas) {
   }
 }
 
+TEST_F(KafkaNode, TopicThatIsListedTwiceIsNotDeleted) {
+  const Uuid id = client->call(metadata_of({kTopic})).topics.at(0).id;
+  const auto reply = client->call(DeleteTopics{.targets = {{.name = kTopic}, {.id = id}}}, 6);
+  EXPECT_EQ(reply.topics.at(0).error, Code::kInvalidRequest);
+  EXPECT_EQ(reply.topics.at(1).error, Code::kInvalidRequest);
+  EXPECT_EQ(client->call(metadata_of({kTopic})).topics.at(0).id, id);
+}
+
 TEST_F(KafkaNode, ReplicationFactorMustBePositiveOrTheDefault) {
   const auto create_with = [this](std::int16_t replicas) {
     CreateTopics request = creation_of("factor" + std::to_string(replicas), 1);
