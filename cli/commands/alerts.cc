@@ -166,7 +166,7 @@ const json::array& array_in(const json::value& object, std::string_view name) {
 std::string alert_cell(const json::value& value, std::string_view otherwise = "-") {
   std::vector<std::string> parts;
   if (value.is_string()) parts.push_back(visible(std::string(value.get_string())));
-  if (value.is_number()) parts.push_back(fmt::format("{:.12g}", value.to_number<double>()));
+  if (value.is_number()) parts.push_back(fmt::format("{:.15g}", value.to_number<double>()));
   if (value.is_bool()) parts.emplace_back(value.get_bool() ? "yes" : "no");
   for (const json::value& each : value.is_array() ? value.get_array() : json::array()) {
     parts.push_back(alert_cell(each));

@@ -47,7 +47,7 @@ struct Alert {
   std::optional<WallTime> ends;
 };
 
-std::string value_label(double value) { return fmt::format("{:.12g}", value); }
+std::string value_label(double value) { return fmt::format("{:.15g}", value); }
 
 // FNV-1a, as in Prometheus.
 std::string fingerprint_of(const auto& labels) {

@@ -127,6 +127,10 @@ class DeliveryTest : public ::testing::Test {
   int status = 200;
 };
 
+TEST(AlertTemplate, ValueKeepsTheDigitsOfAnExactSum) {
+  EXPECT_EQ(expand_template("{{ $value }}", {}, 12345678901.27).value(), "12345678901.27");
+}
+
 TEST_F(DeliveryTest, EachRequestOfABacklogHasTheGroupOfItsTime) {
   fire({"a"});
   fire({"a", "b"});
