@@ -56,6 +56,7 @@ class AlertService::Impl {
   explicit Impl(Deps deps) : deps_(std::move(deps)) {}
 
   void wake() EXCLUDES(mutex_);
+  void watch_evaluator() EXCLUDES(mutex_);
   void serve(Call call, Respond respond);
   [[nodiscard]] AlertingStatus status() const EXCLUDES(mutex_);
   void begin_stop() EXCLUDES(mutex_);
@@ -77,7 +78,7 @@ class AlertService::Impl {
   // Waits for results or a call of wake(), but no longer than `timeout` if there is one.
   [[nodiscard]] Evaluator::Inputs wait_for_inputs(std::optional<Duration> timeout) EXCLUDES(mutex_);
   void start_scans(std::vector<Scan> scans);
-  void start_delivery(Delivery delivery);
+  void start_delivery(Delivery delivery, std::uint64_t generation);
   // Passes results to the evaluator, unless it was replaced since it asked for them.
   void post(std::uint64_t generation, Evaluator::Inputs results) EXCLUDES(mutex_);
   void publish(EvaluatorStatus status) EXCLUDES(mutex_);
@@ -113,6 +114,8 @@ class AlertService::Impl {
   Evaluator::Inputs results_ GUARDED_BY(mutex_);
   EvaluatorStatus status_ GUARDED_BY(mutex_);
   MonotonicTime published_at_ GUARDED_BY(mutex_);
+  // Replaced with each generation.
+  std::shared_ptr<OutageAlert> outage_ GUARDED_BY(mutex_) = std::make_shared<OutageAlert>();
   std::thread thread_ GUARDED_BY(mutex_);
   // Owned by their requests, so that an erasure does not run long after its request has failed.
   std::vector<std::weak_ptr<Erasure>> erasures_ GUARDED_BY(mutex_);
@@ -173,6 +176,19 @@ void AlertService::Impl::wake() {
   changed_.notify_all();
 }
 
+void AlertService::Impl::watch_evaluator() {
+  const auto rules = deps_.node.router.rules();
+  if (!rules || !should_evaluate()) return;
+  std::vector<Delivery> deliveries;
+  std::uint64_t generation = 0;
+  {
+    const MutexLock lock(mutex_);
+    generation = generation_;
+    deliveries = outage_->on_tick(*rules, now());
+  }
+  for (Delivery& delivery : deliveries) start_delivery(std::move(delivery), generation);
+}
+
 Evaluator::Inputs AlertService::Impl::wait_for_inputs(std::optional<Duration> timeout) {
   const auto deadline = std::chrono::steady_clock::now() + timeout.value_or(Duration::zero());
   const MutexLock lock(mutex_);
@@ -213,15 +229,18 @@ void AlertService::Impl::run_evaluator() {
       const MutexLock lock(mutex_);
       ++generation_;
       results_ = {};
+      outage_ = std::make_shared<OutageAlert>();
       continue;
     }
     if (!evaluator) {
+      const MutexLock lock(mutex_);
       evaluator.emplace(Evaluator::Deps{
           .store = store_,
           .cluster = deps_.node.info.cluster_id,
           .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
           .is_admin = [this](const std::string& owner) { return is_admin(owner); },
-          .budget = state_budget()});
+          .budget = state_budget(),
+          .outage = outage_});
     }
     run_erasures(*evaluator);
     inputs.now = now();
@@ -229,7 +248,7 @@ void AlertService::Impl::run_evaluator() {
     if (stopping_) return;
     publish(evaluator->status());
     start_scans(scan_queue_.take_startable(std::move(outputs.scans)));
-    for (Delivery& delivery : outputs.deliveries) start_delivery(std::move(delivery));
+    for (Delivery& delivery : outputs.deliveries) start_delivery(std::move(delivery), generation_);
     // Evaluations are due at whole seconds.
     timeout = outputs.again ? Duration::zero()
                             : kSecond + kMillisecond - now().wall.time_since_epoch() % kSecond;
@@ -272,8 +291,7 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
   }
 }
 
-void AlertService::Impl::start_delivery(Delivery delivery) {
-  const std::uint64_t generation = generation_;
+void AlertService::Impl::start_delivery(Delivery delivery, std::uint64_t generation) {
   const DeliveryResult sent{.rule = delivery.notification.rule().name(),
                             .receiver = delivery.receiver->name(),
                             .number = delivery.notification.number()};
@@ -328,7 +346,14 @@ void AlertService::Impl::post(std::uint64_t generation, Evaluator::Inputs result
   const MutexLock lock(mutex_);
   if (generation != generation_) return;
   std::ranges::move(results.scans, std::back_inserter(results_.scans));
-  std::ranges::move(results.deliveries, std::back_inserter(results_.deliveries));
+  for (DeliveryResult& result : results.deliveries) {
+    // The alert of an outage must be retried and repeated even if the evaluator has stalled.
+    if (result.rule.empty()) {
+      outage_->on_result(result, now());
+    } else {
+      results_.deliveries.push_back(std::move(result));
+    }
+  }
   woken_ = true;
   changed_.notify_all();
 }
@@ -489,7 +514,10 @@ void AlertService::Impl::stop() {
 
 AlertService::AlertService(Deps deps) : impl_(std::make_unique<Impl>(std::move(deps))) {}
 AlertService::~AlertService() { stop(); }
-void AlertService::on_tick() { impl_->wake(); }
+void AlertService::on_tick() {
+  impl_->wake();
+  impl_->watch_evaluator();
+}
 void AlertService::serve(Call call, Respond respond) {
   impl_->serve(std::move(call), std::move(respond));
 }

@@ -42,7 +42,8 @@ class AlertService {
   AlertService(const AlertService&) = delete;
   AlertService& operator=(const AlertService&) = delete;
 
-  // Called about once a second. Starts the evaluator if this node should run it.
+  // Called about once a second. Starts the evaluator if this node should run it, and tells the
+  // receivers if it has stalled.
   void on_tick();
   // Serves a request that dispatch() has authorized. Does not block.
   void serve(Call call, Respond respond);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +12,7 @@
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/alerts/rule_state.h"
 #include "server/base/env.h"
@@ -134,6 +137,68 @@ std::map<std::string, std::string, std::less<>> DeliveryPlanner::errors() const 
     if (!route.error.empty()) errors.emplace(key.first, route.error);
   }
   return errors;
+}
+
+std::vector<Delivery> OutageAlert::on_step(const Step& step, const RuleSet& rules, const Now& now) {
+  const MutexLock lock(mutex_);
+  waited_ = Duration::zero();
+  is_loaded_ = step.is_loaded;
+  if (step.error) {
+    const schema::AlertRuleState& state = entry_.state();
+    const bool has_lasted =
+        !state.error().empty() && now.wall - wall_time(state.failing_us()) >= step.grace;
+    note(*step.error, has_lasted ? Report::kNow : Report::kLater, rules, now.wall);
+  } else {
+    // `now` is from the start of the step, so after a stall it precedes the start of the alert.
+    note_recovery(std::max(now.wall, noted_at_), entry_);
+  }
+  return plan(rules, now);
+}
+
+std::vector<Delivery> OutageAlert::on_tick(const RuleSet& rules, const Now& now) {
+  // After a longer gap, the whole process was suspended, or the node did not lead.
+  constexpr Duration kTickMax = 2 * kSecond;
+  const MutexLock lock(mutex_);
+  waited_ += std::min<Duration>(now.monotonic - ticked_at_, kTickMax);
+  ticked_at_ = now.monotonic;
+  if (waited_ >= (is_loaded_ ? kMinute : 5 * kMinute)) {
+    note(Error(Errc::kTimeout, kEvaluatorStalled), Report::kNow, rules, now.wall);
+  }
+  return plan(rules, now);
+}
+
+void OutageAlert::on_result(const DeliveryResult& result, const Now& now) {
+  const MutexLock lock(mutex_);
+  planner_.on_result(result, now.monotonic);
+  note_delivery(result, now.wall, entry_);
+}
+
+std::string OutageAlert::error() const {
+  const MutexLock lock(mutex_);
+  return entry_.state().error();
+}
+
+std::map<std::string, std::string, std::less<>> OutageAlert::delivery_errors() const {
+  const MutexLock lock(mutex_);
+  return planner_.errors();
+}
+
+void OutageAlert::note(const Error& error, Report report, const RuleSet& rules, WallTime now) {
+  std::set<std::string> names;
+  for (const auto& [name, rule] : rules.rules) {
+    if (!rule->paused()) names.insert(rule->receivers().begin(), rule->receivers().end());
+  }
+  entry_.mutable_state()->mutable_rule()->mutable_receivers()->Assign(names.begin(), names.end());
+  note_failure(error, now, report, entry_);
+  noted_at_ = now;
+}
+
+std::vector<Delivery> OutageAlert::plan(const RuleSet& rules, const Now& now) {
+  expire_outbox(rules, now.wall, entry_);
+  entry_.clear_events();
+  const DeliveryPlanner::Input input{.state =
+                                         std::make_shared<schema::AlertRuleState>(entry_.state())};
+  return planner_.plan({input}, rules, now);
 }
 
 }  // namespace lignum::server::alerts

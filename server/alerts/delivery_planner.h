@@ -20,6 +20,8 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/alerts/rule_state.h"
 #include "server/base/env.h"
@@ -31,6 +33,9 @@ namespace lignum::server::alerts {
 inline constexpr Duration kRepeatAlertsEvery = kMinute;
 // And a webhook this often, which is the default of Alertmanager's repeat_interval.
 inline constexpr Duration kRepeatWebhooksEvery = 4 * kHour;
+
+inline constexpr const char* kEvaluatorStalled =
+    "no rule is evaluated, because the evaluator has stalled; check the log of the metadata leader";
 
 struct Delivery {
   std::shared_ptr<const schema::AlertReceiver> receiver;
@@ -103,6 +108,47 @@ class DeliveryPlanner {
   std::map<std::pair<std::string, std::string>, Route> routes_;
   std::map<std::string, Queue> queues_;
   std::uint64_t round_ = 0;
+};
+
+// Tells the receivers of all rules that none is evaluated, because the store fails or the evaluator
+// has stalled. A stalled evaluator takes no results of requests, so this has a planner of its own.
+// Thread-safe.
+class OutageAlert {
+ public:
+  struct Step {
+    // Why the store has failed, and how long that may last before it is reported.
+    std::optional<Error> error = std::nullopt;
+    Duration grace{};
+    // If false, the next step has to load the states, and may take longer.
+    bool is_loaded = false;
+  };
+
+  // Both return requests like DeliveryPlanner::plan(). The evaluator calls the first after each
+  // step, and another thread calls the second about once a second while the node leads.
+  [[nodiscard]] std::vector<Delivery> on_step(const Step& step, const RuleSet& rules,
+                                              const Now& now) EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<Delivery> on_tick(const RuleSet& rules, const Now& now)
+      EXCLUDES(mutex_);
+  void on_result(const DeliveryResult& result, const Now& now) EXCLUDES(mutex_);
+  // Empty if there is no outage.
+  [[nodiscard]] std::string error() const EXCLUDES(mutex_);
+  [[nodiscard]] std::map<std::string, std::string, std::less<>> delivery_errors() const
+      EXCLUDES(mutex_);
+
+ private:
+  void note(const Error& error, Report report, const RuleSet& rules, WallTime now) REQUIRES(mutex_);
+  [[nodiscard]] std::vector<Delivery> plan(const RuleSet& rules, const Now& now) REQUIRES(mutex_);
+
+  mutable Mutex mutex_;
+  // The state of a rule without a name. It is never stored.
+  schema::AlertLogEntry entry_ GUARDED_BY(mutex_);
+  // When the outage was last seen.
+  WallTime noted_at_ GUARDED_BY(mutex_);
+  DeliveryPlanner planner_ GUARDED_BY(mutex_);
+  bool is_loaded_ GUARDED_BY(mutex_) = false;
+  // How long the process has run since the last step.
+  Duration waited_ GUARDED_BY(mutex_){};
+  MonotonicTime ticked_at_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server::alerts

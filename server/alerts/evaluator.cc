@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <set>
@@ -97,11 +98,7 @@ EvaluatorStatus EvaluatorStatus::after(Duration age) const {
   // Longer than the timeouts of the store, whose errors say more.
   constexpr Duration kStepMax = 30 * kSecond;
   EvaluatorStatus status = *this;
-  if (states && store_error.empty() && age >= kStepMax) {
-    status.store_error =
-        "no rule is evaluated, because the evaluator has stalled; check the log of the metadata "
-        "leader";
-  }
+  if (states && store_error.empty() && age >= kStepMax) status.store_error = kEvaluatorStalled;
   return status;
 }
 
@@ -129,16 +126,15 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
     trim_outboxes(*rules);
     stored = log_.commit(now_.monotonic);
   }
-  note_store(stored, *rules);
+  outputs.deliveries = note_store(stored, *rules);
   // Only what has been committed is sent.
-  std::vector<DeliveryPlanner::Input> senders = {
-      {.state = std::make_shared<schema::AlertRuleState>(outage_.state())}};
+  std::vector<DeliveryPlanner::Input> senders;
   for (const auto& [name, state] : *log_.committed()) {
     senders.push_back(
         {.state = state,
          .is_current = log_.is_loaded() && !is_throttled(state->rule(), kDeliveryDebtMax)});
   }
-  outputs.deliveries = planner_.plan(senders, *rules, now_);
+  std::ranges::move(planner_.plan(senders, *rules, now_), std::back_inserter(outputs.deliveries));
   outputs.again = outputs.again && log_.is_loaded();
   return outputs;
 }
@@ -166,9 +162,11 @@ EvaluatorStatus Evaluator::status() const {
   for (const auto& [name, state] : *log_.committed()) {
     if (is_throttled(state->rule(), kChangeDebtMax)) indebted.insert(state->rule().owner());
   }
+  auto delivery_errors = planner_.errors();
+  delivery_errors.merge(deps_.outage->delivery_errors());
   return {.states = log_.is_loaded() ? log_.committed() : nullptr,
-          .store_error = outage_.state().error(),
-          .delivery_errors = planner_.errors(),
+          .store_error = deps_.outage->error(),
+          .delivery_errors = std::move(delivery_errors),
           .next_evaluation = next_evaluation_,
           .indebted_owners = std::move(indebted)};
 }
@@ -245,8 +243,8 @@ void Evaluator::take_coverage(const ScanResult& result, Runner& runner) {
 }
 
 void Evaluator::take_delivery(const DeliveryResult& result) {
+  if (result.rule.empty()) return deps_.outage->on_result(result, now_);
   planner_.on_result(result, now_.monotonic);
-  if (result.rule.empty()) return note_delivery(result, now_.wall, outage_);
   if (result.number == 0 || !log_.is_loaded()) return;
   schema::AlertLogEntry entry = log_.edit(result.rule);
   note_delivery(result, now_.wall, entry);
@@ -537,27 +535,19 @@ void Evaluator::record_failure(const schema::AlertRule& rule, const Error& error
   }
 }
 
-void Evaluator::note_store(const Result<void>& outcome, const RuleSet& rules) {
-  outage_.clear_events();
-  expire_outbox(rules, now_.wall, outage_);
+std::vector<Delivery> Evaluator::note_store(const Result<void>& outcome, const RuleSet& rules) {
+  OutageAlert::Step step{.grace = Duration::max(), .is_loaded = log_.is_loaded()};
   // A mismatch means that the store works for another node.
-  if (outcome || outcome.error().code() == Errc::kOffsetMismatch) {
-    return note_recovery(now_.wall, outage_);
+  if (!outcome && outcome.error().code() != Errc::kOffsetMismatch) {
+    for (const auto& [name, rule] : rules.rules) {
+      if (!rule->paused()) step.grace = std::min(step.grace, grace_for(rule->query()));
+    }
+    step.error = Error(outcome.error().code(),
+                       "no rule is evaluated, because the results cannot be stored in the stream "
+                       "__alerts: " +
+                           outcome.error().message());
   }
-  Duration grace = Duration::max();
-  std::set<std::string> receivers;
-  for (const auto& [name, rule] : rules.rules) {
-    if (rule->paused()) continue;
-    grace = std::min(grace, grace_for(rule->query()));
-    receivers.insert(rule->receivers().begin(), rule->receivers().end());
-  }
-  outage_.mutable_state()->mutable_rule()->mutable_receivers()->Assign(receivers.begin(),
-                                                                       receivers.end());
-  const Error error(outcome.error().code(),
-                    "no rule is evaluated, because the results cannot be stored in the stream "
-                    "__alerts: " +
-                        outcome.error().message());
-  note_failure(error, now_.wall, report_of(outage_.state(), grace), outage_);
+  return deps_.outage->on_step(step, rules, now_);
 }
 
 }  // namespace lignum::server::alerts

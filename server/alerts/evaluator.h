@@ -72,6 +72,8 @@ class Evaluator {
       return false;
     };
     StateBudget::Options budget = {};
+    // Shared with the thread that notices if the evaluator stalls.
+    std::shared_ptr<OutageAlert> outage = std::make_shared<OutageAlert>();
   };
   struct Inputs {
     Now now;
@@ -159,7 +161,7 @@ class Evaluator {
   void record_failure(const schema::AlertRule& rule, const Error& error, Duration grace);
   [[nodiscard]] Report report_of(const schema::AlertRuleState& state, Duration grace) const;
   // Tracks whether the store works, and reports to all receivers if it does not.
-  void note_store(const Result<void>& outcome, const RuleSet& rules);
+  [[nodiscard]] std::vector<Delivery> note_store(const Result<void>& outcome, const RuleSet& rules);
 
   const Deps deps_;
   StateLog log_;
@@ -171,8 +173,6 @@ class Evaluator {
   // Counts the results of scans.
   std::uint64_t results_ = 0;
   WallTime next_evaluation_ = WallTime::max();
-  // The state of a rule without a name that fails while the store does. It is never stored.
-  schema::AlertLogEntry outage_;
 };
 
 }  // namespace lignum::server::alerts

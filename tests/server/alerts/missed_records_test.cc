@@ -19,6 +19,7 @@
 #include "server/alerts/evaluator.h"
 #include "server/alerts/rule_json.h"
 #include "server/alerts/rule_state.h"
+#include "server/base/env.h"
 #include "storage/format/feature_level.h"
 #include "tests/server/alerts/simulation.h"
 
@@ -244,6 +245,65 @@ TEST_F(MissedRecordsTest, StalledEvaluatorAndResumedRuleAreNotShownAsOk) {
   cluster.put(rule);
   leader->step();
   EXPECT_THAT(shown(), HasSubstr(R"("state":"unknown")"));
+}
+
+class StalledEvaluatorTest : public ::testing::Test {
+ protected:
+  StalledEvaluatorTest() { cluster.put(make_rule("r", "panic", kMinute)); }
+
+  // Returns the requests of that many ticks, to which the receiver responds with `error`.
+  std::vector<Delivery> tick(int count, const std::optional<Error>& error = std::nullopt) {
+    std::vector<Delivery> sent;
+    for (int i = 0; i < count; ++i) {
+      now = {.wall = now.wall + kSecond, .monotonic = now.monotonic + kSecond};
+      for (const Delivery& each : outage->on_tick(*cluster.rules(), now)) {
+        outage->on_result(
+            {.rule = "", .receiver = "hook", .number = each.notification.number(), .error = error},
+            now);
+        sent.push_back(each);
+      }
+    }
+    return sent;
+  }
+  std::vector<Delivery> step(Now began) { return evaluator.step({.now = began}).deliveries; }
+
+  Cluster cluster;
+  Now now{.wall = kStart, .monotonic = MonotonicTime(kDay)};
+  std::shared_ptr<OutageAlert> outage = std::make_shared<OutageAlert>();
+  Evaluator evaluator{
+      {.store = cluster,
+       .cluster = "cluster",
+       .memory_of = [this](const std::string& owner) { return cluster.memory_of(owner); },
+       .outage = outage}};
+};
+
+TEST_F(StalledEvaluatorTest, IsReportedRetriedAndResolved) {
+  const Now began = now;
+  EXPECT_TRUE(step(began).empty());
+  EXPECT_TRUE(tick(55).empty());
+  EXPECT_FALSE(tick(5, Error(Errc::kUnavailable, "refused")).empty());
+  const std::vector<Delivery> fired = tick(60);
+  ASSERT_EQ(fired.size(), 1);
+  EXPECT_THAT(fired[0].notification.series(0).error(), HasSubstr("stalled"));
+  const std::vector<Delivery> resolved = step(began);
+  ASSERT_EQ(resolved.size(), 1);
+  EXPECT_EQ(resolved[0].notification.series(0).resolved_us(), to_micros(now.wall));
+}
+
+TEST_F(StalledEvaluatorTest, SuspendedProcessIsNoStall) {
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_TRUE(step(now).empty());
+    now = {.wall = now.wall + kDay, .monotonic = now.monotonic + kHour};
+    EXPECT_TRUE(tick(50).empty());
+  }
+}
+
+TEST_F(StalledEvaluatorTest, NewLeaderHasFiveMinutesToLoadAndAStoreErrorContinuesTheAlert) {
+  EXPECT_TRUE(tick(290).empty());
+  EXPECT_EQ(tick(10).size(), 1);
+  cluster.fault = [] { return Cluster::Fault::kRefused; };
+  EXPECT_TRUE(step(now).empty());
+  EXPECT_THAT(outage->error(), HasSubstr("cannot be stored"));
 }
 
 TEST_F(MissedRecordsTest, SkippedEvaluationsDoNotCountAsPending) {
