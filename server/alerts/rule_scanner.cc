@@ -96,6 +96,7 @@ void RuleScanner::add_to(Target& target, const ReadRecord& record) {
   const std::int64_t interval = rule.plan->due_at(record.append_time) + 1;
   if (interval != target.interval) close_interval(target);
   target.interval = interval;
+  note_stream(target, record.stream);
   const std::optional<std::int64_t> lag = rule.plan->lag_of(record);
   if (!lag) ++result.late[interval];
   if ((!lag && result.late_unknown == interval) || result.errors.contains(interval)) return;
@@ -120,6 +121,19 @@ void RuleScanner::add_to(Target& target, const ReadRecord& record) {
         interval, Error(Errc::kTooLarge,
                         fmt::format("the groups of one interval exceed {}; group by fewer fields",
                                     human_bytes(kSummaryBytesMax))));
+  }
+}
+
+void RuleScanner::note_stream(const Target& target, std::string_view name) {
+  constexpr std::size_t kEntryBytes = 80;
+  const std::vector<RulePlan::Source>& sources = rules_[target.rule].sources;
+  if (sources.size() == 1 && sources.front().streams.size() == 1) return;
+  Buckets::Streams& streams = results_[target.rule].streams;
+  if (const auto known = streams.find(name); known != streams.end()) {
+    known->second = std::max(known->second, target.interval);
+  } else if (streams.size() < Buckets::kStreamsMax) {
+    streams.emplace(name, target.interval);
+    bytes_ += kEntryBytes + name.size();
   }
 }
 

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -34,6 +35,10 @@ struct Bucket {
 
 // What the records of some intervals mean to one rule.
 struct Buckets {
+  // By name: the last interval in which a stream had a matching record.
+  using Streams = std::map<std::string, std::int64_t, std::less<>>;
+  static constexpr std::size_t kStreamsMax = 1000;
+
   std::vector<Bucket> summaries;
   // By interval: the number of records that were too late.
   std::map<std::int64_t, std::uint64_t> late;
@@ -43,6 +48,8 @@ struct Buckets {
   std::int64_t late_unknown = 0;
   // Set by the reader if records were deleted, or may not be read.
   std::optional<Omission> lost = std::nullopt;
+  // At most kStreamsMax. Empty for a rule with one stream, whose deletion is always reported.
+  Streams streams = {};
 };
 
 // Used by one thread.
@@ -87,6 +94,7 @@ class RuleScanner {
 
   [[nodiscard]] std::vector<query::Query> make_targets();
   void add_to(Target& target, const ReadRecord& record);
+  void note_stream(const Target& target, std::string_view name);
   void close_interval(Target& target);
 
   const std::vector<Rule> rules_;

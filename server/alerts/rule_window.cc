@@ -29,9 +29,7 @@ namespace {
 constexpr std::size_t kMapNodeBytes = 80;
 
 // A block is no larger than its intervals, so each state is charged twice.
-std::size_t charge_for(const std::string& state) {
-  return kMapNodeBytes + 2 * state.size();
-}
+std::size_t charge_for(const std::string& state) { return kMapNodeBytes + 2 * state.size(); }
 
 }  // namespace
 
@@ -54,6 +52,15 @@ Result<void> RuleWindow::extend(std::int64_t until, Buckets buckets) {
     CHECK(bucket.interval > end_ && bucket.interval <= until);
     bytes += charge_for(bucket.state);
   }
+  Buckets::Streams busy;
+  for (const auto& [name, interval] : buckets.streams) {
+    if (interval >= until - 1) busy.emplace(name, interval);
+  }
+  // A stream that was deleted during this read looks idle, and only the next scan misses it.
+  for (const auto& [name, interval] : busy_streams_) {
+    if (interval == end_) busy.emplace(name, interval);
+  }
+  for (const auto& [name, interval] : busy) bytes += kMapNodeBytes + name.size();
   if (memory_.units() + bytes > kBytesMax) {
     return fail(Errc::kTooLarge,
                 fmt::format("the aggregates of the window exceed {}; group by fewer fields, or "
@@ -65,6 +72,8 @@ Result<void> RuleWindow::extend(std::int64_t until, Buckets buckets) {
     timelines_[{bucket.selector, bucket.lag}].intervals.emplace(bucket.interval,
                                                                 std::move(bucket.state));
   }
+  for (const auto& [name, interval] : busy_streams_) memory_.shrink(kMapNodeBytes + name.size());
+  busy_streams_ = std::move(busy);
   late_.merge(buckets.late);
   errors_.merge(buckets.errors);
   keep_latest(lost_, std::move(buckets.lost));

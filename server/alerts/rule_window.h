@@ -58,6 +58,8 @@ class RuleWindow {
   [[nodiscard]] std::uint64_t late_in(std::int64_t interval) const;
   // True if records in the windows of an evaluation could not be read.
   [[nodiscard]] bool has_lost(const RulePlan& plan, std::int64_t evaluation) const;
+  // The streams with matching records in the last two intervals, or just before the last read.
+  [[nodiscard]] const Buckets::Streams& busy_streams() const { return busy_streams_; }
 
  private:
   // Long windows merge this many intervals once, and reuse the result.
@@ -111,6 +113,7 @@ class RuleWindow {
   // evaluations, so the end of the latest loss describes all of them.
   std::optional<Omission> lost_;
   std::int64_t late_unknown_ = 0;
+  Buckets::Streams busy_streams_;
 };
 
 }  // namespace lignum::server::alerts

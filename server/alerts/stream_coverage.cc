@@ -65,7 +65,12 @@ Result<schema::AlertCoverage> update_coverage(const Scan& scan, const RulePlan& 
           return std::ranges::binary_search(streams, name) &&
                  owner.id_of(name).value() > before.newest_stream();
         });
-    if (kept == 0 || has_new_named) after.set_replaced_us(to_micros(scan.now));
+    // What a deleted stream held is unknown, but one that has just had matches probably had more.
+    const bool was_busy = std::ranges::any_of(scan.window->busy_streams(), [&](const auto& each) {
+      return !std::ranges::binary_search(streams, each.first) ||
+             owner.id_of(each.first).value() > before.newest_stream();
+    });
+    if (kept == 0 || has_new_named || was_busy) after.set_replaced_us(to_micros(scan.now));
   }
   return after;
 }
@@ -79,7 +84,7 @@ std::optional<Omission> lost_streams(const Scan& scan, const RulePlan& plan,
                         "permission, or save the rule again to watch only the others",
                     .last = last};
   }
-  // The streams of a pattern come and go. That matters only if the window is read a second time,
+  // Idle streams of a pattern come and go. That matters only if the window is read a second time,
   // because it would then lack records that earlier evaluations have counted.
   const bool reads_again = scan.from < wall_time(scan.state->evaluated_us());
   const WallTime deleted = wall_time(reads_again ? coverage.deleted_us() : coverage.replaced_us());

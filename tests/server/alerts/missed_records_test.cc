@@ -167,9 +167,34 @@ TEST_F(MissedRecordsTest, RecreatedStreamIsNoticedBesideAPattern) {
   EXPECT_THAT(failure(), HasSubstr("a stream was deleted"));
 }
 
-TEST_F(MissedRecordsTest, DeletedStreamOfAPatternMattersOnlyIfTheWindowIsReadAgain) {
+TEST_F(MissedRecordsTest, DeletedStreamOfAPatternIsReportedIfItHasJustHadMatches) {
   use_pattern();
   start();
+  pass(1);
+  cluster.streams = {"web"};
+  pass(1);
+  EXPECT_THAT(failure(), HasSubstr("a stream was deleted"));
+  pass(11);
+  EXPECT_EQ(failure(), "");
+}
+
+TEST_F(MissedRecordsTest, RecreatedStreamOfAPatternIsReportedOnlyIfItIsTheBusyOne) {
+  use_pattern();
+  start();
+  cluster.ids["web"] = StreamId(8);
+  pass(1);
+  EXPECT_EQ(failure(), "");
+  cluster.ids["app"] = StreamId(9);
+  pass(1);
+  EXPECT_THAT(failure(), HasSubstr("a stream was deleted"));
+}
+
+TEST_F(MissedRecordsTest, DeletedIdleStreamOfAPatternMattersOnlyIfTheWindowIsReadAgain) {
+  use_pattern();
+  start();
+  pass(1);
+  cluster.add_line("calm", "a");
+  pass(1);
   cluster.streams = {"web"};
   pass(2);
   EXPECT_EQ(failure(), "");
