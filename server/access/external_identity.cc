@@ -28,6 +28,18 @@ bool is_printable_line(std::string_view text, std::size_t bytes_max) {
          std::ranges::none_of(text, [](unsigned char c) { return c < 0x20 || c == 0x7F; });
 }
 
+Result<void> check_client_settings(const Provider& provider) {
+  if (!provider.client_auth.empty() && provider.client_auth != "basic" &&
+      provider.client_auth != "post") {
+    return fail(Errc::kInvalidArgument, "--client-auth must be basic or post");
+  }
+  if (provider.device_client_id.empty() && !provider.device_client_secret.empty()) {
+    return fail(Errc::kInvalidArgument,
+                "--device-client-secret-file needs --device-client-id; set or clear both");
+  }
+  return {};
+}
+
 }  // namespace
 
 bool is_secure_url(std::string_view url) {
@@ -63,14 +75,7 @@ Result<void> check_provider(const Provider& provider) {
                 "a provider needs --issuer, and --client-id (for people) or --audience (for "
                 "programs)");
   }
-  if (!provider.client_auth.empty() && provider.client_auth != "basic" &&
-      provider.client_auth != "post") {
-    return fail(Errc::kInvalidArgument, "--client-auth must be basic or post");
-  }
-  if (provider.device_client_id.empty() && !provider.device_client_secret.empty()) {
-    return fail(Errc::kInvalidArgument,
-                "--device-client-secret-file needs --device-client-id; set or clear both");
-  }
+  TRY(check_client_settings(provider));
   // Otherwise the issuer is only compared, and need not be a URL.
   const bool is_contacted = !provider.client_id.empty() || provider.jwks.empty();
   if (is_contacted && (!is_secure_url(provider.issuer) ||

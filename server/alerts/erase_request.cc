@@ -15,7 +15,7 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/asio_client.h"
+#include "net/client/asio_client.h"  // IWYU pragma: keep
 #include "net/client/client.h"
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/alerts.pb.h"

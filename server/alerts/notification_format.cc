@@ -23,7 +23,6 @@
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
-#include "server/process/outbound_http.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"

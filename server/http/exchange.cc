@@ -13,6 +13,7 @@
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "server/http/request.h"
 #include "server/http/transport.h"
 #include "storage/text/utf8.h"
 

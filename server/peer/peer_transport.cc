@@ -48,6 +48,14 @@ bool is_former_member(NodeId node, GroupHost& host) {
   return table != nullptr && table->is_former_member(node);
 }
 
+// Such a node is not refused, because a group may still need its vote. See RemovalMonitor.
+void report_if_removed(const net::NodeRoute& node, GroupHost& host,
+                       const std::function<void(std::string)>& report) {
+  if (!is_former_member(node.replica.node, host)) return;
+  report(fmt::format("node {} at {} was removed from the cluster, but is running",
+                     node.replica.node.value(), node.address));
+}
+
 }  // namespace
 
 PeerTransport::PeerTransport(const Deps& deps)
@@ -106,11 +114,7 @@ PeerTransport::PeerTransport(const Deps& deps)
   };
   inbound_->greeted = [this](const net::NodeRoute& node) {
     if (node.replica.node == self_.replica.node) return;
-    // It is not refused, because a group may still need its vote. See RemovalMonitor.
-    if (is_former_member(node.replica.node, host_)) {
-      inbound_->report(fmt::format("node {} at {} was removed from the cluster, but is running",
-                                   node.replica.node.value(), node.address));
-    }
+    report_if_removed(node, host_, inbound_->report);
     {
       // The node may have restarted and lost its address table.
       const MutexLock lock(mutex_);

@@ -116,8 +116,14 @@ bool is_read_abandoned(const ReadRequest& request) {
   return request.abandoned && *request.abandoned;
 }
 
-std::unexpected<Refusal> read_abandoned() {
-  return refuse(Errc::kCancelled, "the client has canceled the read or disconnected");
+template <typename T>
+Result<T> unless_abandoned(const ReadRequest& request, Result<T> result) {
+  if (!is_read_abandoned(request)) return result;
+  return fail(Errc::kCancelled, "the client has canceled the read or disconnected");
+}
+
+CompactedRead::Batches read_compacted(const ReadRequest& request, CompactedRead& read) {
+  return is_read_abandoned(request) ? CompactedRead::Batches{} : read.read();
 }
 
 Error no_memory_for_read() {
@@ -363,9 +369,9 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
       },
       [this, alive = lifetime_.flag(), request, bounds, reserved,
        reply = std::move(reply)](Result<Fetched> fetched) mutable {
+        fetched = unless_abandoned(request, std::move(fetched));
         if (!fetched) return reply(refuse(fetched.error()));
         if (!*alive || replica_.retired()) return reply(shutting_down());
-        if (is_read_abandoned(request)) return reply(read_abandoned());
         fetched->reserved = reserved;
         finish(request, bounds, std::move(*fetched), std::move(reply));
       },
@@ -384,13 +390,13 @@ void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds&
   env_.run<CompactedRead::Batches>(
       Pool::kRead,
       [read = CompactedRead(replica_.log(), request.shard, bounds, options), request]() mutable {
-        return is_read_abandoned(request) ? CompactedRead::Batches{} : read.read();
+        return read_compacted(request, read);
       },
       [this, alive = lifetime_.flag(), request, bounds, reserved,
        reply = std::move(reply)](Result<CompactedRead::Batches> found) mutable {
+        found = unless_abandoned(request, std::move(found));
         if (!found) return reply(refuse(found.error()));
         if (!*alive || replica_.retired()) return reply(shutting_down());
-        if (is_read_abandoned(request)) return reply(read_abandoned());
         if (!found->last && !found->error) {
           // Kafka clients would repeat a read without records forever.
           if (request.memory) request.memory->shrink(reserved);

@@ -18,6 +18,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/wire/resource_budget.h"
+#include "net/wire/server_session.h"
 #include "net/wire/unauthenticated_limits.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -164,7 +165,7 @@ TEST_F(KafkaSessions, ListOfAllPartitionsIsChargedToTheMemoryPool) {
   net::ServerSession::Options options;
   options.budgets.memory = net::Budget({.name = "memory", .units = 700'000, .setting = {}});
   MemoryBroker small(*node, broker->pass_time, options);
-  const auto expect_closed = [&small](auto request) {
+  const auto expect_closed = [&small](const auto& request) {
     MemoryClient lister(small);
     EXPECT_EQ(lister.call(metadata_of({"wide0"})).topics.at(0).partitions.size(), 256U);
     lister.send(request);

@@ -47,7 +47,7 @@ class RequestAccounting : public testing::NodeTest {
 
 TEST_F(RequestAccounting, ForwardedRecordsAreChargedWhenTheyArrive) {
   static constexpr std::size_t kBytes = std::size_t{3} << 20;
-  node->host().router().set_internal_client([](net::Call call, Duration /*limit*/) {
+  node->host().router().set_internal_client([](const net::Call& call, Duration /*limit*/) {
     net::CallResult result;
     result.payload = Payload(std::vector<std::byte>(kBytes));
     call.done(std::move(result));
