@@ -71,6 +71,11 @@ def failure_of(connection, request, payload=b""):
     return failure and decode(failure)[2].decode()
 
 
+def large_rule_change(mark):
+    """Returns a change whose audit event has about 6 KiB, because it quotes the old and the new streams."""
+    return json.dumps({"streams": [f"{mark}-{number}".ljust(224, "x") + "*" for number in range(16)]})
+
+
 class Case(secrets_test.Case):
     maxDiff = None
 
@@ -308,7 +313,7 @@ class Protection(Case):
             self.assertLess(self.http(node, user, "POST", "/v1/alerts", json.dumps(rule))[0], 300)
             connection = node.native(user)
             for number in range(changes):
-                body = json.dumps({"annotations": {"a": f"{number:03} " * 900}})
+                body = large_rule_change(number)
                 if error := failure_of(connection, {ALERTS: {1: CHANGE_RULE, 3: user[0], 4: body}}):
                     return number, error
             return None
@@ -316,7 +321,7 @@ class Protection(Case):
         accepted, error = first_refusal(eve, 250)
         self.assertGreater(accepted, 150)
         self.assertIn("quota of audited changes", error)
-        statuses = [self.http(node, eve, "PATCH", "/v1/alerts/eve", json.dumps({"annotations": {"a": letter * 3600}}))[0]
+        statuses = [self.http(node, eve, "PATCH", "/v1/alerts/eve", large_rule_change(letter))[0]
                     for letter in "abc"]
         self.assertIn(429, statuses)
         self.assertIsNone(first_refusal(ben, 5))
@@ -378,7 +383,7 @@ class Floods(Case):
         # With these 8 MiB of events, even the sealed segments exceed the limit.
         connection = node.native(ada)
         for number in range(1200):
-            body = json.dumps({"annotations": {"a": f"{number:04}" * 900}})
+            body = large_rule_change(number)
             wait_for(lambda: not failure_of(connection, {ALERTS: {1: CHANGE_RULE, 3: "rule", 4: body}}))
         self.verified_head(node)
         self.assertLess(json.loads(node.logctl("stat", "-o", "json"))["disk_limit"]["used_bytes"], 16 << 20)
