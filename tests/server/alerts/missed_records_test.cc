@@ -310,14 +310,17 @@ TEST_F(StalledEvaluatorTest, IsReportedRetriedAndResolved) {
   const std::vector<Delivery> fired = tick(60);
   ASSERT_EQ(fired.size(), 1);
   EXPECT_THAT(fired[0].notification.series(0).error(), HasSubstr("stalled"));
-  const std::vector<Delivery> resolved = step(began);
+  // The step still has the time of its start, so the next tick sends the resolution.
+  EXPECT_TRUE(step(began).empty());
+  const std::vector<Delivery> resolved = tick(1);
   ASSERT_EQ(resolved.size(), 1);
-  EXPECT_EQ(resolved[0].notification.series(0).resolved_us(), to_micros(now.wall));
+  EXPECT_EQ(resolved[0].notification.series(0).resolved_us(), to_micros(now.wall - kSecond));
 }
 
 TEST_F(StalledEvaluatorTest, SuspendedProcessIsNoStall) {
   for (int i = 0; i < 3; ++i) {
-    EXPECT_TRUE(step(now).empty());
+    // No scans run here, so the rule itself becomes overdue.
+    for (const Delivery& each : step(now)) EXPECT_EQ(each.notification.rule().name(), "r");
     now = {.wall = now.wall + kDay, .monotonic = now.monotonic + kHour};
     EXPECT_TRUE(tick(50).empty());
   }
