@@ -40,7 +40,7 @@ lignum_library(lignum_cli FRONT_END
     input/multiline_assembler.cc
     output/exit_code.cc
     output/record_printer.cc
-    output/search_progress.cc
+    commands/search_progress.cc
     output/table_printer.cc
     output/terminal.cc
   PUBLIC lignum_audit_chain lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail

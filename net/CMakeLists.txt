@@ -81,7 +81,7 @@ lignum_library(lignum_client
     client/admin/admin_client.cc
     client/admin/consumer_requests.cc
     client/asio_client.cc
-    client/call.cc
+    wire/call.cc
     client/client.cc
     client/client_core.cc
     client/client_socket.cc
@@ -125,10 +125,10 @@ lignum_library(lignum_routing
 # Conversion between records and lines or JSON.
 lignum_library(lignum_ingest
   SOURCES
-    client/ingest/item_reader.cc
-    client/ingest/record_parser.cc
-    client/ingest/record_builder.cc
-    client/ingest/record_json.cc
+    ingest/item_reader.cc
+    ingest/record_parser.cc
+    ingest/record_builder.cc
+    ingest/record_json.cc
   PUBLIC lignum_client lignum_parse Boost::json
   PRIVATE lignum_text fmt::fmt)
 
@@ -163,22 +163,22 @@ lignum_library(lignum_cluster_view FRONT_END
 # Cluster backup and restore.
 lignum_library(lignum_backup FRONT_END
   SOURCES
-    client/backup/verify.cc
-    client/backup/backup_retention.cc
-    client/backup/repository.cc
-    client/backup/backup_crypto.cc
-    client/backup/backup_job.cc
-    client/backup/bundle.cc
-    client/backup/cluster_reader.cc
-    client/backup/raft_group_backup.cc
+    backup/verify.cc
+    backup/backup_retention.cc
+    backup/repository.cc
+    backup/backup_crypto.cc
+    backup/backup_job.cc
+    backup/bundle.cc
+    backup/cluster_reader.cc
+    backup/raft_group_backup.cc
   PUBLIC lignum_base lignum_schema lignum_wire_schema lignum_formats
   PRIVATE lignum_tls fmt::fmt OpenSSL::Crypto)
 
 # Runs backups with real sockets, clocks and key files.
 lignum_library(lignum_backup_runner FRONT_END
   SOURCES
-    client/backup/encryption_key_file.cc
-    client/backup/runner.cc
+    backup/encryption_key_file.cc
+    backup/runner.cc
   PUBLIC lignum_backup lignum_client lignum_object
   PRIVATE lignum_files lignum_tail lignum_text Boost::headers fmt::fmt OpenSSL::Crypto)
 

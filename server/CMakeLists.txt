@@ -187,7 +187,7 @@ lignum_library(lignum_http_formats
     http/json_body.cc
     http/otlp/otlp_logs.cc
     http/otlp/otlp_records.cc
-    http/push_batch.cc
+    http/ingest/push_batch.cc
     http/proto_reader.cc
     http/loki/metric_evaluation.cc
     http/loki/push_decoder.cc
@@ -239,7 +239,7 @@ lignum_library(lignum_http FRONT_END
   SOURCES
     http/api/json_record_input.cc
     http/api/alerts.cc
-    http/api/request_appender.cc
+    http/ingest/request_appender.cc
     http/api/count_records.cc
     http/api/pipeline_reader.cc
     http/exchange.cc
@@ -249,7 +249,7 @@ lignum_library(lignum_http FRONT_END
     http/loki/loki_reader.cc
     http/api/read_records.cc
     http/handler_context.cc
-    http/push.cc
+    http/ingest/push.cc
     http/elasticsearch/elasticsearch_api.cc
     http/query_watchdog.cc
     http/readiness.cc
@@ -300,7 +300,7 @@ lignum_library(lignum_process FRONT_END
   SOURCES
     process/access_log.cc
     settings/command_line.cc
-    process/internal_client.cc
+    service/internal_client.cc
     process/asio_env.cc
     process/node_clock.cc
     process/logging.cc

@@ -42,8 +42,8 @@ lignum_library(lignum_files
 # The frames and the footer of a segment.
 lignum_library(lignum_segment_format
   SOURCES
-    log/frame_codec.cc
-    log/segment_index.cc
+    format/frame_codec.cc
+    format/segment_index.cc
   PUBLIC lignum_formats
   PRIVATE fmt::fmt)
 

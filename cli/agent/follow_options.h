@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "cli/input/multiline.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/record_parser.h"
 
 namespace lignum::cli {
 

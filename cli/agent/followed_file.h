@@ -21,9 +21,9 @@
 #include "cli/input/multiline.h"
 #include "cli/input/multiline_assembler.h"
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_builder.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/item_reader.h"
+#include "net/ingest/record_builder.h"
+#include "net/ingest/record_parser.h"
 #include "storage/format/record_fields.h"
 
 namespace lignum::cli {

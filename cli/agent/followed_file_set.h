@@ -28,7 +28,7 @@
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"
 #include "cli/input/multiline.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/record_parser.h"
 
 namespace lignum::cli {
 

@@ -23,7 +23,7 @@
 #include "cli/agent/journal_file.h"
 #include "cli/agent/journal_record.h"
 #include "cli/input/multiline.h"
-#include "net/client/ingest/record_builder.h"
+#include "net/ingest/record_builder.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 

@@ -15,7 +15,7 @@
 #include "cli/agent/journal_file.h"
 #include "cli/input/multiline.h"
 #include "net/client/client.h"
-#include "net/client/ingest/record_builder.h"
+#include "net/ingest/record_builder.h"
 
 namespace lignum::cli {
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "cli/input/multiline.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/record_parser.h"
 #include "raft/base/time.h"
 
 namespace lignum::cli {

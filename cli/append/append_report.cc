@@ -18,9 +18,9 @@
 
 #include "cli/input/input_file.h"
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_builder.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/item_reader.h"
+#include "net/ingest/record_builder.h"
+#include "net/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

@@ -19,8 +19,8 @@
 #include "cli/append/append_options.h"
 #include "cli/input/input_file.h"
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_builder.h"
+#include "net/ingest/item_reader.h"
+#include "net/ingest/record_builder.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 

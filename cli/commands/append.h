@@ -10,7 +10,7 @@
 #include "cli/append/append_options.h"
 #include "cli/config/session.h"
 #include "cli/input/multiline.h"
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): third-party name

@@ -17,7 +17,7 @@
 #include <string_view>
 #include <system_error>
 
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

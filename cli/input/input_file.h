@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "cli/input/multiline.h"
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 #include "storage/parse/container_log_parser.h"
 

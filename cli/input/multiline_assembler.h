@@ -13,7 +13,7 @@
 #include <string_view>
 
 #include "cli/input/multiline.h"
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

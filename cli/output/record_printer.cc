@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/ingest/record_json.h"
 #include "net/client/logger/log_formatter.h"
+#include "net/ingest/record_json.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

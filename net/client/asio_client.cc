@@ -24,7 +24,6 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/client_core.h"
 #include "net/client/client_socket.h"
@@ -36,6 +35,7 @@
 #include "net/client/tail/blocking_tail.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/search_request_detection.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

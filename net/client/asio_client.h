@@ -21,7 +21,6 @@
 #include <vector>
 
 #include "net/client/admin/admin_client.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/client_core.h"
 #include "net/client/client_socket.h"
@@ -29,6 +28,7 @@
 #include "net/client/producer/producer.h"
 #include "net/client/tail/blocking_tail.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"

@@ -19,12 +19,12 @@
 #include <vector>
 
 #include "net/client/asio_client.h"
-#include "net/client/call.h"
 #include "net/client/producer/producer.h"
 #include "net/client/producer/producer_batch.h"
 #include "net/client/tail/blocking_tail.h"
 #include "net/client/tail/tail_reader.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

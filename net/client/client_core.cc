@@ -11,10 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/connection_core.h"
 #include "net/client/routing_cache.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/request_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "net/wire/request_account.h"
 #include "raft/base/buggify.h"

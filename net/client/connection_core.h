@@ -14,8 +14,8 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

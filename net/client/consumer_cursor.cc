@@ -17,12 +17,12 @@
 
 #include "net/client/admin/admin_client.h"
 #include "net/client/admin/consumer_requests.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

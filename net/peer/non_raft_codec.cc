@@ -18,7 +18,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 
 namespace lignum::net {
 

@@ -13,7 +13,7 @@
 #include "raft/entry.h"
 #include "raft/membership.h"
 #include "storage/format/checksums.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 
 namespace lignum::net {
 

@@ -15,7 +15,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 
 namespace lignum::net {
 

@@ -32,7 +32,7 @@
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 
 namespace lignum::net {
 

@@ -29,7 +29,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 
 namespace lignum::net {
 

@@ -19,9 +19,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/alerts.pb.h"
 #include "net/rpc/stall_watch.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"

@@ -21,10 +21,10 @@
 #include <vector>
 
 #include "net/client/asio_client.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
@@ -36,7 +36,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/scan.h"
-#include "server/process/internal_client.h"
+#include "server/service/internal_client.h"
 #include "server/service/quota.h"
 #include "storage/format/decoded_record.h"
 #include "storage/io/sleep.h"

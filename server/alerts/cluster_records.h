@@ -13,8 +13,8 @@
 #include <string>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
+#include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

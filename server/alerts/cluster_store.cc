@@ -35,7 +35,7 @@
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
-#include "server/process/internal_client.h"
+#include "server/service/internal_client.h"
 #include "server/state/meta/meta_state.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/query.h"

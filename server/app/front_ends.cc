@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "net/client/call.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
@@ -19,8 +19,8 @@
 #include "server/group/router.h"
 #include "server/kafka/kafka_session.h"
 #include "server/process/access_log.h"
-#include "server/process/internal_client.h"
 #include "server/service/dispatch.h"
+#include "server/service/internal_client.h"
 
 namespace lignum::server {
 

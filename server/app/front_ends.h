@@ -8,19 +8,19 @@
 #include <memory>
 #include <string>
 
-#include "net/client/call.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/call.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/app/service_handler.h"
 #include "server/group/meta/meta_group.h"
 #include "server/kafka/broker.h"
 #include "server/process/access_log.h"
-#include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
 #include "server/process/outbound_http.h"
 #include "server/service/dispatch.h"
+#include "server/service/internal_client.h"
 #include "server/sso/sso_service.h"
 
 namespace lignum::server {

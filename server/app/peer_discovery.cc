@@ -13,11 +13,11 @@
 #include <vector>
 
 #include "net/client/asio_client.h"
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "net/rpc/event_loop_pool.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/call.h"
 #include "net/wire/cluster_lineage.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/error.h"

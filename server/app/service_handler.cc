@@ -8,13 +8,13 @@
 #include <string_view>
 #include <utility>
 
-#include "net/client/call.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/search_request_detection.h"

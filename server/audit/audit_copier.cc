@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "net/client/admin/audit_chain.h"
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -14,11 +14,11 @@
 #include <string_view>
 #include <utility>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

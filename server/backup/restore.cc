@@ -17,8 +17,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/backup/repository.h"
-#include "net/client/backup/verify.h"
+#include "net/backup/repository.h"
+#include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
@@ -40,11 +40,11 @@
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/log_position.h"
 #include "storage/format/offset_set.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
-#include "storage/log/log_position.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segmented_log.h"
 #include "storage/log/staged_log.h"

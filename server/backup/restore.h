@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "net/client/backup/repository.h"
+#include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

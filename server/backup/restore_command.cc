@@ -18,11 +18,11 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include "net/client/backup/backup_crypto.h"
-#include "net/client/backup/encryption_key_file.h"
-#include "net/client/backup/repository.h"
-#include "net/client/backup/runner.h"
-#include "net/client/backup/verify.h"
+#include "net/backup/backup_crypto.h"
+#include "net/backup/encryption_key_file.h"
+#include "net/backup/repository.h"
+#include "net/backup/runner.h"
+#include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/tls/cluster_keys.h"
 #include "net/wire/cluster_lineage.h"

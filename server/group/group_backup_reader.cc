@@ -30,9 +30,9 @@
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "storage/format/log_position.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 
 namespace lignum::server {
 

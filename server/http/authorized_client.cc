@@ -16,10 +16,10 @@
 #include <vector>
 
 #include "net/client/asio_client.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail/event_time_tail.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

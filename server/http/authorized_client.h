@@ -17,9 +17,9 @@
 
 #include "net/client/admin/admin_client.h"
 #include "net/client/asio_client.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -32,9 +32,9 @@
 #include "server/http/authorized_client.h"
 #include "server/http/exchange.h"
 #include "server/process/access_log.h"
-#include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
+#include "server/service/internal_client.h"
 #include "server/syslog/counters.h"
 
 namespace lignum::server::http {

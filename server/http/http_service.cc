@@ -36,10 +36,10 @@
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
-#include "server/process/internal_client.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/service/internal_client.h"
 #include "server/service/quota.h"
 #include "storage/io/sleep.h"
 

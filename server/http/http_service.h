@@ -13,9 +13,9 @@
 #include "server/http/authenticator.h"
 #include "server/http/http_server.h"
 #include "server/process/access_log.h"
-#include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
+#include "server/service/internal_client.h"
 #include "server/sso/sso_service.h"
 #include "server/syslog/counters.h"
 

@@ -13,7 +13,7 @@
 #include <set>
 #include <string>
 
-#include "net/client/call.h"
+#include "net/wire/call.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -15,10 +15,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

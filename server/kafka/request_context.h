@@ -25,10 +25,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/error.h"

@@ -14,9 +14,9 @@
 #include <utility>
 
 #include "net/client/asio_client.h"
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"

@@ -45,9 +45,9 @@
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "storage/format/checksums.h"
+#include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
 #include "storage/io/reactor_reads.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {

@@ -23,8 +23,8 @@
 #include "server/state/meta/stream_config.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compacted_chunk.h"
+#include "storage/format/frame_codec.h"
 #include "storage/format/record_batch.h"
-#include "storage/log/frame_codec.h"
 
 namespace lignum::server {
 

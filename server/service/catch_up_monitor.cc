@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/call.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"

@@ -8,8 +8,8 @@
 #include <string>
 #include <utility>
 
-#include "net/client/call.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -131,7 +131,7 @@ struct Options {
 
   // Where backups are written: a directory or an S3 URL. If empty, the node makes no backups.
   std::string backup_url;
-  // The file with the keys that encrypt backups (net/client/backup/encryption_key_file.h). If
+  // The file with the keys that encrypt backups (net/backup/encryption_key_file.h). If
   // empty, backups are not encrypted.
   std::string backup_key_file;
   std::chrono::milliseconds backup_interval = std::chrono::days(1);

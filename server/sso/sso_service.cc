@@ -18,9 +18,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

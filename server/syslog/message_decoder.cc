@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "net/client/client.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/record_parser.h"
 #include "server/syslog/framer.h"
 #include "server/syslog/message_parser.h"
 #include "storage/text/encoding.h"

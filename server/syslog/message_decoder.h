@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/ingest/record_builder.h"
+#include "net/ingest/record_builder.h"
 #include "server/syslog/framer.h"
 #include "server/syslog/message_parser.h"
 

@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/syslog/event_time.h"

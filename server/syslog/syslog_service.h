@@ -9,9 +9,9 @@
 #include "net/tls/tls_server.h"
 #include "raft/base/error.h"
 #include "server/process/access_log.h"
-#include "server/process/internal_client.h"
 #include "server/process/logging.h"
 #include "server/service/dispatch.h"
+#include "server/service/internal_client.h"
 #include "server/settings/options.h"
 #include "server/syslog/counters.h"
 

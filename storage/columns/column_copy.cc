@@ -15,8 +15,8 @@
 #include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
 #include "storage/columns/part_codec.h"
+#include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 
 namespace lignum::columns {
 

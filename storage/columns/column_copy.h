@@ -9,8 +9,8 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/columns/column_reader.h"
+#include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 
 namespace lignum::columns {
 

@@ -25,8 +25,8 @@
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/format/checksums.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::columns {
 

@@ -21,9 +21,9 @@
 #include "storage/columns/frame_page.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/plain_chunk.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::columns {
 

@@ -15,8 +15,8 @@
 #include "storage/columns/part_codec.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 
 namespace lignum::columns {
 

@@ -15,7 +15,7 @@
 #include "raft/entry.h"
 #include "storage/columns/integer_codec.h"
 #include "storage/columns/part_codec.h"
-#include "storage/log/frame_codec.h"
+#include "storage/format/frame_codec.h"
 
 namespace lignum::columns {
 

@@ -1,7 +1,7 @@
 #pragma once
 
-// Frame pages: the frames of a segment (storage/log/frame_codec.h) without their payloads, in the
-// order of the log. A page stores each field as an integer sequence, and leaves out what can be
+// Frame pages: the frames of a segment (storage/format/frame_codec.h) without their payloads, in
+// the order of the log. A page stores each field as an integer sequence, and leaves out what can be
 // computed: positions, frame checksums and hash chains. The checksum of each payload is stored, so
 // that it detects a payload that was rebuilt wrongly.
 
@@ -13,7 +13,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/columns/part_codec.h"
-#include "storage/log/frame_codec.h"
+#include "storage/format/frame_codec.h"
 
 namespace lignum::columns {
 

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "raft/base/check.h"
+#include "storage/format/segment_index.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::storage {
 

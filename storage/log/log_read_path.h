@@ -15,12 +15,12 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/log_position.h"
+#include "storage/format/segment_index.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::columns {
 class ColumnCache;

@@ -23,12 +23,12 @@
 #include "storage/columns/read_only_file.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_read_path.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::storage {
 

@@ -22,9 +22,9 @@
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
-#include "storage/log/log_position.h"
 
 namespace lignum::storage {
 

@@ -23,8 +23,8 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/log_position.h"
 
 namespace lignum::storage {
 

@@ -17,10 +17,10 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/log_position.h"
+#include "storage/format/segment_index.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::storage {
 

@@ -24,11 +24,11 @@
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::storage {
 

@@ -29,9 +29,9 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::columns {
 class ColumnCache;

@@ -15,12 +15,12 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/log_position.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
-#include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_index.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/space_ledger.h"
 

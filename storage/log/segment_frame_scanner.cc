@@ -16,8 +16,8 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 
 namespace lignum::storage {

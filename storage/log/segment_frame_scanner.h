@@ -18,9 +18,9 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/log/frame_codec.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/segment_index.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::storage {
 

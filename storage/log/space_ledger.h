@@ -12,8 +12,8 @@
 
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 
 namespace lignum::storage {
 

@@ -9,7 +9,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"

@@ -25,9 +25,9 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/log_position.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"

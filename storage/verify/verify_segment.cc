@@ -16,12 +16,12 @@
 #include "raft/entry.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/part_codec.h"
+#include "storage/format/frame_codec.h"
 #include "storage/format/record_batch.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_frame_scanner.h"
-#include "storage/log/segment_index.h"
 #include "storage/verify/verify_report.h"
 
 namespace lignum::storage {

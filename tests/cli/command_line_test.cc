@@ -26,7 +26,7 @@
 #include "cli/output/record_printer.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -9,9 +9,9 @@
 #include <string_view>
 #include <vector>
 
-#include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_builder.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/item_reader.h"
+#include "net/ingest/record_builder.h"
+#include "net/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -13,8 +13,8 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
-#include "storage/log/frame_codec.h"
-#include "storage/log/segment_index.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/segment_index.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "net/client/client.h"
-#include "net/client/ingest/record_builder.h"
+#include "net/ingest/record_builder.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

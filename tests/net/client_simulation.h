@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client_core.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -20,10 +20,10 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/frame_codec.h"
+#include "storage/format/log_position.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 #include "storage/log/log_search.h"
 #include "storage/log/staged_log.h"
 

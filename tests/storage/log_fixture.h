@@ -22,9 +22,9 @@
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/frame_codec.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/segmented_log.h"
 

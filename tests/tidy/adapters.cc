@@ -20,10 +20,10 @@ struct Restriction {
 
 // The files that own sockets, threads and clocks.
 const Names kClientAdapters = {"net/client/asio_client.",
-                               "net/client/backup/runner.",
+                               "net/backup/runner.",
                                "net/client/client.cc",
                                "net/client/client_socket.",
-                               "net/client/ingest/record_parser.",
+                               "net/ingest/record_parser.",
                                "net/client/consumer_cursor.",
                                "net/client/logger/",
                                "net/client/tail/blocking_tail.",

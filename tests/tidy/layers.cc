@@ -29,7 +29,7 @@ const Names kLog = {"storage/io/", "storage/log/", "storage/node/", "storage/col
 // The deterministic parts of net/ that the server core may use.
 const Names kPureNet = {"net/routing/",
                         "net/proto/",
-                        "net/client/call.",
+                        "net/wire/call.",
                         "net/wire/client_credentials.",
                         "net/wire/cluster_lineage.",
                         "net/wire/resource_budget.",
@@ -74,8 +74,8 @@ const std::vector<Layer> kLayers = {
     {.name = "columns",
      .files = {"storage/columns/"},
      .project = kBase + kFormats +
-                Names{"raft/entry.h", "storage/columns/", "storage/log/frame_codec.h",
-                      "storage/log/segment_index.h"},
+                Names{"raft/entry.h", "storage/columns/", "storage/format/frame_codec.h",
+                      "storage/format/segment_index.h"},
      .third_parties = kCompression + Names{"fmt/", "boost/unordered/"}},
     {.name = "storage",
      .files = {"storage/"},
@@ -92,7 +92,7 @@ const std::vector<Layer> kLayers = {
      .files = {"net/"},
      .project = kBase + kFormats + kQuery +
                 Names{"raft/entry.h", "raft/membership.h", "raft/messages.h", "storage/io/sleep.h",
-                      "storage/log/log_position.h", "storage/object/", "net/"},
+                      "storage/format/log_position.h", "storage/object/", "net/"},
      .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
     {.name = "server core",
      .files = kServerCore,

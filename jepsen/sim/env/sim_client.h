@@ -19,7 +19,6 @@
 
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/world.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/client_core.h"
 #include "net/client/connection_core.h"
@@ -27,6 +26,7 @@
 #include "net/client/producer/producer_batch.h"
 #include "net/client/producer/producer_shard.h"
 #include "net/client/tail/tail_reader.h"
+#include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -14,7 +14,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
-#include "net/client/call.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"

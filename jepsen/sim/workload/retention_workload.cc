@@ -11,10 +11,10 @@
 #include <fmt/format.h>
 #include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/world.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -12,7 +12,7 @@
 
 #include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/world.h"
-#include "net/client/call.h"
+#include "net/wire/call.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

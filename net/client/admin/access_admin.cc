@@ -10,10 +10,10 @@
 #include <vector>
 
 #include "net/client/admin/admin_client.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/format/feature_level.h"

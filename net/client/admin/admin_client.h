@@ -13,9 +13,9 @@
 #include <string_view>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"

@@ -9,11 +9,11 @@
 #include <utility>
 
 #include "net/client/admin/admin_client.h"
-#include "net/client/call.h"
 #include "net/client/proto_convert.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/routing/hash_ring.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 

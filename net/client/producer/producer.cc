@@ -13,13 +13,13 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/producer/producer_batch.h"
 #include "net/client/producer/producer_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/shard_moves.h"
+#include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -16,11 +16,11 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/producer/producer_batch.h"
 #include "net/client/producer/producer_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

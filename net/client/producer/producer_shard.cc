@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/producer/producer_batch.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/producer/producer_batch.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

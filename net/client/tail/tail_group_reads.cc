@@ -9,10 +9,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/tail/tail_merge.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"

@@ -19,10 +19,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/tail/tail_merge.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -7,9 +7,9 @@
 #include <span>
 #include <utility>
 
-#include "net/client/call.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -10,12 +10,12 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_read_ahead.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

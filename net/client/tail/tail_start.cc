@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_group_reads.h"
@@ -20,6 +19,7 @@
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/shard_moves.h"
+#include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -10,11 +10,11 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -20,9 +20,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

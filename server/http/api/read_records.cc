@@ -21,7 +21,6 @@
 
 #include "net/client/client.h"
 #include "net/client/consumer_cursor.h"
-#include "net/client/ingest/record_json.h"
 #include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/pattern_tail.h"
@@ -30,6 +29,7 @@
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_query.h"
+#include "net/ingest/record_json.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -16,10 +16,10 @@
 #include <utility>
 #include <variant>
 
-#include "net/client/call.h"
 #include "net/client/connection_string.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

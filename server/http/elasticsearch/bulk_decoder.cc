@@ -16,12 +16,12 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/record_parser.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/stream_validation.h"
-#include "server/http/push_batch.h"
+#include "server/http/ingest/push_batch.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/json_record.h"

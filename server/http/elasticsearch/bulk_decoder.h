@@ -11,7 +11,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/http/push_batch.h"
+#include "server/http/ingest/push_batch.h"
 
 namespace lignum::server::http {
 

@@ -12,7 +12,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/http/push_batch.h"
+#include "server/http/ingest/push_batch.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
 

@@ -12,7 +12,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/http/push_batch.h"
+#include "server/http/ingest/push_batch.h"
 
 namespace lignum::server::http {
 

@@ -19,7 +19,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/replica/repair/repair_source.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 #include "storage/log/log_repair.h"
 #include "storage/node/snapshot_file_transfer.h"
 

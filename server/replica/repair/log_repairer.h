@@ -25,9 +25,9 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/replica/repair/snapshot_fetcher.h"
+#include "storage/format/log_position.h"
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
-#include "storage/log/log_position.h"
 #include "storage/log/log_repair.h"
 
 namespace lignum::server {

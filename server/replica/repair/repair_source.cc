@@ -14,8 +14,8 @@
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/base/env.h"
+#include "storage/format/log_position.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 #include "storage/node/snapshot_file.h"
 #include "storage/node/snapshot_file_transfer.h"
 

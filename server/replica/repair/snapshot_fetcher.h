@@ -16,8 +16,8 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/log_position.h"
 #include "storage/node/snapshot_file_transfer.h"
 
 namespace lignum::server {

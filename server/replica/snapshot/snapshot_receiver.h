@@ -27,8 +27,8 @@
 #include "server/replica/log_writer.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/feature_level.h"
+#include "storage/format/log_position.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 #include "storage/log/staged_log.h"
 #include "storage/node/snapshot_file_transfer.h"
 

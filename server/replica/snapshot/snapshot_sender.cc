@@ -26,9 +26,9 @@
 #include "server/base/state_machine.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/feature_level.h"
+#include "storage/format/log_position.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
-#include "storage/log/log_position.h"
 #include "storage/node/snapshot_file_transfer.h"
 
 namespace lignum::server {

@@ -19,7 +19,7 @@
 #include "cli/commands/append.h"
 #include "cli/output/exit_code.h"
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 #include "tests/cli/commands/command_fixture.h"
 

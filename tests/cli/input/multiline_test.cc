@@ -16,7 +16,7 @@
 
 #include "cli/input/multiline.h"
 #include "cli/input/multiline_assembler.h"
-#include "net/client/ingest/item_reader.h"
+#include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 

@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_builder.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/item_reader.h"
+#include "net/ingest/record_builder.h"
+#include "net/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"

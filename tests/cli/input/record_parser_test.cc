@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/item_reader.h"
+#include "net/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"

@@ -14,8 +14,8 @@
 
 #include "cli/output/record_printer.h"
 #include "net/client/client.h"
-#include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_parser.h"
+#include "net/ingest/item_reader.h"
+#include "net/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

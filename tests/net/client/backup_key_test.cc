@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "net/client/backup/backup_crypto.h"
+#include "net/backup/backup_crypto.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 

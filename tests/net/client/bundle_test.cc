@@ -1,6 +1,6 @@
 // Tests backup bundles: round trips of batches, and detection of corruption.
 
-#include "net/client/backup/bundle.h"
+#include "net/backup/bundle.h"
 
 #include <gtest/gtest.h>
 

@@ -14,10 +14,10 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client_core.h"
 #include "net/client/connection_core.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

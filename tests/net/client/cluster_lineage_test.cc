@@ -10,10 +10,10 @@
 #include <utility>
 #include <variant>
 
-#include "net/client/call.h"
 #include "net/client/client_core.h"
 #include "net/client/connection_core.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

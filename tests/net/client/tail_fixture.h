@@ -16,11 +16,11 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail/tail_reader.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -25,7 +25,7 @@
 #include "raft/messages.h"
 #include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
-#include "storage/log/log_position.h"
+#include "storage/format/log_position.h"
 
 namespace lignum::net {
 namespace {

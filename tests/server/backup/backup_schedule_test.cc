@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "net/client/backup/repository.h"
+#include "net/backup/repository.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "server/app/app.h"

@@ -1,6 +1,6 @@
 // Tests backups of a simulated cluster: contents, incremental copies, verification and expiry.
 
-#include "net/client/backup/backup_job.h"
+#include "net/backup/backup_job.h"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -21,16 +21,16 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/workload/backup_workload.h"
-#include "net/client/backup/backup_crypto.h"
-#include "net/client/backup/backup_retention.h"
-#include "net/client/backup/cluster_reader.h"
-#include "net/client/backup/repository.h"
-#include "net/client/backup/verify.h"
-#include "net/client/call.h"
+#include "net/backup/backup_crypto.h"
+#include "net/backup/backup_retention.h"
+#include "net/backup/cluster_reader.h"
+#include "net/backup/repository.h"
+#include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/tls/cluster_keys.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"

@@ -16,7 +16,7 @@
 #include "raft/base/time.h"
 #include "server/group/host/group_files.h"
 #include "storage/format/byte_order.h"
-#include "storage/log/frame_codec.h"
+#include "storage/format/frame_codec.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"

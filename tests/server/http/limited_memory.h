@@ -7,7 +7,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
-#include "server/http/push_batch.h"
+#include "server/http/ingest/push_batch.h"
 
 namespace lignum::server::http {
 

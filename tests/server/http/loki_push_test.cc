@@ -15,7 +15,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "server/http/push_batch.h"
+#include "server/http/ingest/push_batch.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "tests/server/http/bodies.h"

@@ -13,8 +13,8 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "server/http/ingest/push_batch.h"
 #include "server/http/otlp/otlp_logs.h"
-#include "server/http/push_batch.h"
 #include "storage/format/level.h"
 #include "tests/server/http/bodies.h"
 #include "tests/server/http/limited_memory.h"

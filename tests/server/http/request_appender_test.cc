@@ -1,4 +1,4 @@
-#include "server/http/api/request_appender.h"
+#include "server/http/ingest/request_appender.h"
 
 #include <gtest/gtest.h>
 

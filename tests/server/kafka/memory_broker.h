@@ -16,8 +16,8 @@
 #include <string_view>
 #include <utility>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"

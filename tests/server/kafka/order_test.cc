@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/server_session.h"
 #include "raft/base/time.h"

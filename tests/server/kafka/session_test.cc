@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/server_session.h"
 #include "net/wire/unauthenticated_limits.h"

@@ -10,12 +10,12 @@
 
 #include <sys/resource.h>
 #include "net/client/asio_client.h"
-#include "net/client/call.h"
 #include "net/client/client.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "server/group/router.h"
-#include "server/process/internal_client.h"
 #include "server/service/dispatch.h"
+#include "server/service/internal_client.h"
 
 namespace lignum::server {
 namespace {

@@ -18,8 +18,8 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/log_position.h"
 #include "tests/server/manual_env.h"
 
 namespace lignum::server {

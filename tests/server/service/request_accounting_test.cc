@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/call.h"
+#include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

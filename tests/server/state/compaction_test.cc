@@ -27,11 +27,11 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/compacted_chunk.h"
 #include "storage/format/compression.h"
+#include "storage/format/frame_codec.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_batch_reader.h"
-#include "storage/log/frame_codec.h"
 #include "tests/support/errc_of.h"
 
 namespace lignum::server {

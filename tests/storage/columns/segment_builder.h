@@ -27,14 +27,14 @@
 #include "storage/columns/search/filter_keys.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
+#include "storage/format/frame_codec.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_erasure.h"
+#include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/frame_codec.h"
-#include "storage/log/segment_index.h"
 
 namespace lignum::columns::fixture {
 

@@ -6,7 +6,7 @@
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
-#include "storage/log/frame_codec.h"
+#include "storage/format/frame_codec.h"
 #include "storage/log/log.h"
 
 #include <gmock/gmock.h>

@@ -1,0 +1,84 @@
+#include "cli/commands/search_progress.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "cli/config/session.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "storage/text/units.h"
+
+namespace lignum::cli {
+
+namespace {
+
+net::TailPositions positions_of(const Tail& tail) {
+  return net::parse_cursor(tail.cursor()).value_or(net::TailPositions());
+}
+
+}  // namespace
+
+SearchProgress::SearchProgress(Session& session, Line line)
+    : session_(session), is_shown_(line == Line::kShown && session.terminal.status_is_tty()) {}
+
+void SearchProgress::watch_opening(TailOptions& options) {
+  options.while_opening = [this] { return while_opening(); };
+}
+
+void SearchProgress::begin(const Tail& tail, const TailOptions& where,
+                           std::optional<WallTime> until) {
+  if (is_shown_) begins_ = positions_of(tail);
+  if (begins_.empty()) return;
+  at_end_ = TailOptions{.streams = where.streams, .shard = where.shard, .skip_deleted = true};
+  if (until) at_end_->start = {.kind = TailStart::Kind::kTime, .time = *until};
+}
+
+void SearchProgress::update(const Tail& tail, std::uint64_t matches) {
+  matches_ = matches;
+  if (!is_due()) return;
+  percent_ = percent_of(tail);
+  show();
+}
+
+Result<void> SearchProgress::while_opening() {
+  if (session_.interrupted.load()) return fail(Errc::kCancelled, "interrupted");
+  if (is_due()) show();
+  return {};
+}
+
+// The cursor of a count cannot resume it, but it also advances with the nodes' replies.
+std::optional<std::uint64_t> SearchProgress::percent_of(const Tail& tail) {
+  if (auto options = std::exchange(at_end_, std::nullopt)) {
+    if (const auto last = session_.client.tail(*std::move(options))) ends_ = positions_of(**last);
+  }
+  std::uint64_t searched = 0;
+  std::uint64_t total = 0;
+  for (const auto& [shard, position] : positions_of(tail)) {
+    const auto first = begins_.find(shard);
+    const auto end = ends_.find(shard);
+    if (first == begins_.end() || end == ends_.end()) continue;
+    const auto from = std::min(first->second.offset, end->second.offset);
+    searched += std::clamp(position.offset, from, end->second.offset) - from;
+    total += end->second.offset - from;
+  }
+  return total == 0 ? std::nullopt : std::optional(100 * searched / total);
+}
+
+void SearchProgress::show() {
+  constexpr std::chrono::milliseconds kRefreshEvery{200};
+  const Clock::time_point now = Clock::now();
+  due_at_ = now + kRefreshEvery;
+  session_.terminal.progress(fmt::format("searching: {}{} {}, {} s",
+                                         percent_ ? fmt::format("{}%, ", *percent_) : "",
+                                         grouped(matches_), matches_ == 1 ? "match" : "matches",
+                                         (now - started_at_) / std::chrono::seconds(1)));
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,600 @@
+#include "net/backup/backup_job.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/backup/cluster_reader.h"
+#include "net/backup/compaction_pauses.h"
+#include "net/backup/raft_group_backup.h"
+#include "net/backup/repository.h"
+#include "net/proto/backup.pb.h"
+#include "net/routing/shard_moves.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/format/feature_level.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+namespace {
+
+using Part = BackupRepository::Part;
+
+// Maximum attempts when groups are added, streams are deleted or compacted, or objects disappear
+// during the backup. Each attempt resumes the previous one, so they get shorter.
+constexpr int kAttempts = 8;
+
+WallTime end_of(const schema::BundleList& list) {
+  return list.bundles().empty() ? WallTime() : wall_time(list.bundles().rbegin()->until_us());
+}
+
+class BackupJob {
+ public:
+  BackupJob(ClusterReader& cluster, storage::ObjectStore& store, const BackupOptions& options,
+            ClusterReader::Cluster info)
+      : cluster_(cluster),
+        store_(store),
+        options_(options),
+        info_(std::move(info)),
+        repository_(store, cluster_name(info_.id),
+                    {.clusters = {info_.key}, .encryption = options.keys}) {}
+
+  // kNotFound if something that the backup needs has disappeared. On the last attempt, a deleted
+  // stream makes the backup incomplete instead.
+  Result<BackupResult> run(int attempt);
+
+ private:
+  // What is known of a group before it is copied.
+  struct Source {
+    // The group's entry in the last backup. Its bundle list is read only when the group is copied,
+    // to limit memory.
+    std::optional<schema::GroupBackup> last;
+    schema::GroupState last_state;
+    // Files of unfinished backups with a list of this group.
+    std::vector<std::string> open;
+    // The group's current state, or why it cannot be read.
+    Result<schema::GroupState> now = schema::GroupState();
+    bool has_compacted_shards = false;
+  };
+
+  [[nodiscard]] Result<void> find_last();
+  // Makes `last` the backup whose objects are reused.
+  void adopt(const std::string& name, const schema::BackupRecord& last);
+  [[nodiscard]] Result<void> put_open(const std::string& name, schema::OpenBackup open);
+  [[nodiscard]] Result<void> find_unfinished();
+  void read_states();
+  // Fails only if no group can be read.
+  [[nodiscard]] Result<void> read_moment();
+  // Reads the group states, then chooses the cutoff time up to which records are copied.
+  [[nodiscard]] Result<void> choose_moment();
+  // Protects the bundles that this backup reuses from concurrent expiry.
+  [[nodiscard]] Result<void> hold_last();
+  void count_records();
+  void copy_in_full(GroupId group, const Error& why);
+  // Returns the group's data from the last backup and from unfinished backups since then.
+  [[nodiscard]] RaftGroupBackup::Last known_of(GroupId group, const Source& source);
+  // Returns an object's modification time. kNotFound if it is missing or its content has changed.
+  [[nodiscard]] Result<WallTime> confirm(const schema::ObjectName& object);
+  // Updates the modification times of the bundles in the store, and adds missing ones to lost_.
+  void confirm(schema::BundleList& list);
+  [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
+  [[nodiscard]] Result<RaftGroupBackup::Copied> copy_records(GroupId group, const Source& source,
+                                                             const RaftGroupBackup::Last& known);
+  // The fallback for an unreadable group: returns its part of the last backup.
+  [[nodiscard]] schema::GroupBackup last_of(GroupId group, const Source& source, const Error& why);
+  void add_totals(const schema::BundleList& list, const schema::GroupState& state);
+  // Compares the objects that the backup needs with what the store has.
+  [[nodiscard]] Result<void> check_objects();
+  // Locks the objects that the backup needs for at least as long as its own file will be locked.
+  [[nodiscard]] Result<void> lock_objects(Duration period);
+  // Advances the closed time of all groups to the cutoff, then copies the cluster metadata.
+  [[nodiscard]] Result<void> copy_metadata();
+  // Writes the backup's own file.
+  [[nodiscard]] Result<void> finish();
+
+  ClusterReader& cluster_;
+  storage::ObjectStore& store_;
+  const BackupOptions& options_;
+  ClusterReader::Cluster info_;
+  BackupRepository repository_;
+  CompactionPauses pauses_{cluster_};
+  const BackupSigner sign_ = [this](const std::string& digest) { return cluster_.sign(digest); };
+  std::map<GroupId, Source> sources_;
+  std::string last_name_;
+  WallTime last_order_;
+  // The bundles of the last backup, and until when they are locked.
+  std::set<std::string> last_bundles_;
+  WallTime last_locked_until_;
+  // Names of bundles of earlier backups that the store no longer has.
+  std::set<std::string> lost_;
+  bool is_last_attempt_ = false;
+  storage::StoredObjects data_;
+  // The files in open/ that this backup makes obsolete.
+  std::set<std::string> superseded_;
+  // The objects that this backup needs, by name.
+  std::map<std::string, schema::ObjectName> needed_;
+  WallTime moment_;
+  BackupResult outcome_;
+  // A fatal error: the store failed, or the backup was interrupted.
+  std::optional<Error> ended_;
+};
+
+Result<void> BackupJob::find_last() {
+  TRY_ASSIGN(names, repository_.backups());
+  std::size_t foreign = 0;
+  for (const std::string& name : names) {
+    const auto backup = repository_.backup(name);
+    if (!backup) {
+      // A backup from a newer version must not be skipped: it may be encrypted.
+      if (!is_corruption(backup.error())) return std::unexpected(backup.error());
+      outcome_.warnings.push_back(backup.error().message());
+      continue;
+    }
+    // A forgotten setting must not publish all records.
+    if (!backup->key_id().empty() && options_.keys.empty()) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("the last backup is encrypted with backup key {}: specify the key "
+                              "file (backup.key_file, or --key-file), or choose another location "
+                              "for unencrypted backups",
+                              backup->key_id()));
+    }
+    // Reusing the objects of a forged backup would put a genuine signature on them.
+    if (!repository_.keys().accepts_signer(*backup)) {
+      ++foreign;
+      continue;
+    }
+    last_order_ = backup_name_time(*backup);
+    // After a rotation everything is copied again, so that the old key can be retired.
+    if (backup->key_id() == repository_.keys().writing_id()) adopt(name, *backup);
+    break;
+  }
+  if (foreign > 0) {
+    outcome_.warnings.push_back(
+        fmt::format("ignored {} of the newest backups, which the cluster's current key did not "
+                    "sign; unless the "
+                    "token was rotated, they are forged",
+                    foreign));
+  }
+  if (ended_) return std::unexpected(*ended_);
+  return {};
+}
+
+void BackupJob::adopt(const std::string& name, const schema::BackupRecord& last) {
+  last_name_ = name;
+  last_locked_until_ = wall_time(last.locked_until_us());
+  for (const schema::GroupBackup& group : last.groups()) {
+    if (!group.has_list()) continue;
+    auto state = repository_.state(group);
+    if (state) {
+      Source& source = sources_[GroupId(group.group())];
+      source.last = group;
+      source.last_state = *std::move(state);
+    } else {
+      copy_in_full(GroupId(group.group()), state.error());
+    }
+  }
+}
+
+Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup open) {
+  open.set_format(kBackupFormat);
+  open.set_cluster_key(info_.key);
+  open.set_key_id(repository_.keys().writing_id());
+  return repository_.put_open(name, open, sign_);
+}
+
+Result<void> BackupJob::find_unfinished() {
+  TRY_ASSIGN(open, repository_.objects(Part::kOpen));
+  // Only the newest file is checked. Every failed attempt leaves some, and each further read would
+  // make the next attempt more likely to fail.
+  if (!open.empty()) TRY(repository_.check_open_versions({*open.rbegin()}));
+  for (const auto& [name, object] : open) {
+    if (object.written + storage::kUnfinishedExpiry < wall_time(outcome_.backup.started_us()))
+      superseded_.insert(name);
+  }
+  for (const GroupId group : info_.groups) {
+    const std::string ending = fmt::format("-{}", group.value());
+    for (const auto& [name, object] : open) {
+      if (name.ends_with(ending)) sources_[group].open.push_back(name);
+    }
+  }
+  return {};
+}
+
+void BackupJob::copy_in_full(GroupId group, const Error& why) {
+  if (!is_corruption(why) && why.code() != Errc::kOtherHistory) ended_ = why;
+  outcome_.warnings.push_back(
+      fmt::format("group {} is copied in full: {}", group.value(), why.message()));
+}
+
+RaftGroupBackup::Last BackupJob::known_of(GroupId group, const Source& source) {
+  RaftGroupBackup::Last known;
+  if (source.last) {
+    if (auto list = repository_.list(*source.last)) {
+      known = {.list = *std::move(list), .state = source.last_state};
+      for (const schema::BundleRecord& bundle : known.list.bundles()) {
+        last_bundles_.insert(BackupRepository::name_of(bundle.object()));
+      }
+    } else {
+      copy_in_full(group, list.error());
+    }
+  }
+  for (const std::string& name : source.open) {
+    const auto open = repository_.open_backup(name);
+    if (!open || open->lists_size() != 1) continue;
+    if (open->cluster_key() != info_.key || open->key_id() != repository_.keys().writing_id())
+      continue;
+    // A concurrent backup may have advanced beyond this one's cutoff time.
+    const WallTime end = end_of(open->lists(0));
+    if (end <= end_of(known.list) || end > moment_) continue;
+    known.list = open->lists(0);
+  }
+  confirm(known.list);
+  return known;
+}
+
+Result<WallTime> BackupJob::confirm(const schema::ObjectName& object) {
+  const std::string name = BackupRepository::name_of(object);
+  const auto listed = data_.find(name);
+  // Some stores list new objects late.
+  TRY_ASSIGN(found, listed != data_.end() ? listed->second : repository_.find(Part::kData, name));
+  // A restore could not read it, so it is copied again.
+  if (found.archived) return fail(Errc::kNotFound, name + " is in an archive storage class");
+  if (found.bytes == object.bytes() && found.written == wall_time(object.written_us()))
+    return found.written;
+  // Something has written to it since: another backup, a copy of the files, or ransomware.
+  const auto read = repository_.get_data(object);
+  if (read) return found.written;
+  return fail(is_corruption(read.error()) ? Errc::kNotFound : read.error().code(),
+              read.error().message());
+}
+
+void BackupJob::confirm(schema::BundleList& list) {
+  for (schema::BundleRecord& bundle : *list.mutable_bundles()) {
+    if (!bundle.has_object() || ended_) continue;
+    const auto written = confirm(bundle.object());
+    if (written) {
+      bundle.mutable_object()->set_written_us(to_micros(*written));
+    } else if (written.error().code() == Errc::kNotFound) {
+      lost_.insert(BackupRepository::name_of(bundle.object()));
+    } else {
+      ended_ = written.error();
+    }
+  }
+}
+
+void BackupJob::read_states() {
+  for (const GroupId group : info_.groups) {
+    auto state = cluster_.state(group);
+    if (state && state->has_compacted_shards) {
+      pauses_.pause(group);
+      // A compaction may have ended just before the pause.
+      state = cluster_.state(group);
+    }
+    if (state) {
+      sources_[group].has_compacted_shards = state->has_compacted_shards;
+      sources_[group].now = std::move(state->state);
+    } else {
+      sources_[group].now = std::unexpected(state.error());
+    }
+  }
+}
+
+Result<void> BackupJob::read_moment() {
+  std::vector<WallTime> closed;
+  WallTime slowest_clock = WallTime::max();
+  for (const GroupId group : info_.groups) {
+    Source& source = sources_[group];
+    if (!source.now) continue;
+    const auto times = cluster_.times(group);
+    if (times) {
+      closed.push_back(times->closed);
+      slowest_clock = std::min(slowest_clock, times->now);
+    } else {
+      source.now = std::unexpected(times.error());
+    }
+  }
+  if (closed.empty()) return std::unexpected(sources_[info_.groups.front()].now.error());
+  // Include the wall clock, or all backups of an idle cluster would have the same cutoff time.
+  moment_ = std::max(std::ranges::max(closed), slowest_clock);
+  return {};
+}
+
+Result<void> BackupJob::choose_moment() {
+  for (int i = 0; i < kAttempts; ++i) {
+    // Read the states before choosing the cutoff, so that committed consumer offsets are not ahead
+    // of the records.
+    read_states();
+    TRY(read_moment());
+    TRY_ASSIGN(info, cluster_.cluster());
+    if (info.groups == info_.groups) return {};
+    info_.groups = std::move(info.groups);
+  }
+  return fail(Errc::kUnavailable, "groups are being added to the cluster; try again");
+}
+
+Result<void> BackupJob::hold_last() {
+  schema::OpenBackup open;
+  for (const auto& [group, source] : sources_) {
+    if (source.last) *open.add_base() = *source.last;
+  }
+  TRY(put_open(backup_time(moment_), std::move(open)));
+  superseded_.insert(backup_time(moment_));
+  // expire_backups() deletes a backup before it reads open/. So if the last backup is still there,
+  // the file will be seen.
+  if (!last_name_.empty()) TRY(repository_.find(Part::kBackups, last_name_));
+  TRY_ASSIGN(data, repository_.objects(Part::kData));
+  data_ = std::move(data);
+  return {};
+}
+
+void BackupJob::count_records() {
+  for (const GroupId group : info_.groups) {
+    const Source& source = sources_[group];
+    if (!source.now) continue;
+    std::map<ShardKey, std::uint64_t> known;
+    for (const schema::ShardEnd& shard : source.last_state.shards()) {
+      known[key_of(shard)] = shard.next();
+    }
+    for (const schema::ShardEnd& shard : source.now->shards()) {
+      const std::uint64_t from = std::max(shard.start(), known[key_of(shard)]);
+      if (from < shard.next()) outcome_.copied.records += shard.next() - from;
+    }
+  }
+}
+
+Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Source& source,
+                                                        const RaftGroupBackup::Last& known) {
+  const auto progress = [this](std::uint64_t records, std::uint64_t bytes) -> Result<void> {
+    if (ended_) return std::unexpected(*ended_);
+    pauses_.on_reply();
+    BackupProgress& copied = outcome_.copied;
+    copied.records_done += records;
+    copied.bytes_done += bytes;
+    copied.records = std::max(copied.records, copied.records_done);
+    auto wanted = options_.progress(copied);
+    if (!wanted) ended_ = wanted.error();
+    return wanted;
+  };
+  const auto keep = [this, group](const schema::BundleList& list) {
+    schema::OpenBackup open;
+    *open.add_lists() = list;
+    const std::string name = fmt::format("{}-{}", backup_time(moment_), group.value());
+    superseded_.insert(name);
+    auto stored = put_open(name, std::move(open));
+    if (!stored) ended_ = stored.error();
+    return stored;
+  };
+  RaftGroupBackup copy({.cluster = cluster_,
+                        .repository = repository_,
+                        .group = group,
+                        .object_exists =
+                            [this](const schema::ObjectName& object) {
+                              return !lost_.contains(BackupRepository::name_of(object));
+                            },
+                        .bundle_bytes = options_.bundle_bytes,
+                        .progress = progress,
+                        .keep = keep,
+                        .has_compacted_shards = source.has_compacted_shards});
+  auto copied = copy.copy(known, *source.now, moment_);
+  if (!copied && (copy.store_failed() || copied.error().code() == Errc::kCancelled)) {
+    ended_ = copied.error();
+  }
+  return copied;
+}
+
+schema::GroupBackup BackupJob::last_of(GroupId group, const Source& source, const Error& why) {
+  schema::GroupBackup backup;
+  auto list = source.last ? repository_.list(*source.last) : schema::BundleList();
+  if (!list && !is_corruption(list.error())) ended_ = list.error();
+  if (list) confirm(*list);
+  const auto is_usable = [this](const schema::BundleRecord& bundle) {
+    return !lost_.contains(BackupRepository::name_of(bundle.object()));
+  };
+  // Referencing a lost bundle would prevent the other groups from being restored.
+  if (source.last && list && std::ranges::all_of(list->bundles(), is_usable)) {
+    backup = *source.last;
+    add_totals(*list, source.last_state);
+  }
+  backup.set_group(group.value());
+  backup.set_missing(fmt::format("group {} cannot be read: {}", group.value(), why.message()));
+  return backup;
+}
+
+void BackupJob::add_totals(const schema::BundleList& list, const schema::GroupState& state) {
+  schema::BackupRecord& backup = outcome_.backup;
+  for (const schema::BundleRecord& bundle : list.bundles()) {
+    if (!bundle.has_object()) continue;
+    needed_.emplace(BackupRepository::name_of(bundle.object()), bundle.object());
+    for (const schema::BundleShard& shard : bundle.shards()) {
+      backup.set_bytes(backup.bytes() + shard.bytes());
+    }
+  }
+  for (const schema::ShardEnd& shard : state.shards()) {
+    backup.set_records(backup.records() + (is_compacted_log(key_of(shard))
+                                               ? shard.compacted_records()
+                                               : shard.next() - shard.start()));
+  }
+}
+
+Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
+  if (!source.now) return last_of(group, source, source.now.error());
+  auto copied = copy_records(group, source, known_of(group, source));
+  if (!copied && !ended_ && copied.error().code() == Errc::kOtherHistory) {
+    copy_in_full(group, copied.error());
+    copied = copy_records(group, source, {});
+  }
+  if (copied && !copied->missing.empty() && !copied->overtaken && !ended_) {
+    // Deleted records reappear if the log was rolled back to an earlier state.
+    auto whole = copy_records(group, source, {});
+    if (whole && whole->missing.empty()) {
+      copy_in_full(group,
+                   Error(Errc::kOtherHistory, "it has old records that the last backup lacks"));
+      copied = std::move(whole);
+    }
+  }
+  if (ended_) return std::unexpected(*ended_);
+  if (!copied) return last_of(group, source, copied.error());
+  // A backup must not have a cutoff time at which the deleted stream or records still existed.
+  if (copied->overtaken && !is_last_attempt_) return fail(Errc::kNotFound, copied->missing);
+  superseded_.insert(source.open.begin(), source.open.end());
+  std::ranges::move(copied->warnings, std::back_inserter(outcome_.warnings));
+  schema::GroupBackup backup;
+  backup.set_group(group.value());
+  backup.set_missing(copied->missing);
+  TRY_ASSIGN(list, repository_.put_list(copied->list));
+  if (list.bytes() > options_.list_warning_bytes) {
+    outcome_.warnings.push_back(
+        fmt::format("the list of bundles of group {} has {} MiB, and backups fail once it exceeds "
+                    "{} MiB; shorten the retention of its streams, or move shards to other groups",
+                    group.value(), list.bytes() >> 20U, storage::kObjectBytesMax >> 20U));
+  }
+  TRY_ASSIGN(state, repository_.put_state(copied->state));
+  *backup.mutable_list() = list;
+  *backup.mutable_state() = state;
+  add_totals(copied->list, copied->state);
+  return backup;
+}
+
+Result<void> BackupJob::check_objects() {
+  TRY_ASSIGN(data, repository_.objects(Part::kData));
+  data_ = std::move(data);
+  for (auto& [name, object] : needed_) {
+    TRY_ASSIGN(written, confirm(object));
+    object.set_written_us(to_micros(written));
+  }
+  return {};
+}
+
+Result<void> BackupJob::lock_objects(Duration period) {
+  // The store locks the backup's own file when it is written, after this function.
+  constexpr Duration kMargin = kHour;
+  TRY_ASSIGN(now, store_.now());
+  const WallTime needed = now + period + kMargin;
+  // The extra eighth spares the following backups two requests for each bundle.
+  WallTime until = needed + period / 8;
+  const bool last_suffices = last_locked_until_ >= needed;
+  if (last_suffices) until = std::min(until, last_locked_until_);
+  for (const auto& [name, object] : needed_) {
+    if (last_suffices && last_bundles_.contains(name)) continue;
+    const auto locked = repository_.lock(object, until);
+    if (locked) continue;
+    const Errc code = locked.error().code();
+    if (code != Errc::kPermissionDenied && code != Errc::kIo) return locked;
+    outcome_.warnings.push_back(fmt::format(
+        "this backup is not protected by Object Lock, because the locks of its objects cannot be "
+        "extended: {}. The key needs s3:GetObjectRetention and s3:PutObjectRetention",
+        locked.error().message()));
+    return {};
+  }
+  outcome_.backup.set_locked_until_us(to_micros(until));
+  return {};
+}
+
+Result<void> BackupJob::copy_metadata() {
+  for (const GroupId group : info_.groups) {
+    Source& source = sources_[group];
+    if (!source.now) continue;
+    const auto closed = cluster_.batches(group, moment_ - Duration(1), moment_);
+    if (!closed) source.now = std::unexpected(closed.error());
+  }
+  // The metadata now covers the streams and producers of all records up to the cutoff. A later copy
+  // would include changes that a restore to this time must not bring back.
+  TRY_ASSIGN(metadata, cluster_.state(kMetaGroup));
+  TRY_ASSIGN(state, repository_.put_state(metadata.state));
+  schema::BackupRecord& backup = outcome_.backup;
+  backup.set_format(kBackupFormat);
+  backup.set_cluster_id(info_.id);
+  backup.set_cluster_key(info_.key);
+  backup.set_key_id(repository_.keys().writing_id());
+  backup.set_cutoff_us(to_micros(moment_));
+  if (moment_ <= last_order_) backup.set_order_us(to_micros(last_order_ + Duration(1)));
+  // Keys of streams begin with 't' (server/state/meta/meta_state.h).
+  backup.set_streams(static_cast<std::uint64_t>(std::ranges::count_if(
+      metadata.state.pairs(),
+      [](const schema::StatePair& pair) { return pair.key().starts_with('t'); })));
+  backup.add_groups()->set_group(kMetaGroup.value());
+  *backup.mutable_groups(0)->mutable_state() = state;
+  return {};
+}
+
+Result<void> BackupJob::finish() {
+  TRY_ASSIGN(info, cluster_.cluster());
+  if (info.id != info_.id) return fail(Errc::kNotFound, "a restored cluster has replaced this one");
+  // Read last, because the cluster may have been finalized during the backup.
+  outcome_.backup.set_feature_level(info.feature_level.value());
+  outcome_.backup.set_min_version(std::string(first_version_with(info.feature_level)));
+  for (const schema::GroupBackup& group : outcome_.backup.groups()) {
+    for (const schema::ObjectName& object : {group.state(), group.list()}) {
+      if (object.bytes() > 0) needed_.emplace(BackupRepository::name_of(object), object);
+    }
+  }
+  TRY(check_objects());
+  TRY_ASSIGN(policy, store_.policy());
+  std::ranges::move(policy.warnings, std::back_inserter(outcome_.warnings));
+  if (policy.lock_period) TRY(lock_objects(*policy.lock_period));
+  TRY_ASSIGN(name, repository_.put_backup(outcome_.backup, sign_));
+  outcome_.name = std::move(name);
+  // From here on the backup itself protects its objects, but one may have been deleted just before.
+  if (auto there = check_objects(); !there) {
+    if (there.error().code() == Errc::kNotFound)
+      TRY(repository_.remove(Part::kBackups, outcome_.name));
+    return there;
+  }
+  for (const std::string& open : superseded_) {
+    // A store may forbid deletions. The next backup tries again.
+    if (!repository_.remove(Part::kOpen, open)) break;
+  }
+  return {};
+}
+
+Result<BackupResult> BackupJob::run(int attempt) {
+  is_last_attempt_ = attempt == kAttempts;
+  TRY_ASSIGN(now, store_.now());
+  outcome_.backup.set_started_us(to_micros(now));
+  TRY(find_last());
+  TRY(find_unfinished());
+  TRY(choose_moment());
+  TRY(copy_metadata());
+  TRY(hold_last());
+  count_records();
+  for (const GroupId group : info_.groups) {
+    TRY_ASSIGN(copied, copy(group, sources_[group]));
+    if (ended_) return std::unexpected(*ended_);
+    *outcome_.backup.add_groups() = std::move(copied);
+    pauses_.resume(group);
+  }
+  TRY(finish());
+  return std::move(outcome_);
+}
+
+}  // namespace
+
+bool BackupResult::complete() const { return is_complete(backup); }
+
+Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& store,
+                                 const BackupOptions& options) {
+  for (int attempt = 1;; ++attempt) {
+    TRY_ASSIGN(info, cluster.cluster());
+    auto outcome = BackupJob(cluster, store, options, std::move(info)).run(attempt);
+    if (outcome || outcome.error().code() != Errc::kNotFound) return outcome;
+    if (attempt == kAttempts) {
+      return fail(Errc::kUnavailable,
+                  fmt::format("objects keep disappearing during the backup ({}); check whether "
+                              "another process deletes files in the backup location",
+                              outcome.error().message()));
+    }
+  }
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,72 @@
+#pragma once
+
+// Creates one incremental backup of a running cluster: copies the cluster metadata, and the records
+// of each Raft group, to an object store. runner.h runs it against a real cluster.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "net/backup/backup_crypto.h"
+#include "net/backup/bundle.h"
+#include "net/backup/cluster_reader.h"
+#include "net/proto/backup.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+struct BackupProgress {
+  // Estimated number of records to copy.
+  std::uint64_t records = 0;
+  std::uint64_t records_done = 0;
+  std::uint64_t bytes_done = 0;
+};
+
+struct BackupOptions {
+  // Called after each request. An error aborts the backup, and the next backup resumes it.
+  std::function<Result<void>(const BackupProgress&)> progress = [](const BackupProgress&) {
+    return Result<void>();
+  };
+  // The size at which a bundle is closed. A bundle is a stored object that holds compressed record
+  // batches of one group.
+  std::size_t bundle_bytes = kBundleBytes;
+  // The first key encrypts the backup. Empty: it is not encrypted.
+  std::vector<BackupKey> keys{};
+  // The backup warns if a group's list of bundles is larger than this.
+  std::uint64_t list_warning_bytes = storage::kObjectBytesMax / 2;
+};
+
+struct BackupResult {
+  // The file name in backups/.
+  std::string name;
+  // The content of that file: the backup's manifest, which names the objects of each group.
+  schema::BackupRecord backup;
+  // What this run copied.
+  BackupProgress copied;
+  // Messages for the operator.
+  std::vector<std::string> warnings;
+
+  // True if no records are missing from the backup.
+  [[nodiscard]] bool complete() const;
+};
+
+// Backs up a running cluster. The backup contains every record acknowledged before this call and,
+// with each record, all records that have an earlier append time. docs/design/0018-backup.md
+// explains the order of the steps.
+//
+// Copies only what the newest backup in the store is missing. If a group cannot be read, the backup
+// keeps the previous backup's data for it and is incomplete. Fails if no group can be read, if the
+// store fails, or if a request to the cluster returns kCancelled. Blocks, and issues one request at
+// a time to the cluster or the store. Concurrent backups to one store are safe but duplicate work.
+//
+// Objects are reused only from a backup that was signed with the same cluster key and encrypted
+// with the same backup key. kInvalidArgument if the last backup is encrypted and `options` has no
+// key.
+[[nodiscard]] Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& store,
+                                               const BackupOptions& options);
+
+}  // namespace lignum::net

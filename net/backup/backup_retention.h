@@ -1,0 +1,63 @@
+#pragma once
+
+// Decides when the next backup is due, and deletes old ones, for scheduled backups and `logctl
+// backups`. A backup is complete if no records are missing from it. All times come from the object
+// store's clock, which is the node's own clock only if the store is a local disk. The functions are
+// deterministic, and block on the store.
+//
+// If a finished or unfinished backup of the cluster is from a newer version of Lignum,
+// expire_backups() and remove_backups() fail with kUnsupported and delete nothing.
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "net/backup/repository.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+
+namespace lignum::net {
+
+// The newest backups of a cluster.
+struct BackupAges {
+  // The start time of the newest backup. Empty if there is no backup.
+  std::optional<WallTime> newest;
+  // The start time of the newest complete backup. Empty if there is none.
+  std::optional<WallTime> complete;
+  // What the newest backup is missing, or why it cannot be read. Empty if it is complete.
+  std::string missing;
+
+  // Returns when the next backup is due: `every` after the last complete one. An incomplete backup
+  // is retried at most once an hour. Backups dated in the future are ignored.
+  [[nodiscard]] WallTime due(WallTime now, Duration every) const;
+};
+// Finds the newest backups in the repository. Ignores backups whose signer the repository's keys do
+// not accept, so that a forged backup cannot postpone the next one.
+[[nodiscard]] Result<BackupAges> read_ages(BackupRepository& repository);
+
+// Counts what expire_backups() or remove_backups() has deleted.
+struct Expired {
+  std::uint64_t backups = 0;
+  std::uint64_t objects = 0;
+  std::uint64_t bytes = 0;
+  // Why an expired object could not be deleted. Empty on success.
+  std::string error;
+};
+
+// Called after the complete backup `newest` has been written. Deletes the backups that started more
+// than `keep` before it, then the objects older than kUnfinishedExpiry (3 days) that no finished or
+// unfinished backup references.
+//
+// Deletes no object unless all retained backups could be read. Deletions that the store refuses are
+// retried on the next call. May run concurrently with backups.
+[[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
+                                             const std::string& newest, Duration keep);
+
+// Deletes all backups of a cluster. If interrupted, the remaining backups are still complete.
+// `progress` is called after each object with the fraction done; an error aborts the removal.
+[[nodiscard]] Result<Expired> remove_backups(
+    BackupRepository& repository,
+    const std::function<Result<void>(const Expired&, double part)>& progress);
+
+}  // namespace lignum::net

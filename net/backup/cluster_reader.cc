@@ -1,0 +1,184 @@
+#include "net/backup/cluster_reader.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include <fmt/format.h>
+#include "net/proto/backup.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
+#include "net/wire/call.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
+
+namespace lignum::net {
+
+namespace {
+
+// Maximum attempts to read the cluster metadata while it is changing.
+constexpr int kStateAttempts = 20;
+// The first key in the cluster metadata; its value is a ClusterRecord
+// (server/state/meta/meta_state.h).
+constexpr std::string_view kClusterKey = "c";
+
+std::unexpected<Error> unexpected_backup_reply() {
+  return fail(Errc::kProtocol, "a node sent an invalid reply to a backup request");
+}
+
+Entry entry_of(const wire::GroupBatch& batch, Payload payload) {
+  Entry entry;
+  entry.header.kind = EntryKind::kBatch;
+  entry.header.shard = {.stream = StreamId(batch.stream()), .shard = ShardNumber(batch.shard())};
+  entry.header.base_offset = Offset(batch.base_offset());
+  entry.header.record_count = batch.record_count();
+  entry.header.append_time = wall_time(batch.append_time_us());
+  entry.header.level_mask = batch.level_mask();
+  entry.header.event_time_min = batch.event_min_ms();
+  entry.header.event_time_max = batch.event_max_ms();
+  entry.header.payload_bytes = batch.bytes();
+  entry.header.payload_crc = batch.crc();
+  entry.payload = std::move(payload);
+  return entry;
+}
+
+}  // namespace
+
+Result<ClusterReader::Cluster> ClusterReader::cluster() {
+  // Do not use the routing table, which is stale on a node that has just started.
+  TRY_ASSIGN(page, read_state_page(kMetaGroup, {}));
+  const FeatureLevel level = stored_feature_level(page.reply.feature_level());
+  if (level > kMaxFeatureLevel) {
+    return std::unexpected(feature_level_error("the cluster", level, {}, kMaxFeatureLevel));
+  }
+  for (const schema::StatePair& pair : page.part.pairs()) {
+    schema::ClusterRecord record;
+    if (pair.key() != kClusterKey || !record.ParseFromString(pair.value())) continue;
+    if (record.groups().empty()) break;
+    Cluster cluster{.id = record.cluster_id(),
+                    .groups = {},
+                    .key = page.reply.cluster_key(),
+                    .feature_level = level};
+    for (const std::uint32_t group : record.groups()) cluster.groups.emplace_back(group);
+    return cluster;
+  }
+  return fail(Errc::kUnavailable, "the cluster metadata is not initialized yet; try again");
+}
+
+Result<ClusterReader::Page> ClusterReader::read_group(wire::Request request) {
+  CallResult result = send_request_(std::move(request));
+  if (result.error) return std::unexpected(*std::move(result.error));
+  if (!result.response.has_read_group()) return unexpected_backup_reply();
+  return Page{.reply = std::move(*result.response.mutable_read_group()),
+              .payload = std::move(result.payload)};
+}
+
+Result<ClusterReader::Times> ClusterReader::times(GroupId group) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  return Times{.closed = wall_time(page.reply.closed_time_us()),
+               .now = wall_time(page.reply.now_us())};
+}
+
+Result<void> ClusterReader::pause_compaction(GroupId group, Duration duration) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  request.mutable_read_group()->set_pause_compaction_ms(
+      static_cast<std::uint32_t>(to_millis(duration)));
+  TRY(read_group(std::move(request)));
+  return {};
+}
+
+Result<std::string> ClusterReader::sign(const std::string& digest) {
+  wire::Request request;
+  request.mutable_read_group()->set_sign(digest);
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  return page.reply.signature();
+}
+
+Result<ClusterReader::State> ClusterReader::state(GroupId group) {
+  for (int i = 0; i < kStateAttempts; ++i) {
+    State state;
+    TRY_ASSIGN(fits, read_state(group, state));
+    if (fits) return state;
+  }
+  return fail(Errc::kUnavailable, "the cluster metadata changes too often to be copied; try again");
+}
+
+Result<ClusterReader::StatePage> ClusterReader::read_state_page(GroupId group,
+                                                                const std::string& after_key) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  request.mutable_read_group()->mutable_state()->set_after_key(after_key);
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  StatePage state{.reply = std::move(page.reply), .part = {}};
+  const Bytes bytes = page.payload.bytes();
+  if (!state.part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return unexpected_backup_reply();
+  }
+  return state;
+}
+
+Result<bool> ClusterReader::read_state(GroupId group, State& out) {
+  std::optional<std::uint64_t> applied;
+  std::string after;
+  for (bool more = true; more;) {
+    TRY_ASSIGN(page, read_state_page(group, after));
+    const wire::ReadGroupReply& reply = page.reply;
+    if (group == kMetaGroup && applied.value_or(reply.applied()) != reply.applied()) return false;
+    applied = reply.applied();
+    more = reply.more();
+    // The keys must ascend, or a faulty node could keep this loop running forever.
+    if (more && (page.part.pairs().empty() || page.part.pairs().rbegin()->key() <= after)) {
+      return unexpected_backup_reply();
+    }
+    if (more) after = page.part.pairs().rbegin()->key();
+    out.has_compacted_shards = out.has_compacted_shards || reply.has_compacted_shards();
+    out.state.MergeFrom(page.part);
+  }
+  out.state.set_group(group.value());
+  return true;
+}
+
+Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, WallTime after,
+                                                      WallTime until) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  wire::GroupBatchRange& spec = *request.mutable_read_group()->mutable_batches();
+  spec.set_after_us(to_micros(after));
+  spec.set_until_us(to_micros(until));
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  Batches found{.batches = {}, .next_after = wall_time(page.reply.next_after_us())};
+  std::size_t used = 0;
+  WallTime last = after;
+  for (const wire::GroupBatch& batch : page.reply.batches()) {
+    const WallTime appended = wall_time(batch.append_time_us());
+    const bool valid = appended > last && appended <= until &&
+                       batch.bytes() <= page.payload.size() - used && batch.record_count() > 0;
+    if (!valid) return unexpected_backup_reply();
+    last = appended;
+    Payload payload = page.payload.slice(used, batch.bytes());
+    used += batch.bytes();
+    if (crc32c(payload.bytes()) != batch.crc()) {
+      return fail(Errc::kCorrupt,
+                  fmt::format("checksum mismatch in a batch of group {}", group.value()));
+    }
+    found.batches.push_back(entry_of(batch, std::move(payload)));
+  }
+  if (found.next_after <= after || found.next_after < last || found.next_after > until) {
+    return unexpected_backup_reply();
+  }
+  return found;
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,459 @@
+#include "net/backup/repository.h"
+
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <expected>
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/backup/backup_crypto.h"
+#include "net/backup/bundle.h"
+#include "net/backup/verify.h"
+#include "net/proto/backup.pb.h"
+#include "net/tls/cluster_keys.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/record_batch.h"
+#include "storage/object/object_store.h"
+#include "storage/text/encoding.h"
+
+namespace lignum::net {
+
+namespace {
+
+constexpr std::size_t kHashBytes = 32;
+constexpr std::size_t kClusterDigits = 32;
+constexpr std::size_t kDateDigits = 8;
+// The tag and the length of the seal, as a protobuf field.
+constexpr std::string_view kSealStart = "\x7a\x60";
+constexpr std::size_t kSignatureBytes = 64;
+constexpr std::size_t kSealBytes = kSealStart.size() + kSignatureBytes + kHashBytes;
+// Distinguishes these errors from others with the code kUnsupported. read_bundle() uses it too.
+constexpr std::string_view kFromNewerVersion = "was written by a newer version of Lignum";
+
+std::unexpected<Error> from_newer_version(std::string_view path, std::string_view version = {}) {
+  const std::string target = version.empty() ? "" : fmt::format(" to {} or later", version);
+  return fail(Errc::kUnsupported,
+              fmt::format("{} {}; upgrade{} to use it", path, kFromNewerVersion, target));
+}
+
+std::string hash_of(Bytes bytes) {
+  std::string hash(kHashBytes, '\0');
+  CHECK(EVP_Q_digest(nullptr, "SHA256", nullptr, bytes.data(), bytes.size(),
+                     reinterpret_cast<unsigned char*>(hash.data()), nullptr) == 1);
+  return hash;
+}
+
+std::vector<std::byte> encode(const google::protobuf::MessageLite& message) {
+  std::vector<std::byte> bytes(message.ByteSizeLong());
+  CHECK(message.SerializeToArray(bytes.data(), static_cast<int>(bytes.size())));
+  return bytes;
+}
+
+template <class Message>
+Result<Message> decode(Bytes bytes, std::string_view name) {
+  Message message;
+  if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return message;
+  return fail(Errc::kCorrupt, fmt::format("{} cannot be decoded", name));
+}
+
+std::string digest_for_seal(std::string_view location, std::string_view message) {
+  const std::string text = fmt::format("{}\n{}", location, message);
+  return hash_of(std::as_bytes(std::span(text)));
+}
+
+// Returns the bytes of a BackupRecord or an OpenBackup, followed by its seal.
+template <class Message>
+Result<std::string> encode_sealed(const Message& message, std::string_view location,
+                                  const BackupKeys& keys, const BackupSigner& sign) {
+  const std::string bytes = message.SerializeAsString();
+  const std::string digest = digest_for_seal(location, bytes);
+  TRY_ASSIGN(signature, sign(digest));
+  if (!BackupSignature{
+          .public_key = message.cluster_key(), .digest = digest, .signature = signature}
+           .is_valid()) {
+    return fail(Errc::kUnavailable, "the cluster's token changed during the backup; try again");
+  }
+  std::string mac(kHashBytes, '\0');
+  if (!message.key_id().empty()) {
+    TRY_ASSIGN(key, keys.find(message.key_id()));
+    mac = key->authenticate(digest);
+  }
+  return fmt::format("{}{}{}{}", bytes, kSealStart, signature, mac);
+}
+
+// Decodes the result of encode_sealed(). The HMAC is checked only if `keys` has its key.
+template <class Message>
+Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_view location,
+                              const BackupKeys& keys) {
+  const auto altered = [path](std::string_view why) {
+    return fail(Errc::kCorrupt, fmt::format("{} is corrupt or forged: {}", path, why));
+  };
+  const std::string_view text(reinterpret_cast<const char*>(file.data()), file.size());
+  if (text.size() < kSealBytes || !text.substr(text.size() - kSealBytes).starts_with(kSealStart)) {
+    return altered("it has no signature");
+  }
+  const std::size_t size = text.size() - kSealBytes;
+  TRY_ASSIGN(message, decode<Message>(file.first(size), path));
+  const std::string digest = digest_for_seal(location, text.substr(0, size));
+  const BackupSignature signature{
+      .public_key = message.cluster_key(),
+      .digest = digest,
+      .signature = text.substr(size + kSealStart.size(), kSignatureBytes)};
+  if (!signature.is_valid()) return altered("its signature is invalid");
+  // The id appears in messages.
+  if (message.key_id().size() > kHashBytes || !is_lowercase_hex(message.key_id())) {
+    return altered("the id of its backup key is malformed");
+  }
+  const auto key = keys.find(message.key_id());
+  if (key && CRYPTO_memcmp((*key)->authenticate(digest).data(), file.last(kHashBytes).data(),
+                           kHashBytes) != 0) {
+    return altered(fmt::format("it was not written with backup key {}", message.key_id()));
+  }
+  return message;
+}
+
+Error named(const Error& error, std::string_view name) {
+  return {error.code(), fmt::format("{}: {}", name, error.message())};
+}
+
+// Reads an object and applies `check` to it. If the object was deleted, overwritten or made
+// unreadable, a noncurrent version that passes the check takes its place.
+Result<std::vector<std::byte>> get_checked(storage::ObjectStore& store, const std::string& name,
+                                           const std::function<Result<void>(Bytes)>& check) {
+  auto bytes = store.get(name);
+  const Result<void> checked = bytes ? check(*bytes) : std::unexpected(bytes.error());
+  if (checked) return bytes;
+  const Errc code = checked.error().code();
+  if (code != Errc::kUnavailable && code != Errc::kCancelled) {
+    TRY_ASSIGN(old, store.get_old_version(name, [&](Bytes it) { return check(it).has_value(); }));
+    if (old) return *std::move(old);
+  }
+  return std::unexpected(checked.error());
+}
+
+// True if `record` and `shards` describe the same range for every shard.
+bool are_same(const schema::BundleRecord& record, const BundleShards& shards) {
+  return std::ranges::equal(
+      record.shards(), shards,
+      [](const schema::BundleShard& stated, const BundleShards::value_type& found) {
+        const schema::BundleShard& shard = found.second;
+        return key_of(stated) == found.first && stated.first() == shard.first() &&
+               stated.end() == shard.end() && stated.bytes() == shard.bytes();
+      });
+}
+
+}  // namespace
+
+std::string backup_time(WallTime moment) {
+  using namespace std::chrono;
+  const auto day = floor<days>(moment);
+  const year_month_day date(day);
+  const hh_mm_ss clock(moment - day);
+  return fmt::format("{:04}{:02}{:02}T{:02}{:02}{:02}{:06}Z", static_cast<int>(date.year()),
+                     static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
+                     clock.hours().count(), clock.minutes().count(), clock.seconds().count(),
+                     clock.subseconds().count());
+}
+
+std::string cluster_name(std::string_view id) { return encode_hex(id); }
+
+std::string cluster_id(std::string_view name) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string id;
+  for (std::size_t i = 0; i + 1 < name.size(); i += 2) {
+    id += static_cast<char>(kDigits.find(name[i]) * 16 + kDigits.find(name[i + 1]));
+  }
+  return id;
+}
+
+std::string missing_in(const schema::BackupRecord& backup) {
+  // The same error may affect hundreds of groups.
+  constexpr std::size_t kReasonsMax = 3;
+  std::string missing;
+  std::size_t reasons = 0;
+  for (const schema::GroupBackup& group : backup.groups()) {
+    if (group.missing().empty() || ++reasons > kReasonsMax) continue;
+    missing += (missing.empty() ? "" : "; ") + group.missing();
+  }
+  if (reasons > kReasonsMax) missing += fmt::format("; and {} more groups", reasons - kReasonsMax);
+  return missing;
+}
+
+bool is_complete(const schema::BackupRecord& backup) { return missing_in(backup).empty(); }
+
+WallTime backup_name_time(const schema::BackupRecord& backup) {
+  return wall_time(std::max(backup.cutoff_us(), backup.order_us()));
+}
+
+WallTime backup_start_time(const schema::BackupRecord& backup) {
+  return wall_time(backup.started_us() != 0 ? backup.started_us() : backup.cutoff_us());
+}
+
+bool is_corruption(const Error& error) {
+  return error.code() == Errc::kCorrupt || error.code() == Errc::kNotFound ||
+         (error.code() == Errc::kUnsupported && !is_from_newer_version(error));
+}
+
+bool is_from_newer_version(const Error& error) {
+  return error.code() == Errc::kUnsupported && error.message().contains(kFromNewerVersion);
+}
+
+Result<std::vector<std::string>> BackupRepository::clusters(storage::ObjectStore& store) {
+  TRY_ASSIGN(names, store.directories());
+  std::erase_if(names, [](const std::string& name) {
+    return name.size() != kClusterDigits || !is_lowercase_hex(name);
+  });
+  return names;
+}
+
+std::string BackupRepository::path_of(Part part) const {
+  constexpr std::array<std::string_view, 3> kNames = {"data", "backups", "open"};
+  return fmt::format("{}/{}", cluster_, kNames.at(static_cast<std::size_t>(part)));
+}
+
+Result<storage::StoredObjects> BackupRepository::objects(Part part) {
+  TRY_ASSIGN(found, store_.list(path_of(part)));
+  // Foreign files are neither read nor deleted.
+  std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
+    const std::string& name = each.first;
+    if (part == Part::kData) return name.size() != 2 * kHashBytes || !is_lowercase_hex(name);
+    return name.find('T') != kDateDigits || !is_lowercase_hex(name.substr(0, kDateDigits));
+  });
+  return found;
+}
+
+Result<storage::StoredObject> BackupRepository::find(Part part, const std::string& name) {
+  return store_.find(path_of(part) + "/" + name);
+}
+
+Result<void> BackupRepository::remove(Part part, const std::string& name) {
+  return store_.remove(path_of(part) + "/" + name);
+}
+
+Result<void> BackupRepository::lock(const schema::ObjectName& object, WallTime until) {
+  return store_.lock(path_of(object), until);
+}
+
+Result<std::vector<std::string>> BackupRepository::backups() {
+  TRY_ASSIGN(found, objects(Part::kBackups));
+  std::vector<std::string> names;
+  for (const auto& [name, object] : found) names.push_back(name);
+  std::ranges::reverse(names);
+  return names;
+}
+
+Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
+  TRY_ASSIGN(record, unchecked_backup(name));
+  const auto checked = check_record(record);
+  if (checked || checked.error().code() != Errc::kUnsupported) return record;
+  return from_newer_version(path_of(Part::kBackups) + "/" + name, record.min_version());
+}
+
+Result<schema::BackupRecord> BackupRepository::unchecked_backup(const std::string& name) {
+  const std::string path = path_of(Part::kBackups) + "/" + name;
+  std::string hash;
+  TRY_ASSIGN(bytes, get_checked(store_, path, [&](Bytes found) -> Result<void> {
+               hash = encode_hex(hash_of(found));
+               if (name.ends_with("-" + hash)) return {};
+               return fail(Errc::kCorrupt,
+                           fmt::format("{} is corrupt: its hash is {}", path, hash));
+             }));
+  // The hash rules out corruption, so a newer format is recognized even if its seal is not.
+  const auto unsealed = decode<schema::BackupRecord>(bytes, path);
+  if (unsealed && unsealed->format() > kBackupFormat)
+    return from_newer_version(path, unsealed->min_version());
+  TRY_ASSIGN(backup,
+             decode_sealed<schema::BackupRecord>(bytes, path, path_of(Part::kBackups), keys_));
+  if (name != backup_time(backup_name_time(backup)) + "-" + hash) {
+    return fail(Errc::kCorrupt, fmt::format("{} was renamed: its backup time is {}", path,
+                                            backup_time(backup_name_time(backup))));
+  }
+  return backup;
+}
+
+Result<std::string> BackupRepository::put_backup(const schema::BackupRecord& backup,
+                                                 const BackupSigner& sign) {
+  TRY_ASSIGN(sealed, encode_sealed(backup, path_of(Part::kBackups), keys_, sign));
+  const Bytes bytes = std::as_bytes(std::span(sealed));
+  std::string name =
+      fmt::format("{}-{}", backup_time(backup_name_time(backup)), encode_hex(hash_of(bytes)));
+  TRY(store_.put(path_of(Part::kBackups) + "/" + name, bytes));
+  return name;
+}
+
+std::string BackupRepository::name_of(const schema::ObjectName& object) {
+  return encode_hex(object.sha256());
+}
+
+std::string BackupRepository::path_of(const schema::ObjectName& object) const {
+  return path_of(Part::kData) + "/" + name_of(object);
+}
+
+Result<schema::ObjectName> BackupRepository::put_data(Bytes bytes) {
+  schema::ObjectName object;
+  std::vector<std::byte> encrypted;
+  if (!keys_.encryption.empty()) {
+    encrypted = keys_.encryption.front().encrypt(bytes);
+    bytes = encrypted;
+    object.set_key_id(keys_.writing_id());
+  }
+  // A store would accept the object but refuse to read it, so the backup could not be restored.
+  if (bytes.size() > storage::kObjectBytesMax) {
+    return fail(Errc::kTooLarge,
+                fmt::format("a group's list of bundles or its state exceeds the limit of {} MiB "
+                            "for a backup object; trim or delete streams",
+                            storage::kObjectBytesMax >> 20U));
+  }
+  object.set_sha256(hash_of(bytes));
+  object.set_bytes(bytes.size());
+  TRY(store_.put(path_of(object), bytes));
+  TRY_ASSIGN(stored, store_.find(path_of(object)));
+  object.set_written_us(to_micros(stored.written));
+  return object;
+}
+
+Result<std::vector<std::byte>> BackupRepository::get_data(const schema::ObjectName& object) {
+  const std::string name = path_of(object);
+  auto stored = get_checked(store_, name, [&](Bytes bytes) -> Result<void> {
+    if (bytes.size() == object.bytes() && hash_of(bytes) == object.sha256()) return {};
+    return fail(Errc::kCorrupt, bytes.size() == object.bytes()
+                                    ? fmt::format("{} is corrupt: checksum mismatch", name)
+                                    : fmt::format("{} is corrupt: it has {} bytes instead of {}",
+                                                  name, bytes.size(), object.bytes()));
+  });
+  if (!stored || object.key_id().empty()) return stored;
+  const auto key = keys_.find(object.key_id());
+  auto plaintext = key ? (*key)->decrypt(*stored) : std::unexpected(key.error());
+  if (!plaintext) return std::unexpected(named(plaintext.error(), name));
+  return plaintext;
+}
+
+Result<schema::ObjectName> BackupRepository::put_state(const schema::GroupState& state) {
+  return put_data(encode(state));
+}
+
+Result<schema::ObjectName> BackupRepository::put_list(const schema::BundleList& list) {
+  return put_data(encode(list));
+}
+
+Result<schema::GroupState> BackupRepository::state(const schema::GroupBackup& group) {
+  TRY_ASSIGN(bytes, get_data(group.state()));
+  const std::string name = path_of(group.state());
+  TRY_ASSIGN(state, decode<schema::GroupState>(bytes, name));
+  if (state.group() == group.group()) return state;
+  return fail(Errc::kCorrupt, fmt::format("{} belongs to another group", name));
+}
+
+Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& group) {
+  TRY_ASSIGN(bytes, get_data(group.list()));
+  const std::string name = path_of(group.list());
+  TRY_ASSIGN(list, decode<schema::BundleList>(bytes, name));
+  if (list.group() != group.group()) {
+    return fail(Errc::kCorrupt, fmt::format("{} belongs to another group", name));
+  }
+  WallTime at;
+  for (const schema::BundleRecord& bundle : list.bundles()) {
+    if (wall_time(bundle.after_us()) != at || wall_time(bundle.until_us()) <= at) {
+      return fail(Errc::kCorrupt, fmt::format("{}: its bundles are not contiguous", name));
+    }
+    at = wall_time(bundle.until_us());
+  }
+  return list;
+}
+
+Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
+                                                    const schema::BundleRecord& record) {
+  const std::string name = path_of(record.object());
+  TRY_ASSIGN(bytes, get_data(record.object()));
+  auto batches = read_bundle(group, bytes);
+  if (!batches) return std::unexpected(named(batches.error(), name));
+  BundleShards shards;
+  for (const Entry& batch : *batches) {
+    if (batch.payload.size() < kBatchHeaderBytes) {
+      return fail(Errc::kCorrupt, fmt::format("{} contains an invalid batch", name));
+    }
+    record_batch_range(shards, batch.header);
+  }
+  const bool in_time =
+      batches->empty() || (batches->front().header.append_time > wall_time(record.after_us()) &&
+                           batches->back().header.append_time <= wall_time(record.until_us()));
+  if (in_time && are_same(record, shards)) return batches;
+  return fail(Errc::kCorrupt, fmt::format("{} does not match its entry in the bundle list", name));
+}
+
+Result<schema::OpenBackup> BackupRepository::open_backup(const std::string& name) {
+  const std::string path = path_of(Part::kOpen) + "/" + name;
+  TRY_ASSIGN(bytes, store_.get(path));
+  TRY_ASSIGN(open, decode_sealed<schema::OpenBackup>(bytes, path, path, keys_));
+  if (open.format() > kBackupFormat) return from_newer_version(path);
+  return open;
+}
+
+Result<void> BackupRepository::check_open_versions(const storage::StoredObjects& files) {
+  for (const auto& [name, file] : files) {
+    const auto open = open_backup(name);
+    if (!open && !is_corruption(open.error())) return std::unexpected(open.error());
+  }
+  return {};
+}
+
+Result<void> BackupRepository::put_open(const std::string& name, const schema::OpenBackup& open,
+                                        const BackupSigner& sign) {
+  const std::string path = path_of(Part::kOpen) + "/" + name;
+  TRY_ASSIGN(sealed, encode_sealed(open, path, keys_, sign));
+  return store_.put(path, std::as_bytes(std::span(sealed)));
+}
+
+ShardKey key_of(const schema::BundleShard& shard) {
+  return {.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+}
+
+ShardKey key_of(const schema::ShardEnd& shard) {
+  return {.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+}
+
+void cover(ListCoverage& covered, const schema::BundleRecord& bundle) {
+  for (const schema::BundleShard& shard : bundle.shards()) {
+    const auto [at, is_new] = covered.try_emplace(key_of(shard));
+    if (shard.first() < at->second.end.value()) at->second.doubled = true;
+    if (is_new || at->second.end.value() != shard.first()) at->second.first = Offset(shard.first());
+    at->second.end = Offset(shard.end());
+  }
+}
+
+Result<void> check_coverage(const schema::BundleList& list, const schema::GroupState& state) {
+  ListCoverage covered;
+  for (const schema::BundleRecord& bundle : list.bundles()) cover(covered, bundle);
+  for (const schema::ShardEnd& shard : state.shards()) {
+    const auto found = covered.find(key_of(shard));
+    if (found != covered.end() && found->second.doubled) {
+      return fail(Errc::kCorrupt, fmt::format("group {}: shard {}/{} has duplicate records",
+                                              state.group(), shard.stream(), shard.shard()));
+    }
+    if (shard.start() == shard.next()) continue;
+    if (found != covered.end() && found->second.first.value() <= shard.start() &&
+        found->second.end.value() == shard.next()) {
+      continue;
+    }
+    return fail(Errc::kCorrupt, fmt::format("group {}: records of shard {}/{} are missing",
+                                            state.group(), shard.stream(), shard.shard()));
+  }
+  return {};
+}
+
+}  // namespace lignum::net

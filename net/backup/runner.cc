@@ -1,0 +1,87 @@
+#include "net/backup/runner.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <future>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include <fmt/format.h>
+#include "net/backup/backup_job.h"
+#include "net/backup/backup_retention.h"
+#include "net/backup/cluster_reader.h"
+#include "net/client/asio_client.h"
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/call.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "storage/io/sleep.h"
+#include "storage/object/object_store.h"
+#include "storage/text/units.h"
+
+namespace lignum::net {
+
+void ProgressMeter::update(std::uint64_t bytes, double part) {
+  const auto now = std::chrono::steady_clock::now();
+  if (now < shown_ + every_) return;
+  shown_ = now;
+  const double seconds = std::chrono::duration<double>(now - start_).count();
+  std::string text =
+      fmt::format("{} {}, {}/s", action_, human_bytes(bytes),
+                  human_bytes(static_cast<std::uint64_t>(static_cast<double>(bytes) / seconds)));
+  if (part > 0) {
+    part = std::min(part, 1.0);
+    const std::chrono::seconds left(static_cast<std::int64_t>(seconds * (1 - part) / part));
+    text += fmt::format(", {:.0f} %, {} left", part * 100, human_duration(left));
+  }
+  show_(text);
+}
+
+Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::ObjectStore& store) {
+  using namespace std::chrono;
+  // Long enough for a leader election, which takes seconds.
+  constexpr milliseconds kWaitLimit{30'000};
+  constexpr milliseconds kPollEvery{100};
+  ClientOptions options = backup.cluster;
+  options.request_timeout = std::max(options.request_timeout, kWaitLimit);
+  AsioClient client(std::move(options));
+  TRY(client.start());
+  ClusterReader cluster([&](wire::Request request) {
+    auto reply =
+        client.send_request_async(std::move(request), std::nullopt, Retry::kIdempotent, {});
+    while (!backup.stop) {
+      if (reply.wait_for(kPollEvery) == std::future_status::ready) return reply.get();
+    }
+    return CallResult{
+        .error = Error(Errc::kCancelled, "interrupted"), .response = {}, .payload = {}};
+  });
+  std::uint64_t paid = 0;
+  auto last = steady_clock::now();
+  const auto progress = [&](const BackupProgress& copied) -> Result<void> {
+    // Pace each reply by its size. Time lost to a slow store is not recovered in a burst.
+    const std::uint64_t bytes = copied.bytes_done - std::min(paid, copied.bytes_done);
+    paid = copied.bytes_done;
+    if (backup.rate > 0) last += Duration(bytes * 1'000'000 / backup.rate);
+    last = std::max(last, steady_clock::now() - seconds(1));
+    sleep_unless_stopped(backup.stop, duration_cast<Duration>(last - steady_clock::now()));
+    backup.meter.update(copied.bytes_done,
+                        static_cast<double>(copied.records_done) /
+                            static_cast<double>(std::max<std::uint64_t>(copied.records, 1)));
+    if (backup.stop) return fail(Errc::kCancelled, "interrupted");
+    return {};
+  };
+  return make_backup(cluster, store, {.progress = progress, .keys = backup.keys});
+}
+
+std::string describe(const Expired& expired) {
+  const std::string backups =
+      fmt::format("{} old backup{}", expired.backups, expired.backups == 1 ? "" : "s");
+  const std::string bytes = human_bytes(expired.bytes) + " that no backup needs";
+  if (expired.objects == 0) return expired.backups == 0 ? "" : "deleted " + backups;
+  return "deleted " + (expired.backups == 0 ? bytes : backups + ", and " + bytes);
+}
+
+}  // namespace lignum::net

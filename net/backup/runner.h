@@ -1,0 +1,69 @@
+#pragma once
+
+// Runs a backup against a real cluster, with rate limiting and progress reporting. Shared by
+// `logctl backups`, `logd restore` and scheduled backups.
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/backup/backup_crypto.h"
+#include "net/backup/backup_job.h"
+#include "net/backup/backup_retention.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+// The default rate limit in record bytes per second (1.8 TB a day).
+inline constexpr std::uint64_t kBackupRate = std::uint64_t{20} << 20;
+
+// Formats progress lines such as "copied 1.2 GiB, 50 MiB/s, 40 %, 36s left". Not thread-safe.
+class ProgressMeter {
+ public:
+  // Update intervals for a terminal, where each line overwrites the last, and for a file.
+  static constexpr std::chrono::milliseconds kOnTerminal{200};
+  static constexpr std::chrono::milliseconds kInFile{60'000};
+
+  // `action` is the first word of each line, such as "copied". `show` is called at most once per
+  // `every`, starting after the first interval.
+  ProgressMeter(std::string action, std::chrono::milliseconds every,
+                std::function<void(const std::string&)> show)
+      : action_(std::move(action)), every_(every), show_(std::move(show)) {}
+
+  // `part` is the fraction done, from 0 to 1, or 0 if unknown.
+  void update(std::uint64_t bytes, double part);
+
+ private:
+  const std::string action_;
+  const std::chrono::milliseconds every_;
+  const std::function<void(const std::string&)> show_;
+  const std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
+  std::chrono::steady_clock::time_point shown_ = start_;
+};
+
+struct BackupRunOptions {
+  // How to connect to the cluster.
+  ClientOptions cluster;
+  // Rate limit in record bytes per second. 0 means unlimited.
+  std::uint64_t rate = kBackupRate;
+  ProgressMeter& meter;
+  // When it becomes true, the backup ends with kCancelled within a second.
+  const std::atomic<bool>& stop;
+  // The first key encrypts the backup. If there is none, the backup is not encrypted.
+  std::vector<BackupKey> keys;
+};
+
+// Connects to the cluster, and calls make_backup(). Blocks.
+[[nodiscard]] Result<BackupResult> run_live_backup(const BackupRunOptions& backup,
+                                                   storage::ObjectStore& store);
+
+// Summarizes the deleted backups and bytes for the operator. Empty if nothing was deleted.
+[[nodiscard]] std::string describe(const Expired& expired);
+
+}  // namespace lignum::net

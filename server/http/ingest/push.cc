@@ -1,0 +1,605 @@
+#include "server/http/ingest/push.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <future>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/admin/admin_client.h"
+#include "net/client/client.h"
+#include "net/ingest/record_builder.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/call.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/base/stream_validation.h"
+#include "server/group/router.h"
+#include "server/http/authorized_client.h"
+#include "server/http/exchange.h"
+#include "server/http/handler_context.h"
+#include "server/http/http_server.h"
+#include "server/http/ingest/push_batch.h"
+#include "server/http/ingest/request_appender.h"
+#include "server/http/loki/push_decoder.h"
+#include "server/http/otlp/otlp_logs.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "server/http/tenants.h"
+#include "server/service/dispatch.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
+#include "storage/format/record_fields.h"
+#include "storage/parse/json_members.h"
+#include "storage/parse/line_parser.h"
+#include "storage/text/stream_template.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+// Appends the records of one request to one stream, idempotently.
+//
+// The batches, their IDs and their shard depend only on the records, and a shard deduplicates such
+// batches (docs/design/0015-content-ids.md). So the request may be retried on any node, even while
+// the first attempt is still in progress.
+//
+// Used by one thread.
+class ContentAppend {
+ public:
+  // `recent` must outlive this object. A `salt` other than 0 makes the batches differ from equal
+  // ones of another request.
+  ContentAppend(const KnownStream& stream, RecentLines& recent, Deduplication deduplication,
+                std::uint64_t salt)
+      : stream_(stream), recent_(recent), deduplication_(deduplication), salt_(salt) {}
+
+  // All records are added before the first batch is sent. Those over the size limit are stored in
+  // parts.
+  void add(PushRecord record);
+  // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
+  // Adds those with an ID to `duplicates`.
+  [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name,
+                                        std::vector<std::uint32_t>& duplicates);
+
+  // Sends the next batch; returns false if there is none. The previous batch must have completed.
+  // Batches that consist only of skipped lines are not sent.
+  [[nodiscard]] Result<bool> send(net::AdminClient& client);
+  // Blocks until the batch has its outcome.
+  [[nodiscard]] Result<void> wait();
+  // The number of records that are known to be in the log.
+  [[nodiscard]] std::uint64_t appended() const { return appended_; }
+
+ private:
+  // The size at which a batch is closed. Its last record may make it twice as large.
+  static constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
+
+  struct Line {
+    Record record;
+    // A hash of the record as it was sent.
+    std::uint64_t fingerprint = 0;
+    // Only the last part of a record has the ID, so that a record is not known until it is
+    // complete.
+    std::optional<DocumentId> id{};
+    // The number of lines, ending with this one, that are skipped together.
+    std::uint32_t parts = 1;
+    bool skipped = false;
+  };
+
+  // Returns the line's key in recent_, or nothing if it is not tracked.
+  [[nodiscard]] std::optional<std::uint64_t> key_of(const Line& line) const {
+    if (deduplication_ == Deduplication::kByContent) return line.fingerprint;
+    return line.id ? std::optional(line.id->hash) : std::nullopt;
+  }
+  // Returns the fingerprint of the record that was last appended with `key`, if it still exists.
+  [[nodiscard]] Result<std::optional<std::uint64_t>> find_stored(std::uint64_t key, Client& client,
+                                                                 const std::string& name);
+
+  const KnownStream stream_;
+  RecentLines& recent_;
+  const Deduplication deduplication_;
+  const std::uint64_t salt_;
+  // Fetched for the first line that is found in recent_, and kept during skip_known().
+  std::optional<StreamDescription> description_;
+  std::vector<Line> lines_;
+  // The batch that was sent last.
+  std::size_t begin_ = 0;
+  std::size_t end_ = 0;
+  std::uint64_t appended_ = 0;
+  // Chosen by the first record.
+  ShardNumber shard_;
+  std::future<net::CallResult> reply_;
+};
+
+// Equal only for records with the same time, level, text, fields and ID.
+std::uint64_t fingerprint_of(StreamId stream, const PushRecord& sent) {
+  std::string all;
+  const auto add = [&all](std::string_view part) {
+    all += fmt::format("{}:", part.size());
+    all += part;
+  };
+  add(fmt::format("{} {} {}", stream.value(), sent.time_ns.value_or(0),
+                  sent.record.level ? static_cast<int>(*sent.record.level) : 0));
+  const std::vector<std::byte>& value = sent.record.value;
+  add({reinterpret_cast<const char*>(value.data()), value.size()});
+  for (const Field& field : sent.record.fields) {
+    add(field.name);
+    add(field.value);
+  }
+  return XXH3_64bits_withSeed(all.data(), all.size(), sent.id ? sent.id->hash : 0);
+}
+
+void ContentAppend::add(PushRecord record) {
+  std::uint64_t fingerprint = fingerprint_of(stream_.id, record);
+  if (lines_.empty())
+    shard_ = ShardNumber(static_cast<std::uint32_t>(fingerprint % stream_.shards));
+  ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint ^ salt_));
+  const std::size_t first = lines_.size();
+  for (Record& part : parts.cut(std::move(record.record), {})) {
+    lines_.push_back({.record = std::move(part), .fingerprint = fingerprint++});
+  }
+  if (!record.id) return;
+  lines_.back().id = record.id;
+  lines_.back().parts = static_cast<std::uint32_t>(lines_.size() - first);
+}
+
+Result<std::optional<std::uint64_t>> ContentAppend::find_stored(std::uint64_t key, Client& client,
+                                                                const std::string& name) {
+  const auto position = recent_.find(stream_.id, key);
+  if (!position) return std::nullopt;
+  if (!description_) {
+    TRY_ASSIGN(described, client.describe_stream(name));
+    description_ = std::move(described);
+  }
+  // Retention or a trim may have deleted it, or the whole stream is a new one.
+  const bool exists = description_->id == stream_.id &&
+                      std::ranges::any_of(description_->shards, [&position](const auto& shard) {
+                        return shard.number == position->shard && !shard.unavailable &&
+                               shard.start <= position->offset;
+                      });
+  return exists ? std::optional(position->content) : std::nullopt;
+}
+
+Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
+                                       std::vector<std::uint32_t>& duplicates) {
+  // The fingerprint for each ID that this request appends. Equal lines without an ID are all
+  // stored.
+  std::map<std::uint64_t, std::uint64_t> added;
+  for (std::size_t i = 0; i < lines_.size(); ++i) {
+    const Line& line = lines_[i];
+    const std::optional<std::uint64_t> key = key_of(line);
+    if (!key) continue;
+    TRY_ASSIGN(earlier, find_stored(*key, client, name));
+    if (const auto found = added.find(*key); found != added.end()) earlier = found->second;
+    if (earlier == line.fingerprint || (earlier && line.id && line.id->must_be_new)) {
+      for (Line& part : std::span(lines_).first(i + 1).last(line.parts)) part.skipped = true;
+      if (line.id) duplicates.push_back(line.id->item);
+    } else if (line.id) {
+      added[*key] = line.fingerprint;
+    }
+  }
+  description_.reset();
+  return {};
+}
+
+Result<bool> ContentAppend::send(net::AdminClient& client) {
+  BatchBuilder builder;
+  std::vector<std::uint64_t> fingerprints;
+  while (builder.empty() && end_ < lines_.size()) {
+    fingerprints.clear();
+    begin_ = end_;
+    // The same lines as in the first attempt, whatever is skipped.
+    for (std::size_t bytes = 0; end_ < lines_.size() && bytes < kBatchBytes; ++end_) {
+      const Line& line = lines_[end_];
+      if (!line.skipped) TRY(add_record(builder, line.record));
+      // An index action does not repeat a create action, which may have been skipped.
+      fingerprints.push_back(line.id && line.id->must_be_new ? ~line.fingerprint
+                                                             : line.fingerprint);
+      bytes += bytes_of(line.record);
+    }
+  }
+  if (builder.empty()) return false;
+  const std::uint64_t hash = XXH3_64bits_withSeed(
+      fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t), begin_ ^ salt_);
+  const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(hash >> 2U));
+  TRY_ASSIGN(batch, builder.build(ProducerInfo{.id = id}, Codec::kNone));
+  const ShardKey shard{.stream = stream_.id, .shard = shard_};
+  wire::Request request;
+  request.mutable_append()->set_stream(shard.stream.value());
+  request.mutable_append()->set_shard(shard.shard.value());
+  reply_ = client.send_request_async(std::move(request), shard, net::Retry::kIdempotent,
+                                     Payload(std::move(batch)));
+  return true;
+}
+
+Result<void> ContentAppend::wait() {
+  const net::CallResult reply = reply_.get();
+  if (reply.error) return std::unexpected(*reply.error);
+  appended_ = end_;
+  for (const Line& line : std::span(lines_).subspan(begin_, end_ - begin_)) {
+    const std::optional<std::uint64_t> key = key_of(line);
+    if (line.skipped || !key) continue;
+    recent_.add(*key, {.stream = stream_.id,
+                       .shard = shard_,
+                       .offset = Offset(reply.response.append().base_offset()),
+                       .content = line.fingerprint});
+  }
+  return {};
+}
+
+// Puts the tenant, and the part of the time that is finer than a millisecond, before the fields.
+void tag_tenant(const std::optional<std::string>& tenant, PushRecord& sent) {
+  constexpr std::int64_t kPerMs = 1'000'000;
+  if (tenant) set_tenant(*tenant, sent.record);
+  if (tenant && sent.id) {
+    sent.id->hash = XXH3_64bits_withSeed(tenant->data(), tenant->size(), sent.id->hash);
+  }
+  if (!sent.time_ns || *sent.time_ns < 0) return;
+  std::vector<Field>& fields = sent.record.fields;
+  // Doubling would take memory that is not charged.
+  fields.reserve(fields.size() + 1);
+  fields.insert(fields.begin(), {.name = std::string(kNanosHeader),
+                                 .value = std::to_string(*sent.time_ns % kPerMs)});
+}
+
+// If the fields leave no space for the message, moves them into the message, which can be stored in
+// parts. The fields added by tag_tenant() stay.
+void reserve_capacity(Record& record) {
+  if (ingest::RecordSplitter::check(record)) return;
+  std::size_t retained = 0;
+  for (const std::string_view name : {kNanosHeader, kTenantField}) {
+    const bool tagged = retained < record.fields.size() && record.fields[retained].name == name &&
+                        record.fields[retained].value.size() <= kTenantBytesMax;
+    if (tagged) ++retained;
+  }
+  for (const Field& field : std::span(record.fields).subspan(retained)) {
+    const std::string line = "\n" + field.name + "=" + field.value;
+    const std::vector<std::byte> bytes = to_bytes(line);
+    record.value.insert(record.value.end(), bytes.begin(), bytes.end());
+  }
+  record.fields.resize(retained);
+}
+
+using Streams = std::map<std::string, KnownStream, std::less<>>;
+
+RequestAppender::Outcome append_new(const HandlerContext& backend,
+                                    std::vector<PushRecord> records) {
+  RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
+  ingest::RecordSplitter parts(writer_name());
+  for (PushRecord& sent : records) {
+    for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);
+  }
+  return run.wait();
+}
+
+// Appends to some streams at the same time, and to each in order. Ends at the first error.
+Result<void> append_together(AuthorizedClient& client, std::span<ContentAppend> streams) {
+  std::vector<ContentAppend*> sent;
+  do {
+    Result<void> outcome;
+    sent.clear();
+    for (ContentAppend& stream : streams) {
+      const auto more = stream.send(client);
+      if (!more) outcome = std::unexpected(more.error());
+      if (more && *more) sent.push_back(&stream);
+    }
+    for (ContentAppend* const stream : sent) {
+      const auto appended = stream->wait();
+      if (!appended) outcome = appended;
+    }
+    TRY(outcome);
+  } while (!sent.empty());
+  return {};
+}
+
+// Returns the salt for ContentAppend, which is equal for a request and its retry.
+std::uint64_t salt_of(const PushBatch& batch, Deduplication deduplication) {
+  // If only some records have an ID, the others may be new events although the request is equal.
+  if (!batch.repeatable) return std::hash<std::string>()(writer_name());
+  const bool has_one_stream = std::ranges::all_of(batch.records, [&batch](const PushRecord& sent) {
+    return sent.stream == batch.records.front().stream;
+  });
+  if (has_one_stream || deduplication == Deduplication::kByContent) return 0;
+  // The timestamps or IDs that tell two requests apart may all belong to other streams.
+  std::uint64_t salt = 0;
+  for (const PushRecord& sent : batch.records) {
+    const std::uint64_t mark =
+        static_cast<std::uint64_t>(sent.time_ns.value_or(0)) ^ (sent.id ? sent.id->hash : 0);
+    salt = XXH3_64bits_withSeed(&mark, sizeof(mark), salt);
+  }
+  return salt;
+}
+
+RequestAppender::Outcome append_deduplicated(const HandlerContext& backend, const Streams& streams,
+                                             PushBatch batch, Deduplication deduplication,
+                                             std::uint64_t salt,
+                                             std::vector<std::uint32_t>& duplicates) {
+  constexpr std::size_t kTogetherMax = 16;
+  std::vector<ContentAppend> appends;
+  std::map<std::string, std::size_t, std::less<>> numbers;
+  for (const auto& [name, stream] : streams) {
+    numbers.emplace(name, appends.size());
+    appends.emplace_back(stream, backend.recent_lines, deduplication, salt);
+  }
+  for (PushRecord& sent : batch.records) appends[numbers.at(sent.stream)].add(std::move(sent));
+  for (const auto& [name, number] : numbers) {
+    const auto skipped = appends[number].skip_known(backend.client, name, duplicates);
+    if (!skipped) return {.positions = {}, .error = skipped.error()};
+  }
+  RequestAppender::Outcome outcome;
+  for (std::size_t i = 0; i < appends.size() && !outcome.error; i += kTogetherMax) {
+    const std::size_t count = std::min(kTogetherMax, appends.size() - i);
+    const auto appended = append_together(backend.client, std::span(appends).subspan(i, count));
+    if (!appended) outcome.error = appended.error();
+  }
+  for (const ContentAppend& append : appends) outcome.appended += append.appended();
+  return outcome;
+}
+
+// Appends the records of a request to their streams. Records over the size limit are stored in
+// parts. A repeatable batch is appended once, however often it is sent; so is each record
+// that `deduplication` recognizes, as far as this node remembers it.
+RequestAppender::Outcome append_sent(const HandlerContext& backend, const Streams& streams,
+                                     PushBatch batch, Deduplication deduplication,
+                                     std::uint64_t salt, std::vector<std::uint32_t>& duplicates) {
+  const bool has_ids = std::ranges::any_of(
+      batch.records, [](const PushRecord& sent) { return sent.id.has_value(); });
+  for (PushRecord& sent : batch.records) reserve_capacity(sent.record);
+  RequestAppender::Outcome outcome =
+      batch.repeatable || has_ids
+          ? append_deduplicated(backend, streams, std::move(batch), deduplication, salt, duplicates)
+          : append_new(backend, std::move(batch.records));
+  if (outcome.error && outcome.error->code() == Errc::kNotFound) {
+    // One of them was deleted: the sender repeats the request, which creates it again.
+    for (const auto& [name, stream] : streams) backend.streams.forget(name);
+    outcome.error = Error(Errc::kUnavailable, outcome.error->message());
+  }
+  return outcome;
+}
+
+// Describes the streams for the reply: the first with its reason, some more by name.
+std::string describe_rejected(const RejectedStreams& rejected) {
+  constexpr std::size_t kNamesMax = 10;
+  std::vector<std::string_view> names;
+  for (const auto& [name, error] : rejected) {
+    if (names.size() < kNamesMax) names.push_back(name);
+  }
+  return fmt::format("the records for {}{} are rejected: {}", fmt::join(names, ", "),
+                     rejected.size() > names.size()
+                         ? fmt::format(" and {} more", rejected.size() - names.size())
+                         : "",
+                     rejected.begin()->second.message());
+}
+
+// The cache does not notice that a stream grows. With the routing table, all nodes begin to use the
+// new shards at about the same time, so few retries choose another shard than their first attempt.
+KnownStream with_added_shards(KnownStream stream, const net::RoutingTable& table) {
+  if (const net::StreamRoute* const route = table.find(stream.id)) {
+    stream.shards = std::max(stream.shards, static_cast<std::uint32_t>(route->shards.size()));
+  }
+  return stream;
+}
+
+// Looks up the streams of a batch, and creates those that do not exist. Records for a stream that
+// would be rejected again on a retry are removed from the batch and counted in `batch.refused`:
+// agents drop a request after a 4xx status, and with it the records of all its other streams.
+// Fails if a retry may help.
+struct ResolvedStreams {
+  Streams usable;
+  RejectedStreams rejected;
+};
+Result<ResolvedStreams> resolve_streams(const HandlerContext& backend, Exchange& exchange,
+                                        PushBatch& batch) {
+  ResolvedStreams resolved;
+  Streams& streams = resolved.usable;
+  RejectedStreams& rejected = resolved.rejected;
+  for (const PushRecord& sent : batch.records) {
+    if (streams.contains(sent.stream) || rejected.contains(sent.stream)) continue;
+    const auto stream = backend.streams.find(sent.stream, true, backend.client);
+    if (stream) {
+      streams.emplace(sent.stream, with_added_shards(*stream, *backend.node.router.table()));
+      continue;
+    }
+    const Errc code = stream.error().code();
+    const bool permanent = code == Errc::kPermissionDenied || code == Errc::kInvalidArgument ||
+                           code == Errc::kTooLarge;
+    if (!permanent) return std::unexpected(stream.error());
+    log_refusal(backend.log, exchange, stream.error());
+    rejected.emplace(sent.stream, stream.error());
+  }
+  if (rejected.empty()) return resolved;
+  batch.refused += std::erase_if(batch.records, [&](const PushRecord& sent) {
+    const auto found = rejected.find(sent.stream);
+    if (found == rejected.end()) return false;
+    const bool forbidden = found->second.code() == Errc::kPermissionDenied;
+    ++(forbidden ? backend.rejections.forbidden_records : backend.rejections.invalid_records);
+    return true;
+  });
+  batch.error_message += (batch.error_message.empty() ? "" : "; ") + describe_rejected(rejected);
+  return resolved;
+}
+
+// The encoding that the Content-Type of an OTLP request declares.
+Result<Encoding> otlp_encoding(const Request& request) {
+  const std::string media = request.media_type();
+  if (media == "application/json") return Encoding::kJson;
+  if (media.empty() || media == "application/x-protobuf" || media == "application/protobuf") {
+    return Encoding::kProtobuf;
+  }
+  return fail(
+      Errc::kUnsupportedMedia,
+      fmt::format(
+          "Content-Type '{}' is not supported; use application/x-protobuf or application/json",
+          media));
+}
+
+// Returns the value at a path such as "kubernetes.namespace" in a JSON object, or an empty string.
+std::string member_at(std::string_view object, std::string_view path) {
+  if (!object.starts_with('{')) return {};
+  for (const storage::JsonMember& member : storage::json_members(object)) {
+    if (path == member.name) return member.written == "null" ? std::string() : member.text();
+    if (path.starts_with(member.name + ".")) {
+      return member_at(member.written, path.substr(member.name.size() + 1));
+    }
+  }
+  return {};
+}
+
+// Returns the value of a field or, as in a query, of a member of a field that contains JSON.
+std::string field_value(const Record& record, std::string_view name, net::MemoryMeter& memory) {
+  const auto exact = std::ranges::find(record.fields, name, &Field::name);
+  if (exact != record.fields.end()) return exact->value;
+  for (const Field& field : record.fields) {
+    if (name.starts_with(field.name) && name.substr(field.name.size()).starts_with('.') &&
+        memory.scratch(storage::parser_bytes(field.value)) &&
+        storage::check_object(field.value, {})) {
+      return member_at(field.value, name.substr(field.name.size() + 1));
+    }
+  }
+  return {};
+}
+
+// Names the stream of each record after the template in X-Lignum-Stream.
+Result<void> apply_stream_template(std::string_view text, const std::optional<std::string>& tenant,
+                                   PushBatch& batch, net::MemoryMeter& memory) {
+  for (PushRecord& sent : batch.records) {
+    sent.stream = expand_stream_template(text, [&](std::string_view name) {
+      if (name == "tenant") return tenant.value_or("");
+      return name == "stream" ? sent.stream : field_value(sent.record, name, memory);
+    });
+    TRY(memory.add(sent.stream.size()));
+  }
+  return memory.check();
+}
+
+Result<PushBatch> read_request(const Request& request, const PushDecoder& decode,
+                               net::MemoryMeter& memory) {
+  const std::string_view chosen = request.header("x-lignum-stream");
+  const bool is_template = is_stream_template(chosen);
+  const bool is_name = !is_template && !chosen.empty();
+  if (is_template) TRY(check_stream_template(chosen, {}));
+  if (is_name) TRY(check_stream_name(chosen));
+  TRY_ASSIGN(tenant, writing_tenant(request));
+  Content content(memory);
+  TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
+  TRY_ASSIGN(batch, decode(body, is_name ? std::optional(chosen) : std::nullopt));
+  if (is_template) TRY(apply_stream_template(chosen, tenant, batch, memory));
+  // For the two fields that tag_tenant() adds.
+  const std::size_t tenant_tag_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
+  TRY(memory.add(batch.records.size() * tenant_tag_bytes));
+  for (PushRecord& sent : batch.records) tag_tenant(tenant, sent);
+  return batch;
+}
+
+using ReadBody = Result<PushBatch> (*)(std::string_view body, Encoding encoding,
+                                       std::optional<std::string_view> stream,
+                                       net::MemoryMeter& memory);
+
+// Serves a Loki or OTLP request.
+PushOutcome read_and_append(const HandlerContext& backend, Exchange& exchange, Encoding encoding,
+                            ReadBody read, Deduplication deduplication) {
+  if (const auto known = exchange.request().check_parameters({}); !known) {
+    return {.error = known.error()};
+  }
+  const auto decode = [&](std::string_view body,
+                          std::optional<std::string_view> stream) -> Result<PushBatch> {
+    auto batch = read(body, encoding, stream, backend.memory);
+    if (batch || encoding == Encoding::kJson || !body.starts_with('{')) return batch;
+    return fail(batch.error().code(),
+                "the body looks like JSON; send the header Content-Type: application/json");
+  };
+  auto batch = read_push(backend, exchange.request(), decode);
+  if (!batch) return {.error = batch.error()};
+  return append_push(backend, exchange, *std::move(batch), deduplication);
+}
+
+}  // namespace
+
+Result<PushBatch> read_push(const HandlerContext& backend, const Request& request,
+                            const PushDecoder& decode) {
+  return backend.parse_body([&] { return read_request(request, decode, backend.memory); });
+}
+
+PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushBatch batch,
+                        Deduplication deduplication) {
+  backend.rejections.invalid_records += batch.refused;
+  // This includes the records of rejected streams, as `batch.repeatable` does.
+  const std::uint64_t salt = salt_of(batch, deduplication);
+  auto streams = resolve_streams(backend, exchange, batch);
+  if (!streams) return {.error = streams.error()};
+  PushOutcome outcome{.rejected = batch.refused,
+                      .error_message = batch.error_message,
+                      .rejected_streams = std::move(streams->rejected)};
+  outcome.all_rejected = streams->usable.empty() && !outcome.rejected_streams.empty();
+  if (outcome.all_rejected) {
+    outcome.error = Error(outcome.rejected_streams.begin()->second.code(), batch.error_message);
+    return outcome;
+  }
+  std::uint64_t bytes = 0;
+  for (const PushRecord& sent : batch.records) bytes += quota_bytes_of(sent.record);
+  if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
+  const RequestAppender::Outcome appended = append_sent(backend, streams->usable, std::move(batch),
+                                                        deduplication, salt, outcome.duplicates);
+  outcome.error = appended.error;
+  outcome.appended = appended.appended;
+  return outcome;
+}
+
+HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange) {
+  TRY_ASSIGN(encoding, otlp_encoding(exchange.request()));
+  const PushOutcome outcome =
+      read_and_append(backend, exchange, encoding, read_otlp_logs, Deduplication::kById);
+  if (outcome.refusal) return outcome.refusal;
+  Reply reply;
+  if (outcome.error) {
+    reply = reply_to(*outcome.error);
+    // The reply of OTLP has no member for the count.
+    const std::string partial =
+        outcome.appended == 0 ? "" : fmt::format("; {} records were appended", outcome.appended);
+    reply.body =
+        otlp_failure(encoding, Error(outcome.error->code(), outcome.error->message() + partial));
+  } else {
+    reply.body = otlp_success(encoding, outcome.rejected, outcome.error_message);
+  }
+  reply.type = encoding == Encoding::kJson ? "application/json" : "application/x-protobuf";
+  return reply;
+}
+
+HandlerResult ingest_loki_push(const HandlerContext& backend, Exchange& exchange) {
+  Request& request = exchange.request();
+  // Loki treats every other type as protobuf.
+  const Encoding encoding =
+      request.media_type() == "application/json" ? Encoding::kJson : Encoding::kProtobuf;
+  // Snappy is part of that format, but some clients also declare it.
+  if (encoding == Encoding::kProtobuf &&
+      request.codings("content-encoding") == std::vector<std::string>{"snappy"}) {
+    std::erase_if(request.headers, [](const auto& it) { return it.first == "content-encoding"; });
+  }
+  const PushOutcome outcome =
+      read_and_append(backend, exchange, encoding, read_loki_push, Deduplication::kByContent);
+  if (outcome.refusal) return outcome.refusal;
+  if (outcome.error) return failed_append(*outcome.error, outcome.appended);
+  if (outcome.rejected == 0) return Reply{.status = 204};
+  // As Loki does: what is valid is stored, the rest is refused.
+  return failed_append(
+      Error(Errc::kInvalidArgument,
+            outcome.error_message + "; the other records of the request are appended"),
+      outcome.appended);
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,61 @@
+#include "server/service/internal_client.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/asio_client.h"
+#include "net/client/client.h"
+#include "net/wire/request_account.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "server/access/caller.h"
+
+namespace lignum::server {
+
+ClientOptions InternalClients::options() const {
+  const bool serves_all = !node_.access.reachable || node_.access.insecure;
+  const bool plain = serves_all && node_.router.users()->empty();
+  const std::string token = plain ? "" : node_.router.cluster_token();
+  return {.endpoints = {endpoint_},
+          .token = token,
+          // Remotely reachable nodes refuse such a client unless they run with --insecure.
+          .insecure = token.empty(),
+          .name = net::kInternalClientName,
+          .connect_later = true};
+}
+
+Result<std::shared_ptr<net::AsioClient>> InternalClients::now() {
+  ClientOptions wanted = options();
+  const bool acts = !wanted.token.empty();
+  const MutexLock lock(mutex_);
+  if (client_ == nullptr || acts != acts_) {
+    auto client = std::make_shared<net::AsioClient>(std::move(wanted), acts ? Caller::kNode : "");
+    TRY(client->start());
+    if (client_) former_.push_back(client_);
+    client_ = std::move(client);
+    acts_ = acts;
+    if (cancelled_) client_->cancel();
+  }
+  return client_;
+}
+
+void InternalClients::on_tick() {
+  // Closed after the lock is released: their last callbacks may call now().
+  std::vector<std::shared_ptr<net::AsioClient>> unused;
+  const MutexLock lock(mutex_);
+  for (auto& former : former_) {
+    if (former.use_count() == 1) unused.push_back(std::move(former));
+  }
+  std::erase(former_, nullptr);
+}
+
+void InternalClients::cancel() {
+  const MutexLock lock(mutex_);
+  cancelled_ = true;
+  if (client_) client_->cancel();
+  for (const auto& former : former_) former->cancel();
+}
+
+}  // namespace lignum::server
