@@ -1,0 +1,119 @@
+#pragma once
+
+// The only way in which the executor reads rows. See docs/design/0054-executor.md.
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/vector.h"
+
+namespace lignum::query {
+
+// Where a row is in its stream.
+struct RowPosition {
+  WallTime append_time{};
+  StreamId stream_id = {};
+  ShardNumber shard = {};
+  Offset offset = {};
+};
+
+// Rows whose records have the same fields, and the same members in a JSON message. A rule that
+// depends only on names is applied once to all of them.
+struct RowLayout {
+  struct Slot {
+    enum class Kind : std::uint8_t {
+      kField,      // an element of ReadRecord::fields
+      kNullField,  // the same, with null_value
+      kString,     // a member of the message; its text has no quotes, and is still escaped
+      kLiteral,    // a member that is a number, true, false or null
+      kComposite,  // a member that is an array, or an object that was not split
+    };
+
+    Kind kind = Kind::kField;
+    // The name of a field, or the path of a member with dots between its parts.
+    std::string_view name;
+  };
+  enum class Message : std::uint8_t {
+    kText,     // not a JSON object
+    kSplit,    // a valid JSON object, whose members are the slots after the fields
+    kUnknown,  // only a parser can tell
+  };
+
+  Selection rows;
+  // In the order of the record.
+  std::span<const Slot> slots;
+  Message message = Message::kUnknown;
+  // False if `slots` is empty because only RowBlock::record() can tell.
+  bool is_known = true;
+};
+
+// Up to a few thousand rows, possibly of several shards. Used by one thread at a time.
+//
+// A method decodes only what it needs for the selected `rows`, and its result has one element for
+// each of them, in their order. Results are valid until arena() is reset, which happens before the
+// next block. Methods fail with kCorrupt or an I/O error if stored data cannot be read, with the
+// error of the arena, and with kCancelled (match_cancellation.h).
+class RowBlock {
+ public:
+  virtual ~RowBlock() = default;
+
+  // Operators may allocate their temporary vectors here too.
+  [[nodiscard]] virtual Arena& arena() = 0;
+
+  // Returns the rows for which matches() is true. Work is cached by the address of `node`, which
+  // must therefore outlive the search.
+  [[nodiscard]] virtual Result<Selection> filter(const Node& node, Selection rows) = 0;
+
+  // Returns value_of() for each record, or the cell of each table row. The names that stages treat
+  // as attributes, such as _time, are ordinary names here; see stage_text().
+  [[nodiscard]] virtual Result<Vector> text(std::string_view field, Selection rows) = 0;
+  // Returns number_in() of those values. By default, it converts each entry of text().
+  [[nodiscard]] virtual Result<NumberVector> numbers(std::string_view field, Selection rows);
+  // Like text(), but a row may have the value of another selected row with the same mask
+  // (message_pattern.h), so that there are fewer entries.
+  [[nodiscard]] virtual Result<Vector> pattern_samples(std::string_view field, Selection rows) {
+    return text(field, rows);
+  }
+  // Returns ReadRecord::value. No row is absent.
+  [[nodiscard]] virtual Result<Vector> messages(Selection rows) = 0;
+
+  // Returns the event times, and the nanoseconds after them.
+  [[nodiscard]] virtual Result<std::span<const TimeMs>> times(Selection rows) = 0;
+  [[nodiscard]] virtual Result<std::span<const std::uint32_t>> nanos(Selection rows) = 0;
+  [[nodiscard]] virtual Result<std::span<const std::optional<Level>>> levels(Selection rows) = 0;
+  // Returns the names of the streams.
+  [[nodiscard]] virtual Result<Vector> streams(Selection rows) = 0;
+  [[nodiscard]] virtual Result<std::span<const RowPosition>> positions(Selection rows) = 0;
+  // Returns how many records each row stands for, or nothing if each is one record. Only a sink
+  // that accepts counted rows (sink.h) receives weights.
+  [[nodiscard]] virtual Result<std::span<const std::uint64_t>> weights(Selection /*rows*/) {
+    return {};
+  }
+
+  // Divides the rows by their layout.
+  [[nodiscard]] virtual Result<std::span<const RowLayout>> layouts(Selection rows) = 0;
+  // Returns the stored text of RowLayout::slots[slot]. All `rows` must have the same layout.
+  [[nodiscard]] virtual Result<Vector> slot_text(std::size_t slot, Selection rows) = 0;
+
+  // Returns a whole record, with its stream and position. It is valid until the next call of any
+  // method. This decodes every column, so it is the last resort.
+  [[nodiscard]] virtual Result<ReadRecord> record(Row row) = 0;
+};
+
+// Like text() and numbers(), but with the names that a stage sees in a record: _time, _stream and
+// level refer to its attributes. The number of _time is in milliseconds since 1970.
+[[nodiscard]] Result<Vector> stage_text(RowBlock& block, std::string_view name, Selection rows);
+[[nodiscard]] Result<NumberVector> stage_numbers(RowBlock& block, std::string_view name,
+                                                 Selection rows);
+
+}  // namespace lignum::query
