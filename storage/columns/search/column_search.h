@@ -1,45 +1,39 @@
 #pragma once
 
-// Searches and counts the records of a column file. The results equal those of applying the query
-// to every record, but most records are decided from the directory, the Bloom filter and the
-// templates, without being rebuilt (docs/design/0037-columns.md).
+// Searches the records of a column file. The results equal those of applying the query to every
+// record, but most records are decided from the directory, the Bloom filter and the templates,
+// without being rebuilt (docs/design/0037-columns.md).
 //
-// The unit of work is a run (file_head.h), which is at most one block of about 2 MiB:
+// The unit of work is a block of about 2 MiB, with any number of its runs (file_head.h):
 //
 //     ColumnSearch search(reader, query);
-//     for (const Run& run : reader->head().runs_of(shard, from)) {
-//       if (!run.searchable) { /* read its batches from the log */ continue; }
-//       TRY_ASSIGN(offsets, search.find(run, {.from = from}));
-//       TRY(search.read(run, offsets, send));
-//     }
+//     TRY_ASSIGN(found, search.select(runs_of_one_block));
+//     if (!found.rows.empty()) TRY(sink.add(*found.block, found.rows, bytes_max));
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <memory>
-#include <optional>
 #include <span>
-#include <string>
 #include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
-#include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/columns/block_header.h"
-#include "storage/columns/block_reader.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
-#include "storage/columns/search/block_filter.h"
-#include "storage/columns/search/record_counts.h"
 #include "storage/format/compression.h"
-#include "storage/format/decoded_record.h"
-#include "storage/query/count_types.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/query.h"
 
 namespace lignum::columns {
+
+class ColumnRows;
 
 // Restricts a search to the records with these levels, offsets and append times. The upper bounds
 // are exclusive. A column file also has trimmed records, so `from` must not be below the start of
@@ -52,12 +46,25 @@ struct SearchScope {
   WallTime until = WallTime::max();
 };
 
+// The part of a run that is searched.
+struct ScopedRun {
+  const Run* run = nullptr;
+  SearchScope scope = {};
+  // The name of the run's stream. It must stay valid as long as the selected rows are used.
+  std::string_view stream = {};
+};
+
 // The work of a search so far. It does not depend on time, so it can serve as a budget.
 struct SearchStats {
   std::size_t blocks_opened = 0;
+  // The size of the parts of blocks that were read, after decompression.
+  std::uint64_t decompressed_bytes = 0;
+  // The memory that was filled from these parts, which is a measure of the work.
   std::uint64_t decoded_bytes = 0;
-  // The records that were rebuilt and passed to the query's matcher.
-  std::uint64_t records_examined = 0;
+  // The rows of the opened blocks that were within the scope.
+  std::uint64_t rows_examined = 0;
+  // The records that were rebuilt from all their columns.
+  std::uint64_t records_rebuilt = 0;
   // True if the search went on without a part that it could not read.
   bool skipped_corruption = false;
 };
@@ -65,53 +72,47 @@ struct SearchStats {
 // True if the file was written by the rules of this build. Otherwise searches are correct but slow.
 [[nodiscard]] bool has_current_rules(const Head& head);
 
-// One query on one file. It keeps the last block, so runs that share one should be consecutive.
-// Not thread-safe; for a parallel search, give each thread its own object and its own runs.
+// One query on one file. It keeps the last block open, and what it has learned about the file's
+// shapes and templates. Not thread-safe.
 //
-// Each `run` must be a searchable element of the reader's Head::runs (CHECKed). Methods fail as
-// ColumnReader does; after kCorrupt the caller should read the run's batches from the log, which
-// reports the corruption. If a query::MatchGuard fails, the caller must discard the object.
+// Each run must be a searchable element of the reader's Head::runs (CHECKed). Methods fail as those
+// of ColumnReader and query::RowBlock; after kCorrupt the caller should read the runs' batches from
+// the log, which reports the corruption. If a query::MatchGuard fails, the caller must discard the
+// object.
 class ColumnSearch {
  public:
-  // If set, `memory` is called with an estimate of the bytes in use whenever that has grown by a
-  // quarter. Its error aborts the method and is returned. kTooLarge means that the work on one
-  // block exceeds kBlockMemoryBytesMax.
+  // If set, `memory` is called with an estimate of the bytes in use, including the arena of the
+  // rows, whenever that has grown by a quarter. Its error aborts the method and is returned.
+  // kTooLarge means that the work on one block exceeds kBlockMemoryBytesMax.
+  //
+  // A slow pattern can take minutes for one block. If `is_overdue` is set, a filter that examines
+  // much text polls it, and fails with kTimeout, so that the caller can go on batch by batch.
   ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
-               MemoryCheck memory = {});
+               MemoryCheck memory = {}, std::function<bool()> is_overdue = {});
   ColumnSearch(const ColumnSearch&) = delete;
   ColumnSearch& operator=(const ColumnSearch&) = delete;
+  ~ColumnSearch();
 
   // Returns the result of the query and the scope for the run as a whole. Opens no block.
   [[nodiscard]] query::MatchExtent extent_of(const Run& run, const SearchScope& scope = {});
-  // Returns the number of records of the run that find() and count() may have to rebuild.
-  [[nodiscard]] Result<std::size_t> undecided(const Run& run);
 
-  // Returns the offsets of the matching records in ascending order.
-  [[nodiscard]] Result<std::vector<Offset>> find(const Run& run, const SearchScope& scope = {});
+  // Adds the run to the sink as counted rows (sink.h), without opening its block. Returns false,
+  // and adds nothing, unless all its records match and the directory or the precomputed counts have
+  // what the sink reads. Fails only as Sink::add().
+  [[nodiscard]] Result<bool> add_counted(const ScopedRun& part, query::Sink& sink,
+                                         std::size_t bytes_max);
 
-  // Rebuilds the records at `offsets`, which lie in the run and ascend or descend, and passes each
-  // to `visit` until it returns false. A record is valid during that call; its `stream` is not set.
-  [[nodiscard]] Result<void> read(const Run& run, std::span<const Offset> offsets,
-                                  FunctionRef<bool(const ReadRecord&)> visit);
-
-  // Spares read() the rebuilding of records of which the caller needs only some fields.
-  struct Projection {
-    // As in a query.
-    std::span<const std::string> names;
-    // Receives a record with only its event time and level, and its first value of each name.
-    // Returns false if it needs the whole record.
-    FunctionRef<bool(const ReadRecord&, std::span<const std::optional<std::string_view>>)> accept;
-    // If set, a record with the same level and values as an accepted one may be counted instead of
-    // being passed to `accept`. This then receives these values again, and the count. Returns false
-    // to end the read.
-    using Repeat = FunctionRef<bool(
-        const ReadRecord&, std::span<const std::optional<std::string_view>>, std::uint64_t)>;
-    std::optional<Repeat> repeat = std::nullopt;
+  // Valid until the next call of add_counted(), select(), find() or excerpt().
+  struct Matches {
+    // May be null if there are no rows.
+    query::RowBlock* block = nullptr;
+    query::Selection rows = {};
   };
-  // Like read(), but first offers each record to `projection`, if its columns tell the values.
-  [[nodiscard]] Result<void> read(const Run& run, std::span<const Offset> offsets,
-                                  const Projection& projection,
-                                  FunctionRef<bool(const ReadRecord&)> visit);
+  // Returns the matching records of distinct runs of one block, which are in the order of
+  // Head::runs (CHECKed). Opens the block only if extent_of() leaves a match possible.
+  [[nodiscard]] Result<Matches> select(std::span<const ScopedRun> parts);
+  // Like select(), but returns the ascending offsets of the matching records of each run.
+  [[nodiscard]] Result<std::vector<std::vector<Offset>>> find(std::span<const ScopedRun> parts);
 
   // Returns an excerpt of the batch that has offsets.front(): those of its records that have one of
   // the ascending `offsets`, with placeholders (storage/format/record_erasure.h) between them. Its
@@ -123,59 +124,13 @@ class ColumnSearch {
   };
   [[nodiscard]] Result<Excerpt> excerpt(const Run& run, std::span<const Offset> offsets);
 
-  // Counts the matching records. The result has at most one group for each record of the run.
-  [[nodiscard]] Result<Counts> count(const Run& run, const CountBy& by,
-                                     const SearchScope& scope = {});
-
   [[nodiscard]] SearchStats stats() const;
   [[nodiscard]] const ColumnReader& reader() const { return *reader_; }
 
-  // Frees the open block, resets stats() and replaces the memory check. What the search knows about
-  // the templates and the Bloom filter remains, and speeds up the search of the next shard.
-  void restart(MemoryCheck memory);
-  // An estimate of the memory that remains after restart(), including the reader's.
-  [[nodiscard]] std::size_t retained_bytes() const;
-
  private:
-  // The batches of a run in the open block, and the row of the run's first record.
-  struct RunRows {
-    std::span<const BlockBatch> batches;
-    std::size_t first_row = 0;
-  };
-
-  [[nodiscard]] Result<RunRows> open(const Run& run);
-  void close_block();
-  // The run is open. Rebuilds one of its records.
-  [[nodiscard]] Result<ReadRecord> record_at(const Run& run, const RunRows& located, Offset offset);
-  // Sets extents_ for the open block.
-  [[nodiscard]] Result<void> evaluate();
-  // The run is open.
-  [[nodiscard]] Result<std::vector<std::uint32_t>> matching_rows(const Run& run,
-                                                                 const RunRows& located,
-                                                                 const SearchScope& scope);
-  [[nodiscard]] Result<bool> matches(std::size_t row);
-  [[nodiscard]] Result<void> check_memory(std::size_t bytes);
-  // A block reports a refusal of its budget as corruption. This restores the actual error.
-  template <class T>
-  [[nodiscard]] Result<T> with_refusal(Result<T> result);
-
   const std::shared_ptr<const ColumnReader> reader_;
   const query::Query query_;
-  MemoryCheck memory_;
-  std::size_t memory_granted_ = 0;
-  // The cache may evict the reader's metadata, so the search pays for it too.
-  std::size_t metadata_bytes_ = 0;
-  std::optional<Error> refusal_;
-  BlockFilter filter_;
-  // Without the open block's decoded bytes.
-  SearchStats stats_;
-  std::vector<FieldView> fields_;
-
-  std::uint32_t block_number_ = 0;
-  std::unique_ptr<BlockReader> block_;
-  // The filter's result for each row of the open block; computed on first use.
-  std::vector<query::MatchExtent> extents_;
-  std::optional<BlockCounter> counter_;
+  const std::unique_ptr<ColumnRows> rows_;
 };
 
 }  // namespace lignum::columns
