@@ -103,7 +103,7 @@ lignum_library(lignum_search
     search/index_search.cc
   PUBLIC lignum_log lignum_column_search lignum_pipeline lignum_query)
 
-# The part of LogQL that both the HTTP front end and the searches of a node run.
+# LogQL, for the HTTP front end, for alerts and for the searches of a node.
 lignum_library(lignum_logql
   SOURCES
     logql/filter.cc
@@ -111,6 +111,7 @@ lignum_library(lignum_logql
     logql/lexer.cc
     logql/log_query.cc
     logql/logql.cc
+    logql/metric_evaluation.cc
     logql/parser_stages.cc
     logql/range_aggregation.cc
     logql/range_pushdown.cc
@@ -189,7 +190,6 @@ lignum_library(lignum_http_formats
     http/otlp/otlp_records.cc
     http/ingest/push_batch.cc
     http/proto_reader.cc
-    http/loki/metric_evaluation.cc
     http/loki/push_decoder.cc
     http/loki/replies.cc
     http/otlp/otlp_value.cc

@@ -30,9 +30,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/stream_validation.h"
-#include "server/http/loki/metric_evaluation.h"
-#include "server/http/loki/replies.h"
 #include "server/logql/logql.h"
+#include "server/logql/metric_evaluation.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
 #include "storage/format/checksums.h"
@@ -54,7 +53,7 @@ namespace lignum::server::alerts {
 
 namespace {
 
-using Comparison = http::BinaryOperation::Operator;
+using Comparison = logql::BinaryOperation::Operator;
 
 constexpr Duration kWindowMax = 7 * kDay;
 constexpr std::int64_t kIntervalsMax = kWindowMax / kMinute;
@@ -140,21 +139,21 @@ class PipelineSummary final : public Summary {
   query::PipelineExecutor executor_;
 };
 
-Result<void> merge_range_state(std::string_view state, http::RangeSamples& samples) {
+Result<void> merge_range_state(std::string_view state, logql::RangeSamples& samples) {
   query::StateReader in(state);
   return samples.merge_state(in, {});
 }
 
 // LogQL's ranges include their end, and intervals their start. The state of a single point does not
 // depend on the point's time, so the states of different intervals can be merged.
-http::MetricSteps single_point(WallTime end) {
+logql::MetricSteps single_point(WallTime end) {
   return {.start = end - kMillisecond, .end = end - kMillisecond};
 }
 
 class RangeSummary final : public Summary {
  public:
-  RangeSummary(const http::RangeAggregation& aggregation, WallTime end,
-               const http::LokiQuery* lines)
+  RangeSummary(const logql::RangeAggregation& aggregation, WallTime end,
+               const logql::LokiQuery* lines)
       : lines_(lines),
         samples_(aggregation, single_point(end + aggregation.source.offset), arena_) {}
 
@@ -180,9 +179,9 @@ class RangeSummary final : public Summary {
   [[nodiscard]] std::size_t bytes() const override { return arena_.bytes(); }
 
  private:
-  const http::LokiQuery* const lines_;
-  http::MetricArena arena_{http::MetricLimits()};
-  http::RangeSamples samples_;
+  const logql::LokiQuery* const lines_;
+  logql::MetricArena arena_{logql::MetricLimits()};
+  logql::RangeSamples samples_;
 };
 
 Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
@@ -215,7 +214,7 @@ Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
   return streams;
 }
 
-Result<RulePlan::Source> resolve_lines(http::LokiQuery lines,
+Result<RulePlan::Source> resolve_lines(logql::LokiQuery lines,
                                        std::span<const std::string> readable) {
   lines.fall_back_to_fields(readable);
   std::vector<std::string> streams;
@@ -355,14 +354,14 @@ Result<void> RulePlan::check_pipeline() const {
   return invalid_rule("query: a metric must end with 'stats count()' or 'stats sum(FIELD)'");
 }
 
-Result<http::LokiQuery> RulePlan::read_charged_logql() {
+Result<logql::LokiQuery> RulePlan::read_charged_logql() {
   // The parser charges one meter as it goes, which has to enforce both the limit of a rule and the
   // owner's share. So the owner reserves as much of the limit as it can, and the meter is made to
   // refuse the remainder. The only grant of a pool may take seven eighths of it.
   constexpr std::size_t kLimitBytes = kParsedBytesMax - kParsedBytesMax / 8;
   net::MemoryCharge unavailable(parsed_memory_);
   TRY(unavailable.set(kLimitBytes - memory_.grow_up_to(kLimitBytes)));
-  auto parsed = http::read_logql(query_.text(), parsed_memory_);
+  auto parsed = logql::read_logql(query_.text(), parsed_memory_);
   if (const std::size_t needed = parsed_memory_.take_refusal(); needed > 0) {
     if (needed - unavailable.bytes() <= kLimitBytes) return plan_does_not_fit();
     return invalid_rule("logql: the query is too complex for a rule");
@@ -380,7 +379,7 @@ Result<void> RulePlan::parse_logql() {
   }
   logql_ = parsed.metric;
   expression_ = logql_.get();
-  const auto* const operation = std::get_if<http::BinaryOperation>(&logql_->node);
+  const auto* const operation = std::get_if<logql::BinaryOperation>(&logql_->node);
   if (operation != nullptr && operation->is_comparison() && !operation->returns_bool) {
     if (const std::optional<double> number = logql_->operands.back().scalar()) {
       comparison_ = *operation;
@@ -392,20 +391,20 @@ Result<void> RulePlan::parse_logql() {
       expression_ = &logql_->operands.back();
     }
   }
-  const auto* const whole = std::get_if<http::RangeAggregation>(&logql_->node);
-  only_counts_ = whole != nullptr && whole->function == http::RangeAggregation::Function::kAbsent;
+  const auto* const whole = std::get_if<logql::RangeAggregation>(&logql_->node);
+  only_counts_ = whole != nullptr && whole->function == logql::RangeAggregation::Function::kAbsent;
   is_absence_ =
       alerts_below() || (comparison_ && comparison_->op == Comparison::kEqual && holds(0));
   add_selectors(*expression_);
   return {};
 }
 
-void RulePlan::add_selectors(const http::MetricExpression& expression) {
-  if (const auto* const aggregation = std::get_if<http::RangeAggregation>(&expression.node)) {
+void RulePlan::add_selectors(const logql::MetricExpression& expression) {
+  if (const auto* const aggregation = std::get_if<logql::RangeAggregation>(&expression.node)) {
     selectors_.push_back({.aggregation = aggregation});
-    if (aggregation->function == http::RangeAggregation::Function::kAbsent) is_absence_ = true;
+    if (aggregation->function == logql::RangeAggregation::Function::kAbsent) is_absence_ = true;
   }
-  for (const http::MetricExpression& operand : expression.operands) add_selectors(operand);
+  for (const logql::MetricExpression& operand : expression.operands) add_selectors(operand);
 }
 
 Result<void> RulePlan::choose_intervals() {
@@ -414,7 +413,7 @@ Result<void> RulePlan::choose_intervals() {
   // The range and the offset of each selector. The window of a metric is one interval.
   std::vector<Duration> spans;
   for (std::size_t i = 0; i < selectors_.size() && !query_.metric(); ++i) {
-    const http::RangeAggregation* const aggregation = selectors_[i].aggregation;
+    const logql::RangeAggregation* const aggregation = selectors_[i].aggregation;
     spans.push_back(aggregation == nullptr ? window : aggregation->source.range);
     spans.push_back(aggregation == nullptr ? Duration::zero() : aggregation->source.offset);
   }
@@ -512,7 +511,7 @@ Result<std::vector<RulePlan::Source>> RulePlan::resolve(std::span<const std::str
 }
 
 std::unique_ptr<Summary> RulePlan::summary(std::size_t selector, std::int64_t interval,
-                                           const http::LokiQuery* lines) const {
+                                           const logql::LokiQuery* lines) const {
   if (pipeline_) return std::make_unique<PipelineSummary>(*pipeline_);
   return std::make_unique<RangeSummary>(*selectors_.at(selector).aggregation, time_of(interval),
                                         lines);
@@ -559,15 +558,16 @@ Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& m
 
 Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader read,
                                        net::MemoryMeter& memory) const {
-  const auto source = [&](const http::RangeAggregation& aggregation, http::RangeSamples& samples) {
+  const auto source = [&](const logql::RangeAggregation& aggregation,
+                          logql::RangeSamples& samples) {
     const auto selector = std::ranges::find(selectors_, &aggregation, &Selector::aggregation);
     return read(static_cast<std::size_t>(selector - selectors_.begin()),
                 [&samples](std::string_view state) { return merge_range_state(state, samples); });
   };
-  TRY_ASSIGN(all, http::evaluate_metric(*expression_, single_point(time_of(evaluation)), source,
-                                        {.memory = &memory}));
+  TRY_ASSIGN(all, logql::evaluate_metric(*expression_, single_point(time_of(evaluation)), source,
+                                         {.memory = &memory}));
   Samples samples;
-  for (const http::LokiSeries& series : all) {
+  for (const logql::LokiSeries& series : all) {
     const double value = series.points.back().value;
     Labels labels;
     for (const Field& label : series.labels) add_label(label.name, label.value, labels);

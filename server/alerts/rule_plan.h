@@ -36,7 +36,7 @@ namespace lignum::server::alerts {
 inline constexpr std::size_t kLabelValueBytesMax = 256;
 
 // Sorted by name. Names follow the rules of Prometheus, and values are printable UTF-8.
-using Labels = http::SeriesLabels;
+using Labels = logql::SeriesLabels;
 // The value of each series at one evaluation.
 using Samples = std::map<Labels, double>;
 
@@ -94,14 +94,14 @@ class RulePlan {
     std::int64_t range = 1;
     std::int64_t offset = 0;
     // Null for a pipeline.
-    const http::RangeAggregation* aggregation = nullptr;
+    const logql::RangeAggregation* aggregation = nullptr;
   };
   // A selector, resolved against the streams that exist.
   struct Source {
     // Sorted, and not empty.
     std::vector<std::string> streams;
     query::Query filter;
-    http::LokiQuery lines = {};
+    logql::LokiQuery lines = {};
   };
   using StateVisitor = FunctionRef<Result<void>(std::string_view state)>;
   // Passes the encoded summaries in the window of a selector to the visitor.
@@ -153,7 +153,7 @@ class RulePlan {
   // Returns an empty summary for the records of `interval`. `lines` must outlive it, and may be
   // null if it only merges.
   [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector, std::int64_t interval,
-                                                 const http::LokiQuery* lines) const;
+                                                 const logql::LokiQuery* lines) const;
   // Computes the series of one evaluation, whether or not the condition holds for them. The
   // result stays charged to `memory`. Sets `lacks_numbers` if there is no series because none of
   // the values to aggregate is a number.
@@ -167,9 +167,9 @@ class RulePlan {
   RulePlan(schema::AlertQuery query, net::Grant memory);
   [[nodiscard]] Result<void> parse_pipeline();
   [[nodiscard]] Result<void> check_pipeline() const;
-  [[nodiscard]] Result<http::LokiQuery> read_charged_logql();
+  [[nodiscard]] Result<logql::LokiQuery> read_charged_logql();
   [[nodiscard]] Result<void> parse_logql();
-  void add_selectors(const http::MetricExpression& expression);
+  void add_selectors(const logql::MetricExpression& expression);
   [[nodiscard]] Result<void> choose_intervals();
   [[nodiscard]] Result<void> choose_delay();
   [[nodiscard]] Result<Samples> pipeline_values(WindowReader read, net::MemoryMeter& memory,
@@ -186,10 +186,10 @@ class RulePlan {
   // Null for LogQL.
   std::unique_ptr<const query::Pipeline> pipeline_;
   // For LogQL: the whole query, and its part before a final comparison with a number.
-  std::shared_ptr<const http::MetricExpression> logql_;
-  const http::MetricExpression* expression_ = nullptr;
+  std::shared_ptr<const logql::MetricExpression> logql_;
+  const logql::MetricExpression* expression_ = nullptr;
   // Without one, the condition holds for every series.
-  std::optional<http::BinaryOperation> comparison_;
+  std::optional<logql::BinaryOperation> comparison_;
   double threshold_ = 0;
   bool is_absence_ = false;
   // The condition depends only on the number of matching records.

@@ -74,7 +74,7 @@ Result<std::string> tenant_condition(const Request& request) {
   TRY_ASSIGN(tenants, tenants_of(request));
   if (tenants.empty()) return "";
   // Only the field counts: a message cannot claim a tenant.
-  const std::string field = query::quoted(field_of_label(kTenantField).value_or(""));
+  const std::string field = query::quoted(logql::field_of_label(kTenantField).value_or(""));
   std::vector<std::string> patterns;
   std::string untenanted;
   for (const std::string& tenant : tenants) {

@@ -34,7 +34,7 @@
 #include "storage/text/address_range.h"
 #include "storage/text/utf8.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -524,4 +524,4 @@ std::optional<std::string> field_of_label(std::string_view label) {
   return prefix + std::string(label);
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

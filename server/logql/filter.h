@@ -22,7 +22,7 @@ namespace re2 {
 class RE2;
 }
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // Compiles an RE2 expression. The error names the position of `in`.
 [[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlLexer& in,
@@ -114,4 +114,4 @@ struct LabelFilter {
 // stream, the level, and labels whose value only the pipeline knows.
 [[nodiscard]] std::optional<std::string> field_of_label(std::string_view label);
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

@@ -13,7 +13,7 @@
 #include "storage/format/level.h"
 #include "storage/query/loki_field_names.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 std::string label_name(std::string_view field) { return query::label_name(field); }
 
@@ -89,4 +89,4 @@ void LokiLabels::erase(std::string_view name) {
   std::erase_if(labels_, [name](const LokiLabel& label) { return label.name == name; });
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

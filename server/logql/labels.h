@@ -14,7 +14,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // A stage that fails on a line keeps the line and reports the failure in these two labels.
 inline constexpr std::string_view kErrorLabel = "__error__";
@@ -90,4 +90,4 @@ class LokiLabels {
   std::size_t bytes_ = 0;
 };
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

@@ -22,7 +22,7 @@
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -253,4 +253,4 @@ std::unexpected<Error> LogqlLexer::refuse(std::string_view why) {
                                                   rest.substr(0, rest.find('\n')), why));
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

@@ -14,7 +14,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // The unit of a number in a query or a log line.
 
@@ -86,4 +86,4 @@ class LogqlLexer {
   std::optional<std::size_t> invalid_escape_;
 };
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

@@ -29,7 +29,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -265,4 +265,4 @@ void LokiQuery::fall_back_to_fields(std::span<const std::string> existing) {
   });
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

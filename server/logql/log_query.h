@@ -13,7 +13,7 @@
 #include "server/logql/lexer.h"
 #include "server/logql/metric_expr.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // Reads one log query, and decides where each filter runs. A filter that sees the unmodified record
 // is pushed down: it is translated into Lignum's own query language, and the nodes that store the
@@ -47,4 +47,4 @@ class LogQueryParser {
   bool line_changed_ = false;
 };
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

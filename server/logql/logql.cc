@@ -27,7 +27,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -437,4 +437,4 @@ Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {
   return query;
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

@@ -23,7 +23,7 @@ namespace re2 {
 class RE2;
 }
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 struct MetricExpression;
 
@@ -67,4 +67,4 @@ struct LokiQuery {
 [[nodiscard]] Result<LokiQuery> read_logql(
     std::string_view text, net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

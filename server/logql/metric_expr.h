@@ -21,7 +21,7 @@ namespace re2 {
 class RE2;
 }
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // The labels of a series: names and values, sorted by name. No value is empty.
 using SeriesLabels = std::vector<std::pair<std::string, std::string>>;
@@ -188,4 +188,4 @@ struct MetricExpression {
   }
 };
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

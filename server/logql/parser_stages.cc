@@ -29,7 +29,7 @@
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -411,4 +411,4 @@ std::string not_measurable(const LokiLabel& label, LogqlUnit unit) {
                      label.value.size() > kShownMax ? "..." : "", expected);
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

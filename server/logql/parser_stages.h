@@ -17,7 +17,7 @@
 #include "server/logql/lexer.h"
 #include "server/logql/stages.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // Pairs of a label and the path or name of its value in the line. A label is empty if the line has
 // no such value.
@@ -49,4 +49,4 @@ struct LogfmtRules {
 // Returns the text of __error_details__ for a label whose value is not a number in `unit`.
 [[nodiscard]] std::string not_measurable(const LokiLabel& label, LogqlUnit unit);
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

@@ -28,7 +28,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/state_codec.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -417,4 +417,4 @@ Result<MetricMatrix> RangeSamples::finish() {
   return matrix;
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

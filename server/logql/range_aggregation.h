@@ -27,7 +27,7 @@
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/state_codec.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // The times at which a metric query is evaluated: start, start + step, and so on up to and
 // including end. start <= end and step > 0.
@@ -189,4 +189,4 @@ class RangeSamples {
   std::map<const SeriesLabels*, Series> series_;
 };
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

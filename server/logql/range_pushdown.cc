@@ -26,7 +26,7 @@
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/pipeline/state_codec.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -137,4 +137,4 @@ std::optional<query::Pipeline> range_pipeline(std::string_view stages, std::stri
       .make = [request, &memory] { return std::make_unique<RangeStage>(*request, memory); }});
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

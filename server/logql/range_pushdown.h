@@ -19,7 +19,7 @@
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/pipeline.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // Returns the request for the nodes. `existing` is the argument of
 // LokiQuery::fall_back_to_fields().
@@ -36,4 +36,4 @@ namespace lignum::server::http {
                                                             std::string stream,
                                                             net::MemoryMeter& memory);
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

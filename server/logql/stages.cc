@@ -20,7 +20,7 @@
 #include "server/logql/parser_stages.h"
 #include "server/logql/template.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -229,4 +229,4 @@ Result<LokiStage> read_stage(LogqlLexer& in) {
   return LokiStage{};
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

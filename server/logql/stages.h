@@ -20,7 +20,7 @@
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // A log line and its labels on their way through the pipeline.
 struct LokiRow {
@@ -49,4 +49,4 @@ struct LokiStage {
 // kInvalidArgument on invalid or unsupported syntax.
 [[nodiscard]] Result<LokiStage> read_stage(LogqlLexer& in);
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

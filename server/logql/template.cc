@@ -36,7 +36,7 @@
 #include "storage/query/unicode.h"
 #include "storage/text/utf8.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -784,4 +784,4 @@ Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
   return {};
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

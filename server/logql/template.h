@@ -18,7 +18,7 @@
 #include "raft/base/error.h"
 #include "server/logql/labels.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 // The maximum output of templates for one line, and of label_replace for one label.
 inline constexpr std::size_t kFormattedBytesMax = std::size_t{4} << 20;
@@ -49,4 +49,4 @@ class LogqlTemplate {
                                          const std::function<Result<void>(std::size_t)>& reserve,
                                          std::string& out);
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

@@ -35,6 +35,7 @@
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
 #include "server/logql/logql.h"
+#include "server/logql/metric_evaluation.h"
 #include "server/logql/stages.h"
 #include "storage/format/level.h"
 #include "storage/query/count_aggregation.h"
@@ -59,12 +60,12 @@ constexpr std::size_t kLabelBytesMax = std::size_t{32} << 20;
 
 // The lines that a request is about.
 struct Scope {
-  LokiQuery query;
+  logql::LokiQuery query;
   TimestampRange range;
 };
 
-Result<LokiQuery> log_query(LokiReader& reader, const std::string& text) {
-  if (text.find_first_not_of(" {}") == std::string::npos) return LokiQuery{};
+Result<logql::LokiQuery> log_query(LokiReader& reader, const std::string& text) {
+  if (text.find_first_not_of(" {}") == std::string::npos) return logql::LokiQuery{};
   TRY_ASSIGN(query, loki_query(reader.client(), text, reader.memory()));
   if (!query.metric) return query;
   return fail(Errc::kInvalidArgument, "this endpoint takes a stream selector, not a metric query");
@@ -107,7 +108,7 @@ void keep_first(LokiReader& reader, std::optional<std::uint64_t> limit, std::uin
 }
 
 // Every line has a detected_level, and Loki does not list it among the labels of streams.
-bool is_indexed(const LokiLabel& label) {
+bool is_indexed(const logql::LokiLabel& label) {
   return !label.value.empty() && label.name != "detected_level";
 }
 
@@ -155,7 +156,7 @@ class LineStats {
   // used.
   Result<void> measure_names() {
     return scan(reader_, scope_, [this](const LokiLine& line) {
-      for (const LokiLabel& label : line.row.labels.all()) {
+      for (const logql::LokiLabel& label : line.row.labels.all()) {
         const bool wanted =
             labels_.empty() || std::ranges::find(labels_, label.name) != labels_.end();
         if (wanted && is_indexed(label)) add(line, {label.name});
@@ -171,9 +172,9 @@ class LineStats {
     if (!scope_.query.stages.empty()) return std::nullopt;
     CountBy by = steps_;
     for (const std::string& label : labels_) {
-      by.level = by.level || is_level_label(label);
-      if (label == "stream" || is_level_label(label)) continue;
-      const auto field = field_of_label(label);
+      by.level = by.level || logql::is_level_label(label);
+      if (label == "stream" || logql::is_level_label(label)) continue;
+      const auto field = logql::field_of_label(label);
       if (!field || !by.second_field.empty()) return std::nullopt;
       (by.field.empty() ? by.field : by.second_field) = *field;
     }
@@ -187,8 +188,8 @@ class LineStats {
     for (const std::string& label : labels_) {
       if (label == "stream") {
         values.push_back(stream);
-      } else if (is_level_label(label)) {
-        const std::string_view none = label == "level" ? "" : kUnknownLevel;
+      } else if (logql::is_level_label(label)) {
+        const std::string_view none = label == "level" ? "" : logql::kUnknownLevel;
         values.emplace_back(group.level ? level_name(*group.level) : none);
       } else {
         const bool first = std::exchange(first_field, false);
@@ -241,7 +242,7 @@ class LineStats {
 
   // Including the two copies in a series of volumes, and the reply.
   [[nodiscard]] std::size_t group_bytes(const Group& group) const {
-    std::size_t bytes = 2 * sizeof(LokiSeries) + sizeof(Group) + sizeof(Volume);
+    std::size_t bytes = 2 * sizeof(logql::LokiSeries) + sizeof(Group) + sizeof(Volume);
     for (std::size_t i = 0; i < group.values.size(); ++i) {
       const std::string& value = group.values[i];
       bytes += reply_memory(value) + 2 * value.size();
@@ -287,9 +288,10 @@ Result<bool> add_counted_names(LokiReader& reader, const Scope& scope,
   TRY(reader.each_count(scope.query, scope.range, by, [&](const Counts& counts) {
     complete = complete && counts.other_fields.size() < query::kOtherFieldsMax;
     for (const std::string& field : counts.other_fields) {
-      const std::string name = label_name(field);
+      const std::string name = logql::label_name(field);
       const bool taken = name == "stream" || name == "detected_level";
-      const bool is_new = names.insert(taken ? name + std::string(kExtractedSuffix) : name).second;
+      const bool is_new =
+          names.insert(taken ? name + std::string(logql::kExtractedSuffix) : name).second;
       if (is_new && !reader.memory().add(name.size() + reply_memory(name))) return;
     }
     for (const auto& [group, lines] : counts.records) {
@@ -345,7 +347,7 @@ class LabelSets {
   Result<void> add(const Scope& scope) {
     return scan(reader_, scope, [this](const LokiLine& line) {
       Labels labels;
-      for (const LokiLabel& label : line.row.labels.all()) {
+      for (const logql::LokiLabel& label : line.row.labels.all()) {
         if (is_indexed(label)) labels.emplace(label.name, label.value);
       }
       streams_.emplace(line.row.labels.get("stream"));
@@ -486,9 +488,9 @@ Result<VolumeGrouping> volume_grouping(const Request& request) {
   for (const auto name : std::views::split(targets, ',')) labels.emplace(name.begin(), name.end());
   if (labels.empty() && by == "series") {
     const std::string selector = request.parameter("query").value_or("");
-    LogqlLexer in(selector);
+    logql::LogqlLexer in(selector);
     for (bool more = in.take("{"); more && !in.sees("}"); more = in.take(",")) {
-      TRY_ASSIGN(matcher, read_matcher(in));
+      TRY_ASSIGN(matcher, logql::read_matcher(in));
       labels.insert(matcher.label);
     }
     if (labels.empty()) labels.insert("stream");
@@ -508,23 +510,23 @@ std::vector<Field> volume_labels(const VolumeGrouping& by, const std::vector<std
 }
 
 // The largest first. A point has the bytes of the step that ends at its time.
-std::vector<LokiSeries> volume_series(const LineStats& table, const VolumeGrouping& by,
-                                      Duration step, WallTime end) {
-  std::map<std::vector<std::string>, LokiSeries> by_values;
+std::vector<logql::LokiSeries> volume_series(const LineStats& table, const VolumeGrouping& by,
+                                             Duration step, WallTime end) {
+  std::map<std::vector<std::string>, logql::LokiSeries> by_values;
   for (const auto& [group, volume] : table.groups()) {
     if (by.targeted && std::ranges::any_of(group.values, &std::string::empty)) continue;
-    LokiSeries& series = by_values[group.values];
+    logql::LokiSeries& series = by_values[group.values];
     if (series.points.empty()) series.labels = volume_labels(by, group.values);
     const WallTime time = step > Duration::zero() ? std::min(group.time + step, end) : end;
     series.points.push_back({.time = to_millis(time), .value = std::round(volume.bytes)});
   }
-  std::multimap<double, LokiSeries, std::greater<>> by_size;
+  std::multimap<double, logql::LokiSeries, std::greater<>> by_size;
   for (auto& [values, series] : by_values) {
     double bytes = 0;
-    for (const LokiPoint& point : series.points) bytes += point.value;
+    for (const logql::LokiPoint& point : series.points) bytes += point.value;
     by_size.emplace(bytes, std::move(series));
   }
-  std::vector<LokiSeries> all;
+  std::vector<logql::LokiSeries> all;
   all.reserve(by_size.size());
   for (auto& [bytes, series] : by_size) all.push_back(std::move(series));
   return all;
@@ -549,7 +551,7 @@ Result<std::string> volume(LokiReader& reader) {
   }
   LineStats table(reader, scope, by.labels, step);
   TRY(by.by_name ? table.measure_names() : table.measure());
-  std::vector<LokiSeries> all = volume_series(table, by, step, times.end);
+  std::vector<logql::LokiSeries> all = volume_series(table, by, step, times.end);
   // For this endpoint, Loki treats 0 as the default.
   keep_first(reader, limit == 0 ? std::nullopt : limit, kSeries, all);
   return step > Duration::zero() ? loki_matrix(all) : loki_vector(all);
@@ -569,7 +571,7 @@ Result<std::string> fields(LokiReader& reader) {
   TRY_ASSIGN(limit, loki_count(request, request.parameter("limit") ? "limit" : "field_limit"));
   TRY_ASSIGN(line_limit, loki_line_limit(request, "line_limit"));
   TRY_ASSIGN(lines, reader.lines(scope.query, {.range = scope.range, .limit = line_limit}));
-  std::vector<LokiRow> rows;
+  std::vector<logql::LokiRow> rows;
   rows.reserve(lines.size());
   for (LokiLine& line : lines) rows.push_back(std::move(line.row));
   TRY_ASSIGN(found, detected_fields(rows, reader.memory()));

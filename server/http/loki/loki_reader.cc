@@ -54,7 +54,7 @@ TimeNs loki_timestamp(const ReadRecord& record) {
 }
 
 // The result has no streams if the query selects none.
-Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
+Result<TailOptions> loki_tail_options(Client& client, const logql::LokiQuery& query,
                                       const LokiRange& range) {
   TRY_ASSIGN(streams, loki_streams(client, query));
   TailOptions options{
@@ -77,8 +77,9 @@ LokiRange event_times_of(const TimestampRange& range) {
           .end = WallTime(divide_up(range.end, kNanosPerMs) * kMillisecond)};
 }
 
-Result<LokiQuery> loki_query(Client& client, std::string_view text, net::MemoryMeter& memory) {
-  TRY_ASSIGN(query, read_logql(text, memory));
+Result<logql::LokiQuery> loki_query(Client& client, std::string_view text,
+                                    net::MemoryMeter& memory) {
+  TRY_ASSIGN(query, logql::read_logql(text, memory));
   if (query.stream_conditions.empty()) return query;
   TRY_ASSIGN(known, client.list_streams());
   std::vector<std::string> names;
@@ -88,7 +89,7 @@ Result<LokiQuery> loki_query(Client& client, std::string_view text, net::MemoryM
   return query;
 }
 
-Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query) {
+Result<std::vector<std::string>> loki_streams(Client& client, const logql::LokiQuery& query) {
   TRY_ASSIGN(known, client.list_streams());
   std::vector<std::string> names;
   for (const StreamDescription& stream : known) {
@@ -101,7 +102,7 @@ Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& q
   return names;
 }
 
-Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& query,
+Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const logql::LokiQuery& query,
                                              const LokiRange& range, LokiTailOptions reading) {
   TRY_ASSIGN(options, loki_tail_options(client, query, range));
   if (options.streams.empty()) return nullptr;
@@ -109,10 +110,11 @@ Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& qu
   return client.tail(std::move(options));
 }
 
-std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,
+std::optional<LokiLine> loki_line(const logql::LokiQuery& query, const ReadRecord& record,
                                   net::MemoryMeter& memory) {
-  LokiRow row{.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
-              .labels = LokiLabels(record, memory)};
+  logql::LokiRow row{
+      .line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
+      .labels = logql::LokiLabels(record, memory)};
   if (!query.run_stages(row) || !memory.check()) return std::nullopt;
   return LokiLine{.time = loki_timestamp(record), .row = std::move(row)};
 }
@@ -132,7 +134,7 @@ Result<void> LokiReader::drain(Tail& tail, const std::function<bool(const Tail::
               "the node stopped before the query completed; retry on another node");
 }
 
-Result<void> LokiReader::each_line(const LokiQuery& query, const Selection& selection,
+Result<void> LokiReader::each_line(const logql::LokiQuery& query, const Selection& selection,
                                    const std::function<bool(LokiLine)>& visit) {
   TRY_ASSIGN(options, loki_tail_options(client_, query, event_times_of(selection.range)));
   if (options.streams.empty()) return {};
@@ -156,7 +158,7 @@ Result<void> LokiReader::each_line(const LokiQuery& query, const Selection& sele
   });
 }
 
-Result<std::vector<LokiLine>> LokiReader::lines(const LokiQuery& query, Selection selection,
+Result<std::vector<LokiLine>> LokiReader::lines(const logql::LokiQuery& query, Selection selection,
                                                 TimeNs interval) {
   const std::optional<std::uint64_t> limit = selection.limit;
   if (interval > 0) selection.limit.reset();
@@ -170,7 +172,7 @@ Result<std::vector<LokiLine>> LokiReader::lines(const LokiQuery& query, Selectio
   return found;
 }
 
-Result<void> LokiReader::each_count(const LokiQuery& query, const TimestampRange& range,
+Result<void> LokiReader::each_count(const logql::LokiQuery& query, const TimestampRange& range,
                                     const CountBy& by,
                                     const std::function<void(const Counts&)>& visit) {
   TRY_ASSIGN(tail, open_loki_tail(client_, query, event_times_of(range), {.count = by}));

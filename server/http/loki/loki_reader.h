@@ -39,11 +39,12 @@ struct LokiRange {
 [[nodiscard]] LokiRange event_times_of(const TimestampRange& range);
 
 // Parses a LogQL query, and resolves its `stream` conditions against the streams that exist now.
-[[nodiscard]] Result<LokiQuery> loki_query(Client& client, std::string_view text,
-                                           net::MemoryMeter& memory);
+[[nodiscard]] Result<logql::LokiQuery> loki_query(Client& client, std::string_view text,
+                                                  net::MemoryMeter& memory);
 
 // Names of the existing streams that a query selects.
-[[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query);
+[[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client,
+                                                            const logql::LokiQuery& query);
 
 // A field that no record has. Counting by it lists all fields (Counts::other_fields).
 inline constexpr std::string_view kNoField = "__name__";
@@ -56,14 +57,15 @@ struct LokiTailOptions {
 };
 // Opens a tail of the matching records in append order, without running the query's stages. Returns
 // null if the query selects no stream.
-[[nodiscard]] Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& query,
+[[nodiscard]] Result<std::unique_ptr<Tail>> open_loki_tail(Client& client,
+                                                           const logql::LokiQuery& query,
                                                            const LokiRange& range,
                                                            LokiTailOptions reading);
 
 // Runs the stages of the query. Returns nothing if the line does not match, or if `memory` has
 // refused a charge.
-[[nodiscard]] std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,
-                                                net::MemoryMeter& memory);
+[[nodiscard]] std::optional<LokiLine> loki_line(const logql::LokiQuery& query,
+                                                const ReadRecord& record, net::MemoryMeter& memory);
 
 // Reads records for one request, and collects warnings about missing data. Used by the request's
 // thread; every method blocks.
@@ -83,14 +85,14 @@ class LokiReader {
     std::function<bool(const ReadRecord&)> filter = {};
   };
   // Passes the matching lines to `visit` in the order of their timestamps, until it returns false.
-  [[nodiscard]] Result<void> each_line(const LokiQuery& query, const Selection& selection,
+  [[nodiscard]] Result<void> each_line(const logql::LokiQuery& query, const Selection& selection,
                                        const std::function<bool(LokiLine)>& visit);
   // Returns the first `selection.limit` lines that are at least `interval` apart. They and their
   // reply are charged until the request ends.
-  [[nodiscard]] Result<std::vector<LokiLine>> lines(const LokiQuery& query, Selection selection,
-                                                    TimeNs interval = 0);
+  [[nodiscard]] Result<std::vector<LokiLine>> lines(const logql::LokiQuery& query,
+                                                    Selection selection, TimeNs interval = 0);
   // Counts the matching records on the nodes, without running the query's stages.
-  [[nodiscard]] Result<void> each_count(const LokiQuery& query, const TimestampRange& range,
+  [[nodiscard]] Result<void> each_count(const logql::LokiQuery& query, const TimestampRange& range,
                                         const CountBy& by,
                                         const std::function<void(const Counts&)>& visit);
 

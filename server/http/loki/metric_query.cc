@@ -22,11 +22,11 @@
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/loki/loki_reader.h"
-#include "server/http/loki/metric_evaluation.h"
 #include "server/http/loki/replies.h"
 #include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/logql.h"
+#include "server/logql/metric_evaluation.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
 #include "server/logql/range_pushdown.h"
@@ -38,9 +38,10 @@ namespace {
 
 // Returns how the nodes can count the lines of an aggregation: in intervals that no range cuts, and
 // by the labels of its series. Returns nothing if it needs the lines themselves.
-std::optional<CountBy> count_plan(const RangeAggregation& aggregation, const MetricSteps& steps) {
+std::optional<CountBy> count_plan(const logql::RangeAggregation& aggregation,
+                                  const logql::MetricSteps& steps) {
   constexpr std::int64_t kIntervalsMax = 50'000;
-  const bool counts_lines = aggregation.function <= RangeAggregation::Function::kRate;
+  const bool counts_lines = aggregation.function <= logql::RangeAggregation::Function::kRate;
   if (!counts_lines || !aggregation.by || aggregation.by->without) return std::nullopt;
   const Duration range = aggregation.source.range;
   const Duration interval =
@@ -52,16 +53,16 @@ std::optional<CountBy> count_plan(const RangeAggregation& aggregation, const Met
   CountBy by{.interval = interval,
              .origin = WallTime(origin < Duration::zero() ? origin + interval : origin)};
   for (const std::string& label : aggregation.by->labels) {
-    by.level = by.level || is_level_label(label);
-    if (label == "stream" || is_level_label(label)) continue;
-    auto field = field_of_label(label);
+    by.level = by.level || logql::is_level_label(label);
+    if (label == "stream" || logql::is_level_label(label)) continue;
+    auto field = logql::field_of_label(label);
     if (!field || !by.second_field.empty()) return std::nullopt;
     if (*field != by.field) (by.field.empty() ? by.field : by.second_field) = *std::move(field);
   }
   return by;
 }
 
-Result<void> add_counts(const CountBy& by, const Counts& counts, RangeSamples& samples) {
+Result<void> add_counts(const CountBy& by, const Counts& counts, logql::RangeSamples& samples) {
   for (const auto& [group, lines] : counts.records) {
     std::vector<FieldView> fields;
     const auto add_field = [&](std::string_view name, const std::optional<std::string>& value) {
@@ -71,7 +72,7 @@ Result<void> add_counts(const CountBy& by, const Counts& counts, RangeSamples& s
     add_field(by.field, group.value);
     add_field(by.second_field, group.second_value);
     const ReadRecord any{.stream = counts.stream, .level = group.level, .fields = fields};
-    TRY(samples.add(group.time, LokiLabels(any), lines));
+    TRY(samples.add(group.time, logql::LokiLabels(any), lines));
   }
   return {};
 }
@@ -81,12 +82,12 @@ Result<void> add_counts(const CountBy& by, const Counts& counts, RangeSamples& s
 class LokiSampler {
  public:
   // The references must outlive this object.
-  LokiSampler(Client& client, Exchange& exchange, const MetricSteps& steps,
+  LokiSampler(Client& client, Exchange& exchange, const logql::MetricSteps& steps,
               std::set<std::string>& warnings)
       : client_(client), exchange_(exchange), steps_(steps), warnings_(warnings) {}
 
-  Result<void> add(const RangeAggregation& aggregation, RangeSamples& samples) {
-    const LogRange& source = aggregation.source;
+  Result<void> add(const logql::RangeAggregation& aggregation, logql::RangeSamples& samples) {
+    const logql::LogRange& source = aggregation.source;
     // An offset or a long range may reach back before 1970.
     const LokiRange range{
         .start = std::max(WallTime(), steps_.start - source.offset - source.range + Duration(1)),
@@ -98,16 +99,17 @@ class LokiSampler {
         return add_counts(*by, counts_in(*by, item), samples);
       });
     }
-    const CountBy request = range_request(aggregation, steps_, existing_);
+    const CountBy request = logql::range_request(aggregation, steps_, existing_);
     return visit(query, range, request, [&](const Tail::Item& item) {
-      if (const auto* counts = std::get_if<Counts>(&item)) return add_range_state(*counts, samples);
+      if (const auto* counts = std::get_if<Counts>(&item))
+        return logql::add_range_state(*counts, samples);
       const auto* const record = std::get_if<ReadRecord>(&item);
       return record == nullptr ? Result<void>() : samples.add(query, *record);
     });
   }
 
  private:
-  Result<LokiQuery> resolved(LokiQuery query) {
+  Result<logql::LokiQuery> resolved(logql::LokiQuery query) {
     if (query.stream_conditions.empty()) return query;
     if (existing_.empty()) {
       TRY_ASSIGN(streams, client_.list_streams());
@@ -117,7 +119,7 @@ class LokiSampler {
     return query;
   }
 
-  Result<void> visit(const LokiQuery& query, const LokiRange& range, const CountBy& by,
+  Result<void> visit(const logql::LokiQuery& query, const LokiRange& range, const CountBy& by,
                      const std::function<Result<void>(const Tail::Item&)>& take) {
     constexpr std::chrono::milliseconds kWait{250};
     TRY_ASSIGN(tail, open_loki_tail(client_, query, range, {.count = by}));
@@ -136,7 +138,7 @@ class LokiSampler {
 
   Client& client_;
   Exchange& exchange_;
-  const MetricSteps steps_;
+  const logql::MetricSteps steps_;
   std::set<std::string>& warnings_;
   // The names of all streams, once a query needs them.
   std::vector<std::string> existing_;
@@ -144,14 +146,19 @@ class LokiSampler {
 
 }  // namespace
 
-Result<std::vector<LokiSeries>> loki_metric(const HandlerContext& backend, Exchange& exchange,
-                                            const LokiQuery& query, const LokiRange& range,
-                                            Duration step, std::set<std::string>& warnings) {
+Result<std::vector<logql::LokiSeries>> loki_metric(const HandlerContext& backend,
+                                                   Exchange& exchange,
+                                                   const logql::LokiQuery& query,
+                                                   const LokiRange& range, Duration step,
+                                                   std::set<std::string>& warnings) {
   CHECK(query.metric != nullptr);
-  const MetricSteps steps{.start = range.start, .end = range.end, .step = step};
+  const logql::MetricSteps steps{.start = range.start, .end = range.end, .step = step};
   LokiSampler sampler(backend.client, exchange, steps, warnings);
-  return evaluate_metric(*query.metric, steps, std::bind_front(&LokiSampler::add, &sampler),
-                         {.memory = &backend.memory});
+  TRY_ASSIGN(all, logql::evaluate_metric(*query.metric, steps,
+                                         std::bind_front(&LokiSampler::add, &sampler),
+                                         {.memory = &backend.memory}));
+  for (const logql::LokiSeries& series : all) TRY(backend.memory.add(reply_memory(series)));
+  return all;
 }
 
 }  // namespace lignum::server::http

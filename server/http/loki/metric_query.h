@@ -13,8 +13,8 @@
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/loki/loki_reader.h"
-#include "server/http/loki/replies.h"
 #include "server/logql/logql.h"
+#include "server/logql/metric_evaluation.h"
 
 namespace lignum::server::http {
 
@@ -22,10 +22,8 @@ namespace lignum::server::http {
 // including range.end. Blocks until the query completes. Fails with kUnavailable if the HTTP
 // connection of `exchange` closes first, and passes on the errors of reading records and of
 // evaluate_metric(). Adds to `warnings` if records are unreadable.
-[[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const HandlerContext& backend,
-                                                          Exchange& exchange,
-                                                          const LokiQuery& query,
-                                                          const LokiRange& range, Duration step,
-                                                          std::set<std::string>& warnings);
+[[nodiscard]] Result<std::vector<logql::LokiSeries>> loki_metric(
+    const HandlerContext& backend, Exchange& exchange, const logql::LokiQuery& query,
+    const LokiRange& range, Duration step, std::set<std::string>& warnings);
 
 }  // namespace lignum::server::http

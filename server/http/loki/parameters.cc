@@ -71,7 +71,8 @@ std::optional<TimeNs> parse_timestamp(const std::string& text) {
     if (text.size() <= kSecondsDigitsMax) return timestamp_of(number, 0);
     return timestamp_of(number / kNanosPerSecond, number % kNanosPerSecond);
   }
-  const auto seconds = text.contains('.') ? measure(text, LogqlUnit::kNone) : std::nullopt;
+  const auto seconds =
+      text.contains('.') ? logql::measure(text, logql::LogqlUnit::kNone) : std::nullopt;
   if (!seconds) return rfc3339_timestamp(text);
   if (std::abs(*seconds) > static_cast<double>(kTimestampSecondsMax)) return std::nullopt;
   // Loki rounds to milliseconds, too.
@@ -140,8 +141,8 @@ Result<std::optional<std::chrono::nanoseconds>> loki_duration(const Request& req
                                                               std::string_view name) {
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
-  auto seconds = measure(*text, LogqlUnit::kNone);
-  if (!seconds) seconds = duration_literal(*text);
+  auto seconds = logql::measure(*text, logql::LogqlUnit::kNone);
+  if (!seconds) seconds = logql::duration_literal(*text);
   if (seconds && *seconds >= 0 && *seconds <= static_cast<double>(kTimestampSecondsMax)) {
     return std::chrono::nanoseconds(std::llround(*seconds * 1e9));
   }

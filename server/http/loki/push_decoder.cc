@@ -122,7 +122,7 @@ std::unexpected<Error> not_a_push() {
 std::vector<Field> read_labels(std::string_view text, LokiLines& lines) {
   std::vector<Field> labels;
   if (!lines.memory().scratch(2 * text.size())) return labels;
-  LogqlLexer in(text);
+  logql::LogqlLexer in(text);
   bool understood = in.take("{");
   while (understood && !lines.full() && !in.take("}")) {
     const auto name = in.take_name();

@@ -22,6 +22,7 @@
 #include "raft/base/error.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
+#include "server/logql/metric_evaluation.h"
 #include "server/logql/parser_stages.h"
 #include "server/logql/stages.h"
 #include "storage/text/encoding.h"
@@ -35,8 +36,8 @@ using Fields = std::map<std::string, DetectedField>;
 
 std::string type_of(const std::set<std::string>& values) {
   const auto all = [&values](auto is) { return std::ranges::all_of(values, is); };
-  const auto measured = [](LogqlUnit unit) {
-    return [unit](std::string_view text) { return measure(text, unit).has_value(); };
+  const auto measured = [](logql::LogqlUnit unit) {
+    return [unit](std::string_view text) { return logql::measure(text, unit).has_value(); };
   };
   if (all([](std::string_view text) { return text == "true" || text == "false"; }))
     return "boolean";
@@ -46,9 +47,9 @@ std::string type_of(const std::set<std::string>& values) {
       })) {
     return "int";
   }
-  if (all(measured(LogqlUnit::kNone))) return "float";
-  if (all(measured(LogqlUnit::kSeconds))) return "duration";
-  return all(measured(LogqlUnit::kBytes)) ? "bytes" : "string";
+  if (all(measured(logql::LogqlUnit::kNone))) return "float";
+  if (all(measured(logql::LogqlUnit::kSeconds))) return "duration";
+  return all(measured(logql::LogqlUnit::kBytes)) ? "bytes" : "string";
 }
 
 std::vector<DetectedField> listed(Fields fields) {
@@ -70,13 +71,13 @@ std::size_t reply_memory(std::string_view text) {
 
 std::size_t reply_memory(const LokiLine& line) {
   std::size_t bytes = 2 * sizeof line + reply_memory(line.row.line);
-  for (const LokiLabel& label : line.row.labels.all()) {
+  for (const logql::LokiLabel& label : line.row.labels.all()) {
     bytes += reply_memory(label.name) + reply_memory(label.value);
   }
   return bytes;
 }
 
-std::size_t reply_memory(const LokiSeries& series) {
+std::size_t reply_memory(const logql::LokiSeries& series) {
   constexpr std::size_t kPointText = 44;
   // Numbers are written without an exponent.
   constexpr std::size_t kLongPointText = 360;
@@ -84,7 +85,7 @@ std::size_t reply_memory(const LokiSeries& series) {
   for (const Field& label : series.labels) {
     bytes += reply_memory(label.name) + reply_memory(label.value);
   }
-  for (const LokiPoint& point : series.points) {
+  for (const logql::LokiPoint& point : series.points) {
     const double size = std::abs(point.value);
     const bool is_short = size == 0 || (size > 1e-9 && size < 1e20);
     bytes += 2 * (is_short ? kPointText : kLongPointText);
@@ -94,7 +95,8 @@ std::size_t reply_memory(const LokiSeries& series) {
 
 namespace {
 
-Result<void> add_value(DetectedField& field, const LokiLabel& label, net::MemoryMeter& memory) {
+Result<void> add_value(DetectedField& field, const logql::LokiLabel& label,
+                       net::MemoryMeter& memory) {
   if (field.values.empty()) TRY(memory.add(3 * sizeof field + reply_memory(label.name)));
   if (field.values.insert(label.value).second) TRY(memory.add(reply_memory(label.value)));
   return {};
@@ -102,18 +104,18 @@ Result<void> add_value(DetectedField& field, const LokiLabel& label, net::Memory
 
 }  // namespace
 
-Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows,
+Result<std::vector<DetectedField>> detected_fields(std::span<const logql::LokiRow> rows,
                                                    net::MemoryMeter& memory) {
-  const auto json = json_stage({});
-  const LokiStage logfmt = logfmt_stage({}, {.strict = true});
+  const auto json = logql::json_stage({});
+  const logql::LokiStage logfmt = logql::logfmt_stage({}, {.strict = true});
   Fields fields;
-  for (LokiRow row : rows) {
+  for (logql::LokiRow row : rows) {
     const bool is_json = row.line.starts_with('{');
     (is_json ? json->run : logfmt.run)(row);
     const bool failed = !row.labels.get("__error__").empty();
-    for (const LokiLabel& label : row.labels.all()) {
-      const bool parsed = label.origin == LokiLabel::Origin::kParsed;
-      if (label.origin == LokiLabel::Origin::kStream || (parsed && failed)) continue;
+    for (const logql::LokiLabel& label : row.labels.all()) {
+      const bool parsed = label.origin == logql::LokiLabel::Origin::kParsed;
+      if (label.origin == logql::LokiLabel::Origin::kStream || (parsed && failed)) continue;
       DetectedField& field = fields[label.name];
       TRY(add_value(field, label, memory));
       if (parsed) field.parser = is_json ? "json" : "logfmt";
@@ -156,8 +158,8 @@ class JsonWriter {
 };
 
 // Adds the labels that have this origin.
-void add_labels(const LokiLine& line, LokiLabel::Origin origin, JsonWriter& out) {
-  for (const LokiLabel& label : line.row.labels.all()) {
+void add_labels(const LokiLine& line, logql::LokiLabel::Origin origin, JsonWriter& out) {
+  for (const logql::LokiLabel& label : line.row.labels.all()) {
     if (label.origin == origin) out.add(label.name, label.value);
   }
 }
@@ -166,10 +168,10 @@ std::string stream_labels(const LokiLine& line, LabelStyle style) {
   std::string out;
   {
     JsonWriter labels(out, '{');
-    add_labels(line, LokiLabel::Origin::kStream, labels);
+    add_labels(line, logql::LokiLabel::Origin::kStream, labels);
     if (style == LabelStyle::kMerged) {
-      add_labels(line, LokiLabel::Origin::kRecord, labels);
-      add_labels(line, LokiLabel::Origin::kParsed, labels);
+      add_labels(line, logql::LokiLabel::Origin::kRecord, labels);
+      add_labels(line, logql::LokiLabel::Origin::kParsed, labels);
     }
   }
   return out;
@@ -183,14 +185,14 @@ void add_value(const LokiLine& line, LabelStyle style, std::string& values) {
     JsonWriter categories(values, '{');
     {
       JsonWriter metadata(categories.next("structuredMetadata"), '{');
-      add_labels(line, LokiLabel::Origin::kRecord, metadata);
+      add_labels(line, logql::LokiLabel::Origin::kRecord, metadata);
     }
-    const auto is_parsed = [](const LokiLabel& label) {
-      return label.origin == LokiLabel::Origin::kParsed;
+    const auto is_parsed = [](const logql::LokiLabel& label) {
+      return label.origin == logql::LokiLabel::Origin::kParsed;
     };
     if (std::ranges::any_of(line.row.labels.all(), is_parsed)) {
       JsonWriter parsed(categories.next("parsed"), '{');
-      add_labels(line, LokiLabel::Origin::kParsed, parsed);
+      add_labels(line, logql::LokiLabel::Origin::kParsed, parsed);
     }
   }
   values += ']';
@@ -214,7 +216,7 @@ std::string sample_text(double value) {
 }
 
 // Seconds with a fraction, and the number as a string.
-void add_point(const LokiPoint& point, std::string& out) {
+void add_point(const logql::LokiPoint& point, std::string& out) {
   fmt::format_to(std::back_inserter(out), "[{},\"{}\"]", static_cast<double>(point.time) / 1e3,
                  sample_text(point.value));
 }
@@ -276,25 +278,25 @@ std::string loki_live_gap(const Gap& gap, std::int64_t now) {
   return out + fmt::format(R"(,"timestamp":"{}"}}]}})", now);
 }
 
-std::string loki_matrix(std::span<const LokiSeries> series) {
+std::string loki_matrix(std::span<const logql::LokiSeries> series) {
   std::string result;
   {
     JsonWriter list(result, '[');
-    for (const LokiSeries& one : series) {
+    for (const logql::LokiSeries& one : series) {
       JsonWriter object(list.next(), '{');
       add_labels(one.labels, object.next("metric"));
       JsonWriter values(object.next("values"), '[');
-      for (const LokiPoint& point : one.points) add_point(point, values.next());
+      for (const logql::LokiPoint& point : one.points) add_point(point, values.next());
     }
   }
   return query_reply("matrix", "", std::move(result));
 }
 
-std::string loki_vector(std::span<const LokiSeries> series) {
+std::string loki_vector(std::span<const logql::LokiSeries> series) {
   std::string result;
   {
     JsonWriter list(result, '[');
-    for (const LokiSeries& one : series) {
+    for (const logql::LokiSeries& one : series) {
       if (one.points.empty()) continue;
       JsonWriter object(list.next(), '{');
       add_labels(one.labels, object.next("metric"));
@@ -304,7 +306,7 @@ std::string loki_vector(std::span<const LokiSeries> series) {
   return query_reply("vector", "", std::move(result));
 }
 
-std::string loki_scalar(const LokiPoint& point) {
+std::string loki_scalar(const logql::LokiPoint& point) {
   std::string result;
   add_point(point, result);
   return query_reply("scalar", "", std::move(result));

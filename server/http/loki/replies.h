@@ -21,6 +21,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/logql/metric_evaluation.h"
 #include "server/logql/stages.h"
 
 namespace lignum::server::http {
@@ -38,14 +39,14 @@ struct DetectedField {
 
 // Returns the labels of `rows`, and the labels that `| json` or `| logfmt` would extract from their
 // lines. The result is charged to `memory` until the request ends; fails if that is refused.
-[[nodiscard]] Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows,
-                                                                 net::MemoryMeter& memory);
+[[nodiscard]] Result<std::vector<DetectedField>> detected_fields(
+    std::span<const logql::LokiRow> rows, net::MemoryMeter& memory);
 
 // One line of a query result, with its labels.
 struct LokiLine {
   // In nanoseconds since 1970.
   std::int64_t time = 0;
-  LokiRow row;
+  logql::LokiRow row;
 };
 
 // Where a reply puts the metadata of a line. With kMerged, one Lignum stream can appear as several
@@ -64,29 +65,19 @@ enum class LabelStyle : std::uint8_t {
 // timestamps are unknown, so the message carries `now`, in nanoseconds since 1970.
 [[nodiscard]] std::string loki_live_gap(const Gap& gap, std::int64_t now);
 
-// One value of a metric series. The time is in milliseconds since 1970.
-struct LokiPoint {
-  TimeMs time = 0;
-  double value = 0;
-};
-struct LokiSeries {
-  std::vector<Field> labels;
-  std::vector<LokiPoint> points;
-};
-
 // Each overload estimates how many bytes of memory its argument needs until the reply is built: the
 // object itself, plus twice the size of its JSON text, because the reply buffer grows by doubling.
 // Callers charge the estimate to the request's memory. `text` is a name, a value or a line's text.
 [[nodiscard]] std::size_t reply_memory(std::string_view text);
 [[nodiscard]] std::size_t reply_memory(const LokiLine& line);
-[[nodiscard]] std::size_t reply_memory(const LokiSeries& series);
+[[nodiscard]] std::size_t reply_memory(const logql::LokiSeries& series);
 
 // The reply to a metric `query_range` and to `index/volume_range`.
-[[nodiscard]] std::string loki_matrix(std::span<const LokiSeries> series);
+[[nodiscard]] std::string loki_matrix(std::span<const logql::LokiSeries> series);
 // The reply to `query` and `index/volume`: the last point of each series.
-[[nodiscard]] std::string loki_vector(std::span<const LokiSeries> series);
+[[nodiscard]] std::string loki_vector(std::span<const logql::LokiSeries> series);
 // The reply to `query` for an expression that is only a number.
-[[nodiscard]] std::string loki_scalar(const LokiPoint& point);
+[[nodiscard]] std::string loki_scalar(const logql::LokiPoint& point);
 
 // The reply to `labels` and `label/NAME/values`.
 [[nodiscard]] std::string loki_names(std::span<const std::string> names);

@@ -48,7 +48,7 @@ Result<std::chrono::seconds> delay_of(const Request& request) {
               fmt::format("delay_for: {} is above the maximum of {} seconds", seconds, kDelayMax));
 }
 
-Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const LokiQuery& query) {
+Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const logql::LokiQuery& query) {
   TailOptions options{.streams = {},
                       .start = {.kind = TailStart::Kind::kLatest},
                       .follow = true,
@@ -65,7 +65,7 @@ Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const LokiQu
 }
 
 // Returns the newest lines before the start of `live`, the oldest first. So no line is sent twice.
-Result<std::vector<LokiLine>> earlier_lines(LokiReader& reader, const LokiQuery& query,
+Result<std::vector<LokiLine>> earlier_lines(LokiReader& reader, const logql::LokiQuery& query,
                                             const Tail& live, LokiReader::Selection selection) {
   const std::string cursor = live.cursor();
   if (cursor.empty()) return {};
@@ -93,7 +93,7 @@ class LiveSender {
         held_bytes_max_(std::min(kHeldBytesMax, memory.limit() / 16)) {}
 
   // Blocks until the client is gone or the tail ends.
-  void run(Tail& tail, const LokiQuery& query) {
+  void run(Tail& tail, const logql::LokiQuery& query) {
     constexpr std::chrono::milliseconds kTailIdleWait{100};
     // Lines that arrive together are sent together, unless they keep arriving.
     constexpr std::size_t kItemsPerMessage = 1000;
@@ -124,7 +124,7 @@ class LiveSender {
   // Above this limit, lines are sent before they are due.
   static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
 
-  Result<void> take(const Tail::Item& item, const LokiQuery& query) {
+  Result<void> take(const Tail::Item& item, const logql::LokiQuery& query) {
     if (const auto* const gap = std::get_if<Gap>(&item); gap && query.selects(gap->stream)) {
       send_gap(*gap);
     }

@@ -18,9 +18,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/loki/metric_evaluation.h"
-#include "server/http/loki/replies.h"
 #include "server/logql/logql.h"
+#include "server/logql/metric_evaluation.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
 #include "server/logql/range_pushdown.h"
@@ -29,7 +28,7 @@
 #include "storage/query/query.h"
 #include "tests/server/http/limited_memory.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 namespace {
 
 using ::testing::HasSubstr;
@@ -274,7 +273,7 @@ TEST_F(LogqlMetric, QueryOverLimitIsRejectedNotTruncated) {
 
   // Series, points and the samples of a quantile are all charged as memory.
   const auto limited_reply = [this](std::string_view logql) {
-    LimitedMemory memory(std::size_t{1} << 20);
+    http::LimitedMemory memory(std::size_t{1} << 20);
     limits_ = {.memory = &memory.meter};
     return answer(logql);
   };
@@ -313,4 +312,4 @@ TEST(LokiNumbers, UseFullPrecisionWithoutExponent) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

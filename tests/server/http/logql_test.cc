@@ -20,7 +20,7 @@
 #include "storage/format/level.h"
 #include "storage/query/query.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 namespace {
 
 struct Line {
@@ -483,4 +483,4 @@ TEST(Logql, ErrorReportsPosition) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

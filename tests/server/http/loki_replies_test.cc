@@ -16,6 +16,7 @@
 #include "net/client/client.h"
 #include "raft/base/types.h"
 #include "server/logql/labels.h"
+#include "server/logql/metric_evaluation.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {
@@ -45,7 +46,7 @@ LokiLine line(std::string_view stream, std::int64_t time, std::string_view text,
                           .value = {},
                           .level = level,
                           .fields = fields};
-  return {.time = time, .row = {.line = std::string(text), .labels = LokiLabels(record)}};
+  return {.time = time, .row = {.line = std::string(text), .labels = logql::LokiLabels(record)}};
 }
 
 const std::array<LokiLine, 3> kLines = {
@@ -99,7 +100,7 @@ TEST(LokiReplies, EncodesTailLines) {
 }
 
 TEST(LokiReplies, EncodesMatrixAndVector) {
-  const std::vector<LokiSeries> series = {
+  const std::vector<logql::LokiSeries> series = {
       {.labels = {{.name = "level", .value = "error"}},
        .points = {{.time = 1797825600000, .value = 3}, {.time = 1797825600500, .value = 0.25}}},
       {.labels = {}, .points = {}}};

@@ -1,18 +1,29 @@
 #pragma once
 
 // Evaluates a metric query of LogQL, the query language of Grafana Loki, for the Loki-compatible
-// HTTP API. It applies aggregations, binary operators and label_replace to the results of range
-// aggregations such as rate(...[5m]) (range_aggregation.h). Does no I/O.
+// HTTP API and for alerts. It applies aggregations, binary operators and label_replace to the
+// results of range aggregations such as rate(...[5m]) (range_aggregation.h). Does no I/O.
 
 #include <functional>
 #include <vector>
 
+#include "net/client/client.h"
 #include "raft/base/error.h"
-#include "server/http/loki/replies.h"
+#include "raft/base/time.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
+
+// One value of a metric series. The time is in milliseconds since 1970.
+struct LokiPoint {
+  TimeMs time = 0;
+  double value = 0;
+};
+struct LokiSeries {
+  std::vector<Field> labels;
+  std::vector<LokiPoint> points;
+};
 
 // Reads the log lines that a range aggregation selects, and adds them to the samples. Called once
 // for each range aggregation in the query.
@@ -29,4 +40,4 @@ using SampleSource = std::function<Result<void>(const RangeAggregation&, RangeSa
                                                               const SampleSource& source,
                                                               const MetricLimits& limits = {});
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql

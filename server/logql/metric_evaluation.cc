@@ -1,4 +1,4 @@
-#include "server/http/loki/metric_evaluation.h"
+#include "server/logql/metric_evaluation.h"
 
 #include <fmt/format.h>
 #include <re2/re2.h>
@@ -21,16 +21,16 @@
 #include <variant>
 #include <vector>
 
+#include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/http/loki/replies.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
 #include "server/logql/template.h"
 #include "storage/query/match_cancellation.h"
 
-namespace lignum::server::http {
+namespace lignum::server::logql {
 
 namespace {
 
@@ -396,12 +396,15 @@ Result<std::vector<LokiSeries>> evaluate_metric(const MetricExpression& expressi
   std::vector<LokiSeries> all;
   for (const Labels labels : order) {
     LokiSeries& series = all.emplace_back();
-    for (const auto& [name, value] : *labels)
+    std::size_t bytes = 2 * sizeof series;
+    for (const auto& [name, value] : *labels) {
       series.labels.push_back({.name = name, .value = value});
+      bytes += 2 * sizeof(Field) + name.size() + value.size();
+    }
     series.points = std::move(found[labels].points);
-    TRY(limits.memory->add(reply_memory(series)));
+    TRY(limits.memory->add(bytes));
   }
   return all;
 }
 
-}  // namespace lignum::server::http
+}  // namespace lignum::server::logql
