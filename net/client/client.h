@@ -287,6 +287,22 @@ struct TailStart {
   bool by_event_time = false;
 };
 
+// The work that one node has done for a search (docs/query.md).
+struct SearchWork {
+  NodeId node;
+  std::uint64_t requests = 0;
+  // A segment or a column block is skipped if the node did not have to read its records.
+  std::uint64_t segments_read = 0;
+  std::uint64_t segments_skipped = 0;
+  std::uint64_t blocks_read = 0;
+  std::uint64_t blocks_skipped = 0;
+  std::uint64_t bytes_decompressed = 0;
+  std::uint64_t rows_examined = 0;
+  // The CPU time of the search threads, and the time that the node took to reply.
+  Duration cpu{};
+  Duration elapsed{};
+};
+
 struct TailOptions {
   std::vector<std::string> streams;
   // Read only this shard. Requires a single stream.
@@ -332,6 +348,15 @@ struct TailOptions {
   // trimmed. `newest` is the append time of the last trimmed record, or only an upper bound if the
   // nodes do not know it. Runs under the same rules as `on_memory`.
   std::function<void(std::string_view stream, WallTime newest, bool is_exact)> on_trimmed = {};
+  // The caller needs no cursor, and accepts Counts that cover several shards and streams. A search
+  // of many shards then costs one request per Raft group, in which the nodes leave out the shards
+  // without a match. cursor() is meaningless.
+  bool results_only = false;
+  // Called for each reply to a search request, unless the node runs version 1.0. Runs under the
+  // same rules as `on_memory`.
+  std::function<void(const SearchWork&)> on_search = {};
+  // With `query` and without `count`: LogQL stages, whose rejected records the nodes may skip.
+  std::string logql = {};
 };
 
 // A merged reader over several streams. Records are ordered by (append time, stream, shard,
