@@ -38,7 +38,7 @@ struct CountBy {
 
 // Identifies the encoding of Counts::state, and what the stages compute. A node with another
 // version returns records instead.
-inline constexpr std::uint32_t kPipelineStateVersion = 1;
+inline constexpr std::uint32_t kPipelineStateVersion = 2;
 
 // The key of a group of records. Only the members that CountBy selects are set.
 struct RecordGroup {

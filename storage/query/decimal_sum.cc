@@ -25,6 +25,13 @@ bool is_whole_at(double number, double scale) {
   return std::rint(number * scale) / scale == number;
 }
 
+// Returns `sum`, or its neighbor if `sum` would pass for exact.
+double marked_as_rounded(double sum, bool step_down) {
+  if (!is_exact(sum) || std::abs(sum) >= kWholeMax / 2) return sum;
+  constexpr double kUp = std::numeric_limits<double>::infinity();
+  return std::nextafter(sum, step_down ? -kUp : kUp);
+}
+
 }  // namespace
 
 bool is_exact(double number) {
@@ -44,10 +51,23 @@ double decimal_add(double sum, double number, std::uint64_t times) {
       return (std::rint(sum * scale) + std::rint(number * scale) * factor) / scale;
     }
   }
-  if (!is_exact(total) || std::abs(total) >= kWholeMax / 2) return total;
   // Always stepping in one direction would make a long sum drift.
-  constexpr double kUp = std::numeric_limits<double>::infinity();
-  return std::nextafter(total, total - sum > term ? -kUp : kUp);
+  return marked_as_rounded(total, /*step_down=*/total - sum > term);
+}
+
+double DecimalSum::value() const {
+  return scale_ == 0 ? marked_as_rounded(scaled_, /*step_down=*/false) : scaled_ / scale_;
+}
+
+void DecimalSum::add_and_rescale(double number, std::uint64_t times) {
+  if (scale_ == 0) {
+    scaled_ += number * static_cast<double>(times);
+    return;
+  }
+  const double sum = decimal_add(value(), number, times);
+  const auto fits = [sum](double scale) { return is_whole_at(sum, scale); };
+  scale_ = is_exact(sum) ? *std::ranges::find_if(kPowersOfTen, fits) : 0;
+  scaled_ = scale_ == 0 ? sum : std::rint(sum * scale_);
 }
 
 }  // namespace lignum::query

@@ -1,10 +1,9 @@
 #pragma once
 
-// The running stages of a pipeline, which PipelineExecutor (executor.h) connects. field_reader.h
+// The collecting stages of a pipeline, which PipelineExecutor (executor.h) connects. field_reader.h
 // defines their rows. A stage is used by one thread at a time, and its spec must outlive it.
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -13,9 +12,11 @@
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
-#include "storage/query/count_types.h"
-#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/pipeline/state_codec.h"
 #include "storage/text/time_zone.h"
@@ -48,75 +49,38 @@ struct PipelineReport {
   std::vector<std::string> missing_fields;
 };
 
-class Stage {
- public:
-  virtual ~Stage() = default;
-  // An estimate of the memory that the stage holds.
-  [[nodiscard]] virtual std::size_t bytes() const { return 0; }
-  // The number of values that the stage copies from each row.
-  [[nodiscard]] virtual std::size_t values_read() const { return 1; }
-  virtual void add_to_report(PipelineReport& /*report*/) const {}
-  // Encodes what merge() would take from this stage. The state must not be approximate.
-  virtual void write_state(StateWriter& /*out*/) const {}
-};
-
-// A stage that changes or drops one row at a time.
-class RowStage : public Stage {
- public:
-  // Changes `row` in place, and returns false to drop it. The changed row may point into this
-  // object until the next call.
-  [[nodiscard]] virtual bool apply(ReadRecord& row) = 0;
-  // Counts the row of the last apply() `times` more, for the report.
-  virtual void count_repeats(std::uint64_t /*times*/) {}
-  // True if all further rows would be dropped.
-  [[nodiscard]] virtual bool is_done() const { return false; }
-  // Adds the counters behind the report of `other`, which was made from the same spec.
-  virtual void merge(const RowStage& /*other*/) {}
-  // The same for the output of write_state().
-  virtual void merge_state(StateReader& /*in*/) {}
-};
-
 // A stage that returns its rows after its input has ended. As long as its state fits into
 // PipelineOptions::bytes_max, the result does not depend on the order of the rows, or on how they
 // were divided among merged stages, except for the rounding of sums.
-class Collector : public Stage {
+class Collector {
  public:
-  // add() and merge() fail with kTooLarge if the state cannot be reduced to bytes_max.
-  [[nodiscard]] virtual Result<void> add(const ReadRecord& row) = 0;
-  // Returns the reader of the only fields that the stage looks at, or null if it needs whole rows.
-  [[nodiscard]] virtual FieldReader* projection() { return nullptr; }
-  // Like add(), for a record of which only the attributes and the `cells` of projection() are
-  // known. Returns false, and adds nothing, if the stage needs this record as a whole.
-  [[nodiscard]] virtual Result<bool> add_projected(const ReadRecord& /*attributes*/,
-                                                   CellViews /*cells*/) {
-    return false;
+  virtual ~Collector() = default;
+
+  // As in Sink. After adding the rows, add() reduces the state to PipelineOptions::bytes_max. If it
+  // cannot, it fails with kTooLarge, and the stage must not be used again.
+  [[nodiscard]] virtual Result<void> add(RowBlock& block, Selection rows,
+                                         std::size_t bytes_max) = 0;
+  [[nodiscard]] virtual std::optional<CountedRows> counted_rows(TimeMs /*earliest*/,
+                                                                TimeMs /*latest*/) const {
+    return std::nullopt;
   }
-  // True if the stage has a projection() and ignores the time of a row. Only then may
-  // add_repeats() be called, which has the effect of `times` calls of add_projected().
-  [[nodiscard]] virtual bool accepts_repeats() const { return false; }
-  [[nodiscard]] virtual Result<void> add_repeats(const ReadRecord& /*attributes*/,
-                                                 CellViews /*cells*/, std::uint64_t /*times*/) {
-    return fail(Errc::kInternal, "the stage does not accept repeated rows");
-  }
-  // Takes the state of `other`, which was made from the same spec and must not be used again.
-  [[nodiscard]] virtual Result<void> merge(Collector& other) = 0;
-  // The same for the output of write_state(), whose rows are from the shard that `origin` names.
-  // Also fails with the error of StateReader::check().
-  [[nodiscard]] virtual Result<void> merge_state(StateReader& in, const Counts& origin) = 0;
-  // Adds the groups of an ordinary count (pushdown.h). kProtocol if they do not fit this stage.
-  [[nodiscard]] virtual Result<void> add_counts(const Counts& /*counts*/) {
-    return fail(Errc::kProtocol, "the node sent counts that were not requested");
-  }
+  [[nodiscard]] virtual std::size_t bytes() const = 0;
+
+  // Encodes the state, which must not be approximate.
+  virtual void write_state(StateWriter& out) const = 0;
+  // Adds the state of a stage with the same spec. Fails with kTooLarge like add(), and with the
+  // error of StateReader::check(); the stage must then not be used again.
+  [[nodiscard]] virtual Result<void> merge_state(StateReader& in) = 0;
+
   // Ends the input. Called once, before next().
   virtual void finish() = 0;
   // Returns the next row of the result, which is valid until the next call.
   [[nodiscard]] virtual std::optional<ReadRecord> next() = 0;
   // Frees the rows that next() has not returned. The report remains available.
   virtual void release() = 0;
+  virtual void add_to_report(PipelineReport& report) const = 0;
 };
 
-// `spec` must not collect. Defined in row_stages.cc.
-[[nodiscard]] std::unique_ptr<RowStage> make_row_stage(const StageSpec& spec);
 // `spec` must hold a StatsSpec, a SortSpec and a PatternsSpec, respectively. Each is defined in the
 // file of its stage.
 [[nodiscard]] std::unique_ptr<Collector> make_stats_stage(const StageSpec& spec,

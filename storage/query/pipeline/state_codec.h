@@ -8,7 +8,6 @@
 #include <cstdint>
 #include <optional>
 #include <span>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -21,33 +20,46 @@ namespace lignum::query {
 // Appends values to a state. Used by one thread.
 class StateWriter {
  public:
-  void integer(std::int64_t value) { append_varint(out_, value); }
+  void integer(std::int64_t value) {
+    make_room(kVarintBytesMax);
+    std::uint64_t bits = zigzag(value);
+    for (; bits >= 0x80; bits >>= 7U) out_[size_++] = static_cast<char>(bits | 0x80U);
+    out_[size_++] = static_cast<char>(bits);
+  }
   void count(std::uint64_t value) { integer(static_cast<std::int64_t>(value)); }
   void flag(bool value) { integer(value ? 1 : 0); }
   void real(double value) { count(std::byteswap(std::bit_cast<std::uint64_t>(value))); }
   void bytes(std::optional<Bytes> value) {
     if (!value) return integer(-1);
-    count(value->size());
-    out_.insert(out_.end(), value->begin(), value->end());
+    text(std::string_view(reinterpret_cast<const char*>(value->data()), value->size()));
   }
   void text(std::optional<std::string_view> value) {
-    bytes(value ? std::optional<Bytes>(std::as_bytes(std::span(*value))) : std::nullopt);
+    if (!value) return integer(-1);
+    count(value->size());
+    encoded(*value);
   }
 
   // Appends the result() of another writer.
   void encoded(std::string_view values) {
-    const Bytes more = std::as_bytes(std::span(values));
-    out_.insert(out_.end(), more.begin(), more.end());
+    make_room(values.size());
+    size_ += values.copy(out_.data() + size_, values.size());
   }
 
   // Valid until the next change.
-  [[nodiscard]] std::string_view result() const {
-    return {reinterpret_cast<const char*>(out_.data()), out_.size()};
-  }
-  void clear() { out_.clear(); }
+  [[nodiscard]] std::string_view result() const { return {out_.data(), size_}; }
+  void clear() { size_ = 0; }
 
  private:
-  std::vector<std::byte> out_;
+  static constexpr std::size_t kVarintBytesMax = 10;
+
+  // Keys are encoded in inner loops, where resizing the vector for each value would dominate.
+  void make_room(std::size_t bytes) {
+    constexpr std::size_t kSpareBytes = 256;
+    if (out_.size() - size_ < bytes) out_.resize(size_ + bytes + kSpareBytes);
+  }
+
+  std::vector<char> out_;
+  std::size_t size_ = 0;
 };
 
 // Reads the values of a state, which may be any bytes. After a malformed value, the results are
@@ -58,10 +70,10 @@ class StateReader {
 
   std::int64_t integer() { return in_.varint(); }
   std::uint64_t count() { return static_cast<std::uint64_t>(integer()); }
-  // Reads the length of a list whose items take at least one byte each.
-  std::size_t length() {
+  // Reads the length of a list whose items take at least `item_bytes` each.
+  std::size_t length(std::size_t item_bytes = 1) {
     const std::uint64_t items = count();
-    require(items <= in_.remaining().size());
+    require(items <= in_.remaining().size() / item_bytes);
     return is_valid_ ? items : 0;
   }
   bool flag() { return integer() != 0; }
