@@ -16,7 +16,8 @@ import random
 import tempfile
 import time
 
-import search_bench
+import search_data
+import search_servers
 
 
 def post_all(server, path, content_type, bodies):
@@ -38,13 +39,13 @@ def through_loki(server, lines):
                 pods[record["service"], record["host"]].append([str(START_NS + number * 1_000_003), line])
             yield json.dumps({"streams": [{"stream": {"service_name": service, "pod": pod}, "values": values}
                                           for (service, pod), values in pods.items()]})
-    prefix = "/insert" if isinstance(server, search_bench.VictoriaLogs) else ""
+    prefix = "/insert" if isinstance(server, search_servers.VictoriaLogs) else ""
     post_all(server, prefix + "/loki/api/v1/push", "application/json", bodies())
 
 
 def as_json_lines(server, lines, per_request):
     path = ("/insert/jsonline?_stream_fields=host&_msg_field=msg&_time_field=time"
-            if isinstance(server, search_bench.VictoriaLogs) else "/v1/streams/app/records")
+            if isinstance(server, search_servers.VictoriaLogs) else "/v1/streams/app/records")
     post_all(server, path, "application/x-ndjson",
              ("\n".join(lines[first:first + per_request]) for first in range(0, len(lines), per_request)))
 
@@ -65,9 +66,8 @@ def main():
     parser.add_argument("--victoria-logs", help="the VictoriaLogs binary")
     parser.add_argument("--records", type=int, default=200_000)
     options = parser.parse_args()
-    with tempfile.NamedTemporaryFile("r", dir="/var/tmp") as generated:
-        search_bench.write_service_log(generated.name, options.records)
-        lines = generated.read().splitlines()
+    lines = [json.dumps(record, separators=(",", ":"))
+             for record in search_data.service_log(options.records, 1, time.time() - search_data.DAY, time.time())]
     inputs = {"through Loki": lambda server: through_loki(server, lines),
               "random bytes": lambda server: random_values(server, options.records // 10),
               "batches of one record": lambda server: as_json_lines(server, lines[:options.records // 10], 1)}
@@ -75,20 +75,21 @@ def main():
         servers = []
         with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
             try:
-                servers.append(search_bench.Lignum("Lignum", directory, options.binaries, 1))
+                servers.append(search_servers.Lignum("Lignum", directory, options.binaries))
                 if options.victoria_logs:
-                    servers.append(search_bench.VictoriaLogs(directory, options.victoria_logs))
+                    servers.append(search_servers.VictoriaLogs(directory, options.victoria_logs))
                 sizes = []
                 for server in servers:
-                    empty = search_bench.bytes_in(server.directory)
+                    empty = search_servers.bytes_in(server.directory)
                     send(server)
                     server.wait_until_compressed()
-                    sizes.append(f"{server.name} {(search_bench.bytes_in(server.directory) - empty) / 2**20:.2f}")
+                    if isinstance(server, search_servers.VictoriaLogs):
+                        server.merge()
+                    sizes.append(f"{server.name} {(search_servers.bytes_in(server.directory) - empty) / 2**20:.2f}")
                 print(f"{title}, MiB: {', '.join(sizes)}", flush=True)
             finally:
                 for server in servers:
-                    server.process.terminate()
-                    server.process.wait()
+                    server.stop()
 
 
 if __name__ == "__main__":

@@ -1,0 +1,62 @@
+"""Generates the records of search_bench.py and disk_bench.py. The same arguments give the same records."""
+
+import random
+import re
+import time
+
+SERVICES = ["checkout", "cart", "search", "auth", "payment", "catalog", "shipping", "mail"]
+PATHS = [f"/api/v1/{thing}{action}" for thing in ["cart", "orders", "users", "items", "search", "pay"]
+         for action in ["", "/list", "/add", "/status"]]
+AGENTS = ["Mozilla/5.0 (X11; Linux x86_64) Firefox/128.0", "curl/8.5.0", "okhttp/4.12.0",
+          "Mozilla/5.0 (iPhone; CPU iPhone OS 17_5) Safari/604.1"]
+MESSAGES = ["request completed", "cache miss for item:{}, loading from database", "calling upstream service",
+            "request received", "query finished with {} rows", "response written"]
+DAY = 86400
+
+
+def rfc3339(moment):
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(moment)) + f".{int(moment * 1000) % 1000:03}Z"
+
+
+def service_log(records, streams, begin, end):
+    """Yields the records of web services on 40 hosts, with 22 members, and ten records per trace."""
+    draw = random.Random(1)
+    addresses = [".".join(str(draw.randrange(1, 255)) for _ in range(4)) for _ in range(18_000)]
+    traces = []
+    for number in range(records):
+        if len(traces) < 20:
+            traces.append([10, {"trace_id": f"{draw.getrandbits(128):032x}", "user_id": draw.randrange(10**6),
+                                "path": draw.choice(PATHS), "user_agent": draw.choice(AGENTS),
+                                "client_ip": draw.choice(addresses), "tenant": f"tenant-{draw.randrange(200)}"}])
+        place = draw.randrange(len(traces))
+        trace = traces[place]
+        trace[0] -= 1
+        if trace[0] == 0:
+            del traces[place]
+        luck, host, app = draw.random(), draw.randrange(40), draw.randrange(streams)
+        level, status = "debug" if luck < 0.25 else "info", 200
+        message = draw.choice(MESSAGES).format(draw.randrange(5000))
+        if luck < 0.02:
+            level, status = "error", draw.choice([500, 502, 503])
+            message = f"upstream timeout after {draw.randrange(1000, 3000)} ms: connection refused"
+        elif luck < 0.08:
+            level, status, message = "warn", draw.choice([404, 429]), "slow request"
+        yield {"time": rfc3339(begin + (end - begin) * number / records), "level": level, "msg": message,
+               "app": f"app{app}", "service": SERVICES[host % 8], "host": f"web{host}",
+               "pod": f"app{app}-7d9f-{host % 4}", "region": ["eu-west", "us-east"][host % 2],
+               "version": f"2.{app % 7}.0", "thread": f"worker-{draw.randrange(16)}",
+               "span_id": f"{draw.getrandbits(64):016x}", "method": "GET" if luck > 0.3 else "POST",
+               "status": status, "duration_ms": int(draw.lognormvariate(3, 1)),
+               "bytes": draw.randrange(100_000), "load": draw.randrange(400) / 100, **trace[1]}
+
+
+def text_log(records, streams, begin, end, files):
+    """Repeats the lines of these files, 100 of each in turn, with other digits at the end of long numbers."""
+    draw = random.Random(1)
+    samples = [(file.stem, file.read_text(errors="replace").splitlines()) for file in files]
+    for number in range(records):
+        turn, place = divmod(number, 100)
+        host, lines = samples[turn % len(samples)]
+        line = lines[(turn // len(samples) * 100 + place) % len(lines)].strip()
+        yield {"time": rfc3339(begin + (end - begin) * number / records), "app": f"app{turn % streams}",
+               "host": host, "msg": re.sub(r"(?<=\d\d)\d{3}\b", lambda _: f"{draw.randrange(1000):03}", line)}
