@@ -104,6 +104,7 @@ lignum_library(lignum_client
     client/tail/tail_merge.cc
     client/tail/tail_reader.cc
     client/tail/tail_read_ahead.cc
+    client/tail/tail_scan.cc
     client/tail/tail_shard.cc
     client/tail/tail_start.cc
   PUBLIC lignum_base

@@ -201,6 +201,19 @@ NodeStat stat_of(const wire::StatReply& reply) {
   return stat;
 }
 
+SearchWork work_of(const wire::SearchStats& stats) {
+  return {.node = NodeId(stats.node()),
+          .requests = 1,
+          .segments_read = stats.segments_read(),
+          .segments_skipped = stats.segments_skipped(),
+          .blocks_read = stats.blocks_read(),
+          .blocks_skipped = stats.blocks_skipped(),
+          .bytes_decompressed = stats.bytes_decompressed(),
+          .rows_examined = stats.rows_examined(),
+          .cpu = Duration(stats.cpu_us()),
+          .elapsed = Duration(stats.elapsed_us())};
+}
+
 Result<Counts> counts_of(Bytes message) {
   wire::Counts decoded;
   if (!decoded.ParseFromArray(message.data(), static_cast<int>(message.size()))) {

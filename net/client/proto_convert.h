@@ -17,6 +17,7 @@ namespace lignum::net {
 // Unlike the overload above, also fills in the state of each shard, such as its offsets.
 [[nodiscard]] StreamDescription description_of(const wire::DescribeStreamReply& reply);
 [[nodiscard]] NodeStat stat_of(const wire::StatReply& reply);
+[[nodiscard]] SearchWork work_of(const wire::SearchStats& stats);
 // Decodes a wire::Counts message. kProtocol if it is malformed.
 [[nodiscard]] Result<Counts> counts_of(Bytes message);
 

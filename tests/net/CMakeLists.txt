@@ -6,7 +6,8 @@ lignum_test(producer_tests SOURCES client/producer_random_test.cc client/produce
   LIBRARIES lignum_model_cluster LABELS unit stress)
 
 lignum_test(tail_tests
-  SOURCES client/tail_last_test.cc client/tail_shard_test.cc client/tail_test.cc
+  SOURCES client/tail_last_test.cc client/tail_scan_test.cc
+    client/tail_shard_test.cc client/tail_test.cc
   LIBRARIES lignum_model_cluster LABELS unit stress)
 
 lignum_test(client_core_tests

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/counts.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -134,7 +135,7 @@ std::optional<ModelCluster::ModelReply> ModelCluster::handle(const wire::Request
   if (request.has_describe_stream()) {
     return describe(request);
   }
-  if (request.has_bulk()) return bulk(request);
+  if (request.has_bulk()) return request.bulk().has_scan() ? scan(request) : bulk(request);
   if (request.has_watch()) return watch(request);
   const auto place = [](const auto& body) {
     return ShardKey{.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
@@ -354,6 +355,7 @@ ModelCluster::ModelReply ModelCluster::bulk(const wire::Request& request) {
   reply.set_closed_time_us(to_micros(closed_[GroupId(body.group())]));
   reply.set_access_version(access_version_);
   std::vector<std::byte> bytes;
+  std::uint64_t counted = 0;
   for (const wire::BulkShard& wanted : body.shards()) {
     wire::BulkResult& result = *reply.add_results();
     const auto found =
@@ -362,6 +364,8 @@ ModelCluster::ModelReply ModelCluster::bulk(const wire::Request& request) {
     Shard& shard = found->second;
     if (shard.group.value() != body.group()) {
       result.set_group(shard.group.value());
+    } else if (body.merge_counts() && !old_groups_.contains(shard.group)) {
+      counted += bulk_count(wanted, shard, result);
     } else if (body.has_read()) {
       bulk_read(body, wanted, shard, result, bytes);
     } else {
@@ -370,8 +374,62 @@ ModelCluster::ModelReply ModelCluster::bulk(const wire::Request& request) {
       *result.mutable_offsets() = offsets(shard, single).offsets();
     }
   }
+  if (counted > 0) {
+    wire::Counts state;
+    state.add_groups()->set_records(counted);
+    reply.add_state_bytes(static_cast<std::uint32_t>(state.ByteSizeLong()));
+    for (const char each : state.SerializeAsString()) bytes.push_back(static_cast<std::byte>(each));
+  }
   answer.payload = Payload(std::move(bytes));
   return answer;
+}
+
+ModelCluster::ModelReply ModelCluster::scan(const wire::Request& request) {
+  if (old_groups_.contains(GroupId(request.bulk().group()))) return bulk(request);
+  const wire::BulkScan& range = request.bulk().scan();
+  wire::Request locate;
+  if (range.has_at_us()) locate.mutable_offsets()->set_at_us(range.at_us());
+  wire::Request reads = request;
+  std::vector<wire::OffsetsReply> located;
+  for (int i = 0; i < range.streams_size(); ++i) {
+    // bulk() declines the shard if it is left without a stream.
+    wire::BulkShard& wanted = *reads.mutable_bulk()->add_shards();
+    wire::OffsetsReply& bounds = located.emplace_back();
+    const auto found =
+        shards_.find({.stream = StreamId(range.streams(i)), .shard = ShardNumber(range.shards(i))});
+    if (found == shards_.end()) continue;
+    bounds = offsets(found->second, locate).offsets();
+    if (range.has_event_lead_max_us() && bounds.event_lead_us() > range.event_lead_max_us())
+      continue;
+    const std::uint64_t at = bounds.has_offset() ? bounds.offset() : bounds.watermark();
+    wanted.set_stream(range.streams(i));
+    wanted.set_shard(range.shards(i));
+    wanted.set_from_offset(range.has_at_us() ? at : bounds.start_offset());
+  }
+  ModelReply answer = bulk(reads);
+  wire::BulkReply& reply = *answer.response.mutable_bulk();
+  reply.set_scanned(true);
+  std::uint32_t index = 0;
+  for (wire::BulkResult& result : std::exchange(*reply.mutable_results(), {})) {
+    const wire::OffsetsReply& bounds = located.at(index);
+    result.set_scan_index(index++);
+    *result.mutable_scan_offsets() = bounds;
+    const bool finished =
+        result.unchanged() || (result.has_read() && result.read().batches().empty() &&
+                               result.read().next_offset() == bounds.watermark());
+    if (!finished || bounds.start_offset() > 0) *reply.add_results() = result;
+  }
+  return answer;
+}
+
+std::uint64_t ModelCluster::bulk_count(const wire::BulkShard& wanted, const Shard& shard,
+                                       wire::BulkResult& result) {
+  wire::Request single;
+  single.mutable_read()->set_from_offset(wanted.from_offset());
+  if (refuse_read(shard, single)) return 0;
+  *result.mutable_read() = read_batches(shard, single).response.read();
+  result.mutable_read()->clear_batches();
+  return result.read().next_offset() - wanted.from_offset();
 }
 
 void ModelCluster::bulk_read(const wire::BulkRequest& request, const wire::BulkShard& wanted,

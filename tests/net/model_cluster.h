@@ -10,6 +10,7 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -95,6 +96,9 @@ class ModelCluster {
   // Resets all watches, as a restart of the nodes would.
   void reset_watches() { ++access_version_; }
 
+  // Makes the leader of a group ignore scans and merged counts, as version 1.0 does.
+  void downgrade(GroupId group) { old_groups_.insert(group); }
+
   // Every record value of a shard, in order.
   [[nodiscard]] std::vector<std::string> values(StreamId stream, std::uint32_t number);
 
@@ -117,6 +121,10 @@ class ModelCluster {
   ModelReply read_batches(const Shard& shard, const wire::Request& request);
   wire::Response offsets(Shard& shard, const wire::Request& request);
   ModelReply bulk(const wire::Request& request);
+  ModelReply scan(const wire::Request& request);
+  // Counts one batch of the shard, so that most counts need several requests.
+  std::uint64_t bulk_count(const wire::BulkShard& wanted, const Shard& shard,
+                           wire::BulkResult& result);
   void bulk_read(const wire::BulkRequest& request, const wire::BulkShard& wanted, Shard& shard,
                  wire::BulkResult& result, std::vector<std::byte>& bytes);
   std::optional<ModelReply> watch(const wire::Request& request);
@@ -131,6 +139,7 @@ class ModelCluster {
   std::map<GroupId, WallTime> closed_;
   // When shards were deleted from a group or moved away.
   std::map<GroupId, std::map<ShardKey, WallTime>> left_;
+  std::set<GroupId> old_groups_;
   std::uint32_t access_version_ = 0;
   WallTime wall_ = WallTime(kSecond);
   int page_ = 1'000'000;

@@ -156,6 +156,7 @@ Result<void> EventTimeTail::open_source() {
   }
   TailOptions options = options_;
   options.count = count_;
+  options.results_only = true;
   TRY(restrict_to(event_range_text(current_.begin, current_.end), options));
   TRY_ASSIGN(opened, client_.tail(std::move(options)));
   source_ = std::move(opened);

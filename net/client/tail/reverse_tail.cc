@@ -35,6 +35,7 @@ ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range
       bytes_max_(std::min(kWindowBytesMax, memory.limit() / 8)),
       charge_(memory) {
   options_.follow = false;
+  options_.results_only = true;
   must_probe_ = options_.start.by_event_time;
 }
 

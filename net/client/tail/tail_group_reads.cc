@@ -33,20 +33,6 @@ constexpr std::size_t kShardBytesMin = std::size_t{4} << 10;
 // Fetches pause while this many shards hold counts that the reader has not taken.
 constexpr std::size_t kCountedShardsMax = 4096;
 
-std::size_t payload_bytes_of(const wire::ReadReply& reply) {
-  std::size_t bytes = reply.counts_bytes();
-  for (const wire::BatchInfo& batch : reply.batches()) bytes += batch.bytes();
-  return bytes;
-}
-
-// A small part is copied. As a slice it would keep the whole reply in memory while it waits in the
-// merge, beyond the tail's limit.
-Payload part_of(const Payload& reply, std::size_t at, std::size_t bytes) {
-  if (bytes == 0) return {};
-  return bytes >= reply.size() / 2 ? reply.slice(at, bytes)
-                                   : Payload::copy_of(reply.bytes().subspan(at, bytes));
-}
-
 Error group_error(GroupId group, Errc code, const std::string& message) {
   return {code, "group " + std::to_string(group.value()) + ": " + message};
 }
@@ -57,6 +43,24 @@ bool reaches_watermark(const wire::BulkResult& result) {
 }
 
 }  // namespace
+
+Result<Payload> BulkPayload::take(std::size_t bytes) {
+  if (bytes > whole_.size() - at_) {
+    return fail(Errc::kProtocol, "the payload of a bulk reply is truncated");
+  }
+  if (bytes == 0) return Payload();
+  const std::size_t at = std::exchange(at_, at_ + bytes);
+  // A small part is copied. As a slice it would keep the whole reply in memory while it waits in
+  // the merge, beyond the tail's limit.
+  return bytes >= whole_.size() / 2 ? whole_.slice(at, bytes)
+                                    : Payload::copy_of(whole_.bytes().subspan(at, bytes));
+}
+
+Result<Payload> BulkPayload::take(const wire::ReadReply& read) {
+  std::size_t bytes = read.counts_bytes();
+  for (const wire::BatchInfo& batch : read.batches()) bytes += batch.bytes();
+  return take(bytes);
+}
 
 std::vector<std::uint64_t> covering_ranges(std::vector<std::uint64_t> ids, std::size_t ranges_max) {
   if (ids.empty()) return {};
@@ -183,6 +187,7 @@ TailShard* TailGroups::first_pending(Group& group) {
 
 bool TailGroups::may_fetch(const TailShard& first) const {
   if (merge_.counted_shards() >= kCountedShardsMax) return false;
+  if (state_bytes_ > options_.buffer_bytes_max / 2) return false;
   return merge_.buffered_bytes() < options_.buffer_bytes_max || merge_.waits_for(first);
 }
 
@@ -197,16 +202,37 @@ void TailGroups::send_fetch(Group& group, MonotonicTime now, std::vector<TailReq
     shard->begin_bulk_read(request.token, now, *body.add_shards());
     group.fetching.push_back(shard->index());
   }
+  set_reply_options({.groups = groups_.size(), .shards = merge_.open_shards()}, body);
+  requests.push_back(std::move(request));
+}
+
+void TailGroups::set_reply_options(const Shares& shares, wire::BulkRequest& request) const {
   // Half of the memory is for the replies in flight.
   const auto share = [this](std::size_t parts, std::size_t least) {
     return static_cast<std::uint32_t>(
         std::clamp<std::size_t>(options_.buffer_bytes_max / 2 / std::max<std::size_t>(1, parts),
                                 least, TailShard::kReadBytesMax));
   };
-  body.mutable_read()->set_bytes_max(share(merge_.open_shards(), kShardBytesMin));
-  body.set_bytes_max(
-      buggify(Buggify::kNetShortRead) ? 1 : share(groups_.size(), TailShard::kReadBytesMin));
-  requests.push_back(std::move(request));
+  request.mutable_read()->set_bytes_max(share(shares.shards, kShardBytesMin));
+  request.set_bytes_max(
+      buggify(Buggify::kNetShortRead) ? 1 : share(shares.groups, TailShard::kReadBytesMin));
+  request.set_merge_counts(options_.merge_counts);
+}
+
+Result<void> TailGroups::add_states(const wire::BulkReply& reply, BulkPayload& parts) {
+  for (const std::uint32_t bytes : reply.state_bytes()) {
+    TRY_ASSIGN(state, parts.take(bytes));
+    state_bytes_ += bytes;
+    if (bytes > 0) states_.push_back(std::move(state));
+  }
+  return {};
+}
+
+Payload TailGroups::take_state() {
+  Payload state = std::move(states_.front());
+  states_.pop_front();
+  state_bytes_ -= state.size();
+  return state;
 }
 
 TailRequest TailGroups::watch(Group& group, Channel& channel, MonotonicTime now) {
@@ -281,20 +307,20 @@ TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& resul
     reset(group, closed, reply.access_version());
   }
   Outcome outcome;
-  std::size_t at = 0;
+  BulkPayload parts(result.payload);
   auto index = group.fetching.begin();
   for (const wire::BulkResult& each : reply.results()) {
     TailShard& shard = shards_[*index++];
-    const std::size_t bytes = payload_bytes_of(each.read());
-    if (bytes > result.payload.size() - at) return malformed;
-    const Payload payload = part_of(result.payload, at, bytes);
-    at += bytes;
+    const Result<Payload> payload = parts.take(each.read());
+    if (!payload) return malformed;
+    // In a count this happens only to a shard that has finished meanwhile. It is not read again,
+    // so the states may include its records.
     if (!shard.end_bulk_read(group.fetch.token)) continue;
     const std::pair before(shard.fetched(), shard.bound());
     if (each.outcome_case() == wire::BulkResult::OUTCOME_NOT_SET) {
       if (each.has_group()) shard.set_group(GroupId(each.group()));
       shard.turn(now, requests);
-    } else if (shard.on_bulk_result(each, payload, closed, now) == TailShard::Effect::kFailed) {
+    } else if (shard.on_bulk_result(each, *payload, closed, now) == TailShard::Effect::kFailed) {
       return {.error = shard.error()};
     }
     if (reaches_watermark(each)) on_caught_up(group, shard, closed);
@@ -302,6 +328,7 @@ TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& resul
     outcome.progress = outcome.progress || before != std::pair(shard.fetched(), shard.bound());
     refresh(shard);
   }
+  if (!add_states(reply, parts)) return malformed;
   return outcome;
 }
 

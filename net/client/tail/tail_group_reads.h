@@ -13,6 +13,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -24,10 +25,25 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
+
+// Divides the payload of a bulk reply, which must outlive this object, into consecutive parts.
+class BulkPayload {
+ public:
+  explicit BulkPayload(const Payload& whole) : whole_(whole) {}
+
+  // Return the next part. kProtocol if the payload is too short.
+  [[nodiscard]] Result<Payload> take(std::size_t bytes);
+  [[nodiscard]] Result<Payload> take(const wire::ReadReply& read);
+
+ private:
+  const Payload& whole_;
+  std::size_t at_ = 0;
+};
 
 // The requests of a tail with too many shards to keep a read in flight for each one.
 //
@@ -59,6 +75,8 @@ class TailGroups {
     // The delays between retries of a group's failed requests, and the seed of their jitter.
     Backoff::Options backoff;
     std::uint64_t seed = 0;
+    // The nodes may count all shards of a request together.
+    bool merge_counts = false;
   };
 
   // The effect of a reply on the tail as a whole.
@@ -105,6 +123,20 @@ class TailGroups {
   [[nodiscard]] std::optional<WallTime> quiet_bound() const;
   // Returns the last error of each group that the tail needs and whose requests are being retried.
   [[nodiscard]] std::vector<Error> stalled() const;
+
+  // The numbers of groups and shards that share the tail's memory.
+  struct Shares {
+    std::size_t groups = 0;
+    std::size_t shards = 0;
+  };
+  // Sets the size limits of a bulk read, and whether its counts may be merged.
+  void set_reply_options(const Shares& shares, wire::BulkRequest& request) const;
+  // A *state* is the encoded counts of several shards. This queues the states of a reply, whose
+  // results the caller has all taken from `parts`.
+  [[nodiscard]] Result<void> add_states(const wire::BulkReply& reply, BulkPayload& parts);
+  // The size of the queued states. take_state() requires that it is not 0.
+  [[nodiscard]] std::size_t state_bytes() const { return state_bytes_; }
+  [[nodiscard]] Payload take_state();
 
  private:
   // One of the three requests of a group.
@@ -179,6 +211,8 @@ class TailGroups {
   std::map<std::uint64_t, GroupId> in_flight_;
   // Shards that are backing off, as (retry time, TailShard::index()).
   std::set<std::pair<MonotonicTime, std::uint32_t>> paused_;
+  std::deque<Payload> states_;
+  std::size_t state_bytes_ = 0;
   std::uint32_t next_token_ = 0;
   MonotonicTime wakeup_ = MonotonicTime::max();
 };

@@ -6,13 +6,16 @@
 #include <expected>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/proto_convert.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_merge.h"
+#include "net/client/tail/tail_scan.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/wire/call.h"
 #include "raft/base/check.h"
@@ -51,17 +54,19 @@ Result<void> TailReader::report_memory() {
   if (!options_.tail.on_memory) return {};
   const std::size_t shards = std::max(shards_.size(), resolved_shards_);
   // Each read in flight has a copy of the query and of the names to count by.
-  std::size_t read_bytes = options_.tail.query.size();
+  std::size_t read_bytes = options_.tail.query.size() + options_.tail.logql.size();
   if (const std::optional<CountBy>& by = options_.tail.count) {
     read_bytes += by->field.size() + by->second_field.size() + by->of.size() + by->stages.size();
   }
   auto allowed = options_.tail.on_memory(
       shards * kShardBytes + 2 * std::min(shards, options_.narrow_shards_max) * read_bytes +
-      merge_.buffered_bytes() + returned_bytes_ + (last_ ? last_->memory_bytes() : 0));
+      merge_.buffered_bytes() + returned_bytes_ + (last_ ? last_->memory_bytes() : 0) +
+      (groups_ ? groups_->state_bytes() : 0) + (scan_ ? scan_->bytes() : 0));
   if (allowed) return {};
   fail(allowed.error());
   // The reader may be blocked for a long time before it sees the error.
   for (TailShard& shard : shards_) shard.drop_batches();
+  while (groups_ && groups_->state_bytes() > 0) std::ignore = groups_->take_state();
   return allowed;
 }
 
@@ -69,7 +74,11 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Monoton
   if (error_) {
     return;
   }
+  if (options_.tail.on_search && result.response.has_search_stats()) {
+    options_.tail.on_search(work_of(result.response.search_stats()));
+  }
   const std::uint64_t owner = token >> 32U;
+  if (owner == TailScan::kTokenBase) return on_scan(token, result, now);
   if (owner == 0) {
     on_own_reply(token, result, now);
     return;
@@ -206,8 +215,8 @@ void TailReader::turn_shard(TailShard& shard, MonotonicTime now) {
 
 void TailReader::check_idle_timeout(MonotonicTime now) {
   const bool endless = phase_ == Phase::kReading && options_.tail.follow;
-  const bool waits = !endless && !current_ && merge_.counted() == nullptr &&
-                     next_step().kind == MergeStep::Kind::kBlocked;
+  const bool waits =
+      !endless && !current_ && !has_counts() && next_step().kind == MergeStep::Kind::kBlocked;
   if (!waits) {
     // If the reader is not consuming records, the tail sends no requests, so silence is expected.
     silent_since_.reset();
@@ -254,14 +263,7 @@ Result<std::optional<Tail::Item>> TailReader::next() {
       }
       continue;
     }
-    if (TailShard* const counted = merge_.counted()) {
-      wants_turn_ = true;
-      // The reader may copy them.
-      returned_bytes_ = 2 * counted->queued_bytes();
-      Tail::Item counts(counted->take_counts());
-      refresh(*counted);
-      return counts;
-    }
+    if (has_counts()) return take_counts();
     const MergeStep step = next_step();
     if (step.kind == MergeStep::Kind::kDone) {
       return Tail::Item(Tail::End{});
@@ -281,6 +283,31 @@ Result<std::optional<Tail::Item>> TailReader::next() {
     return std::unexpected(*error_);
   }
   return std::optional<Tail::Item>();
+}
+
+bool TailReader::has_counts() const {
+  return merge_.counted() != nullptr || (groups_ && groups_->state_bytes() > 0);
+}
+
+Result<Tail::Item> TailReader::take_counts() {
+  wants_turn_ = true;
+  if (TailShard* const counted = merge_.counted()) {
+    // The reader may copy them.
+    returned_bytes_ = 2 * counted->queued_bytes();
+    Tail::Item counts(counted->take_counts());
+    refresh(*counted);
+    return counts;
+  }
+  CHECK(groups_.has_value());
+  const Payload state = groups_->take_state();
+  auto counts = counts_of(state.bytes());
+  if (!counts) {
+    fail(counts.error());
+    return std::unexpected(counts.error());
+  }
+  returned_bytes_ = 2 * (state.size() + decoding_overhead(*counts));
+  TRY(report_memory());
+  return *std::move(counts);
 }
 
 std::optional<Tail::Item> TailReader::take_record(Current& current) {
@@ -417,12 +444,16 @@ std::string TailReader::cursor() const {
   }
   TailPositions positions;
   for (const TailShard& shard : shards_) {
+    // A scan does not tell the offsets of the shards that it has finished. Those of the other
+    // shards still show the progress.
+    if (scan_ && shard.end() == Offset(0)) continue;
     positions.emplace_hint(positions.end(), shard.key(), resume_position(shard));
   }
   return format_cursor(positions);
 }
 
 std::string TailReader::short_cursor() const {
+  if (scan_) return {};
   if (cursor_ranges_.empty()) return cursor();
   WallTime frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
   if (current_) frontier = std::min(frontier, current_->batch.append_time - Duration(1));

@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -26,6 +27,7 @@
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_merge.h"
+#include "net/client/tail/tail_scan.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
@@ -52,7 +54,8 @@ namespace lignum::net {
 //
 // The reader resolves the stream names to shards, locates the bounds (first and end offsets) of
 // each shard, and then reads. To start at the last N records (TailStart::Kind::kLast), it first
-// scans a window of recent records, and widens the window if it holds too few.
+// scans a window of recent records, and widens the window if it holds too few. A wide search with
+// TailOptions::results_only lets the nodes locate and read the shards in one step (tail_scan.h).
 //
 //     kResolving --names--> kLocating --bounds--> kReading
 //                              |   ^                 ^
@@ -172,6 +175,13 @@ class TailReader {
   // Takes the groups of the shards from resolved_.
   void regroup();
   void resolve_soon(MonotonicTime now);
+  // True if the tail begins with scans.
+  [[nodiscard]] bool wants_scan() const;
+  void begin_scan(MonotonicTime now);
+  void on_scan(std::uint64_t token, const CallResult& result, MonotonicTime now);
+  // Passes what the scans have read to the shards, which have begun.
+  void resume_scanned(MonotonicTime now);
+  [[nodiscard]] bool is_scanned(std::size_t shard) const { return scan_ && scan_->covers(shard); }
   // Requests the bounds of the shards, and their offsets at the start of the tail or of the window.
   void locate(MonotonicTime now);
   // The append time of the first record that the tail wants of a shard, if it starts by time.
@@ -200,7 +210,8 @@ class TailReader {
   [[nodiscard]] Result<TailPosition> start_of(std::size_t shard) const;
   // Fails with kNotFound if the cursor names a shard that this tail does not read.
   [[nodiscard]] Result<void> check_cursor();
-  void begin_reading(const std::vector<TailPosition>& starts, const std::vector<TailBounds>& ends);
+  void begin_reading(const std::vector<TailPosition>& starts, const std::vector<TailBounds>& ends,
+                     MonotonicTime now);
   // True if the tail is a search that may read ahead (tail_read_ahead.h).
   [[nodiscard]] bool wants_splits() const;
   void begin_read_ahead();
@@ -216,6 +227,9 @@ class TailReader {
   void search_last(MonotonicTime now);
   [[nodiscard]] Result<void> count_batch(TailShard& shard);
 
+  [[nodiscard]] bool has_counts() const;
+  // Requires has_counts(). Calls fail() if it fails.
+  [[nodiscard]] Result<Tail::Item> take_counts();
   // Opens the first batch of the shard. Skips it if no record in it can match.
   [[nodiscard]] Result<void> open(TailShard& shard);
   // Decompresses the first batch of the shard, and leaves it there.
@@ -251,6 +265,7 @@ class TailReader {
   TailMerge merge_{shards_};
   // Only in a wide tail.
   std::optional<TailGroups> groups_;
+  std::unique_ptr<TailScan> scan_;
   // The last OffsetsReply of each shard.
   std::vector<TailBounds> bounds_;
   // Its splits, by the index of the shard, if it has some.

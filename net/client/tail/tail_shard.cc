@@ -33,8 +33,9 @@ constexpr int kQuietRedirectsMax = 6;
 constexpr Duration kEarlyReply = 50 * kMillisecond;
 constexpr Duration kEarlyReplyPause = 10 * kMillisecond;
 
-// The memory of the nodes of the maps, without the text of the values.
-std::size_t node_bytes_of(const Counts& counts) {
+}  // namespace
+
+std::size_t decoding_overhead(const Counts& counts) {
   constexpr std::size_t kNodeBytes = 64;
   std::size_t bytes = counts.records.size() * (kNodeBytes + sizeof(RecordGroup));
   for (const auto& [group, numbers] : counts.numbers) {
@@ -42,8 +43,6 @@ std::size_t node_bytes_of(const Counts& counts) {
   }
   return bytes;
 }
-
-}  // namespace
 
 TailShard::TailShard(const Settings& settings, ShardKey key, std::string stream,
                      std::uint32_t token_base, std::uint64_t seed)
@@ -163,6 +162,8 @@ void TailShard::describe_read(wire::ReadRequest& request) const {
   if (settings_.level_mask != 0xFFFFFFFFU) request.set_level_mask(settings_.level_mask);
   if (!settings_.query.empty()) request.set_query(settings_.query);
   if (settings_.count) set_count_options(*settings_.count, request);
+  if (!settings_.count && !settings_.logql.empty()) request.set_logql(settings_.logql);
+  request.set_with_stats(settings_.with_stats);
 }
 
 void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request) const {
@@ -432,7 +433,7 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
     return fail(Errc::kProtocol, position_text() + ": the node's counts are truncated");
   }
   TRY_ASSIGN(counts, counts_of(payload.bytes().subspan(at, reply.counts_bytes())));
-  counts_bytes_ = reply.counts_bytes() + node_bytes_of(counts);
+  counts_bytes_ = reply.counts_bytes() + decoding_overhead(counts);
   counts_ = std::make_unique<Counts>(std::move(counts));
   return {};
 }

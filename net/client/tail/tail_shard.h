@@ -43,6 +43,9 @@ struct TailRequest {
   MonotonicTime deadline;
 };
 
+// Estimates the memory that decoded counts need in addition to the size of their encoding.
+[[nodiscard]] std::size_t decoding_overhead(const Counts& counts);
+
 // One shard of a tail. It prefetches batches within its share of memory, and tracks the append time
 // up to which it has fetched everything.
 //
@@ -72,6 +75,9 @@ class TailShard {
     // Read only records appended before this time.
     std::optional<WallTime> until;
     Backoff::Options backoff;
+    // As in ReadRequest.
+    bool with_stats = false;
+    std::string logql = {};
   };
 
   // A fetched record batch, still encoded. `base` is the offset of its first record.

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -16,6 +17,7 @@
 #include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_merge.h"
 #include "net/client/tail/tail_reader.h"
+#include "net/client/tail/tail_scan.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/shard_moves.h"
@@ -190,7 +192,9 @@ void TailReader::on_all_resolved(MonotonicTime now) {
                .count = tail.count,
                .follow = false,
                .until = tail.until,
-               .backoff = options_.backoff};
+               .backoff = options_.backoff,
+               .with_stats = tail.on_search != nullptr,
+               .logql = tail.logql};
   if (tail.start.kind == TailStart::Kind::kTime) {
     settings_.since = tail.start.time;
     if (tail.start.by_event_time) event_since_ = tail.start.time;
@@ -201,7 +205,47 @@ void TailReader::on_all_resolved(MonotonicTime now) {
   // A following tail eventually sees records that a new leader does not yet know to be committed.
   // Other tails would end before them.
   ends_confirmed_ = !tail.follow;
+  wants_scan() ? begin_scan(now) : locate(now);
+}
+
+bool TailReader::wants_scan() const {
+  const TailOptions& tail = options_.tail;
+  const TailStart::Kind start = tail.start.kind;
+  return groups_ && tail.results_only && !tail.follow && (tail.count || !tail.query.empty()) &&
+         (start == TailStart::Kind::kEarliest || start == TailStart::Kind::kTime);
+}
+
+void TailReader::begin_scan(MonotonicTime now) {
+  CHECK(groups_.has_value());
+  phase_ = Phase::kLocating;
+  TailScan::Options scan{.range = {},
+                         .buffer_bytes_max = options_.tail.buffer_bytes_max,
+                         .request_timeout = options_.request_timeout};
+  if (const auto at = start_time(shards_[0])) scan.range.set_at_us(to_micros(*at));
+  if (event_since_) scan.range.set_event_lead_max_us(to_micros(kUsualEventLead));
+  if (settings_.until) scan.range.set_until_us(to_micros(*settings_.until));
+  scan_ = std::make_unique<TailScan>(shards_, *groups_, std::move(scan), now, requests_);
+}
+
+void TailReader::on_scan(std::uint64_t token, const CallResult& result, MonotonicTime now) {
+  const auto taken = scan_->on_reply(token, result, now, requests_);
+  if (!taken) return fail(taken.error());
+  if (!scan_->done()) return;
+  // The covered shards that no reply has named keep empty bounds, so nothing is read from them.
+  bounds_.resize(shards_.size());
+  for (const TailScan::Named& each : scan_->named()) {
+    take_offsets(each.shard, each.result.scan_offsets());
+  }
   locate(now);
+}
+
+void TailReader::resume_scanned(MonotonicTime now) {
+  for (const TailScan::Named& each : scan_->take_named()) {
+    if (deleted_.contains(each.shard)) continue;
+    TailShard& shard = shards_[each.shard];
+    const auto effect = shard.on_bulk_result(each.result, each.payload, each.closed, now);
+    if (effect == TailShard::Effect::kFailed) return fail(shard.error());
+  }
 }
 
 void TailReader::fit_to_shard_count() {
@@ -212,7 +256,8 @@ void TailReader::fit_to_shard_count() {
                   TailGroups::Options{.buffer_bytes_max = tail.buffer_bytes_max,
                                       .until = tail.until,
                                       .backoff = options_.backoff,
-                                      .seed = options_.seed});
+                                      .seed = options_.seed,
+                                      .merge_counts = tail.results_only && tail.count});
 }
 
 void TailReader::extend_cursor_times() {
@@ -336,7 +381,8 @@ void TailReader::locate(MonotonicTime now) {
   phase_ = Phase::kLocating;
   silent_since_.reset();
   locating_.clear();
-  bounds_ = last_ ? last_->ends() : std::vector<TailBounds>(shards_.size());
+  if (last_) bounds_ = last_->ends();
+  bounds_.resize(shards_.size());
   std::map<std::pair<GroupId, std::optional<WallTime>>, std::vector<std::uint32_t>> by_group;
   for (const TailShard& shard : shards_) {
     const std::uint32_t index = shard.index();
@@ -345,7 +391,7 @@ void TailReader::locate(MonotonicTime now) {
       bounds.start = bounds.at = bounds.watermark;
       continue;
     }
-    if (last_ && !last_->may_be_in_window(index)) continue;
+    if (last_ ? !last_->may_be_in_window(index) : is_scanned(index)) continue;
     if (!groups_) {
       request_offsets({index}, RequestMode::kSingle, now);
       continue;
@@ -536,7 +582,7 @@ void TailReader::on_all_located(MonotonicTime now) {
     }
     starts.push_back(*start);
   }
-  begin_reading(starts, bounds_);
+  begin_reading(starts, bounds_, now);
 }
 
 Result<void> TailReader::check_cursor() {
@@ -609,7 +655,7 @@ Result<TailPosition> TailReader::start_of(std::size_t shard) const {
 }
 
 void TailReader::begin_reading(const std::vector<TailPosition>& starts,
-                               const std::vector<TailBounds>& ends) {
+                               const std::vector<TailBounds>& ends, MonotonicTime now) {
   // In a wide tail the watches wait, not the reads.
   settings_.follow = options_.tail.follow && !groups_;
   for (std::size_t i = 0; i < shards_.size(); ++i) {
@@ -626,7 +672,11 @@ void TailReader::begin_reading(const std::vector<TailPosition>& starts,
     if (groups_ && first && starts.at(i).offset == ends.at(i).at)
       shards_[i].raise_bound(*first - Duration(1));
   }
-  if (shards_.size() > options_.offset_cursor_shards_max) prepare_time_cursors(ends);
+  if (scan_) {
+    resume_scanned(now);
+  } else if (shards_.size() > options_.offset_cursor_shards_max) {
+    prepare_time_cursors(ends);
+  }
   if (wants_splits()) begin_read_ahead();
   begin_merge(Phase::kReading);
 }
@@ -752,7 +802,7 @@ void TailReader::scan(MonotonicTime now) {
     for (std::size_t i = 0; i < shards_.size(); ++i) {
       starts.push_back({.offset = std::min(found->at(i), shards_[i].resume_from().offset)});
     }
-    begin_reading(starts, last_->ends());
+    begin_reading(starts, last_->ends(), now);
   } else {
     locate(now);
   }

@@ -111,6 +111,7 @@ class TailFixture {
   void open(TailOptions options) {
     lines.clear();
     gaps.clear();
+    counted = 0;
     ended = false;
     error.reset();
     ++opened_;
@@ -174,6 +175,8 @@ class TailFixture {
   std::unique_ptr<TailReader> tail;
   std::vector<std::string> lines;
   std::vector<Gap> gaps;
+  // The records that the nodes have counted instead of returning them.
+  std::uint64_t counted = 0;
   bool ended = false;
   std::optional<Error> error;
 
@@ -194,7 +197,8 @@ class TailFixture {
     tail->scan(world.now());
     tail->turn(world.now());
     for (TailRequest& request : tail->take_requests()) {
-      if (halted && offsets_of(request.request).linearizable()) {
+      if (halted &&
+          (offsets_of(request.request).linearizable() || request.request.bulk().has_scan())) {
         world.at(world.now(), [this, token = request.token] {
           CallResult refused;
           refused.error = Error(Errc::kHalted, "damaged");
@@ -229,6 +233,8 @@ class TailFixture {
         lines.push_back(text(record->value));
       } else if (const auto* gap = std::get_if<Gap>(&**item)) {
         gaps.push_back(*gap);
+      } else if (const auto* counts = std::get_if<Counts>(&**item)) {
+        for (const auto& [group, records] : counts->records) counted += records;
       } else {
         ended = true;
       }
