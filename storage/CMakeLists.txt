@@ -148,6 +148,8 @@ lignum_library(lignum_query
     query/condition.cc
     query/count_aggregation.cc
     query/json_normalization.cc
+    query/exec/record_rows.cc
+    query/exec/row_block.cc
     query/logfmt.cc
     query/match_cancellation.cc
     query/parser.cc

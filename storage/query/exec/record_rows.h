@@ -43,17 +43,25 @@ class RecordRows final : public RowBlock {
   [[nodiscard]] Result<void> borrow(const ReadRecord& record, std::uint64_t weight = 1);
   // Like borrow(), but copies the bytes into the arena.
   [[nodiscard]] Result<void> copy(const ReadRecord& record);
+  // Like borrow(), for a record whose list of fields also stays valid.
+  [[nodiscard]] Result<void> adopt(const ReadRecord& record, std::uint64_t weight = 1);
+  // Announces a call of text(), so that even the first block is parsed only once. Returns the
+  // number of earlier names.
+  std::size_t expect(std::string_view name);
   // Removes all rows. It does not reset the arena.
   void clear();
 
   // All rows. Valid until the next change.
   [[nodiscard]] Selection rows() const { return rows_; }
   // True if a larger block would be no faster. More rows may still be added.
-  [[nodiscard]] bool is_full() const { return rows_.size() >= kRowsEnough || bytes_ >= kBytesEnough; }
+  [[nodiscard]] bool is_full() const {
+    return rows_.size() >= kRowsEnough || bytes_ >= kBytesEnough;
+  }
 
   Arena& arena() override { return arena_; }
   Result<Selection> filter(const Node& node, Selection rows) override;
   Result<Vector> text(std::string_view field, Selection rows) override;
+  Result<Vector> cells(std::string_view name, Selection rows) override;
   Result<Vector> messages(Selection rows) override;
   Result<std::span<const TimeMs>> times(Selection rows) override;
   Result<std::span<const std::uint32_t>> nanos(Selection rows) override;
@@ -74,10 +82,13 @@ class RecordRows final : public RowBlock {
   struct Item {
     ReadRecord record;
     std::uint64_t weight = 1;
+    std::size_t bytes = 0;
     // The values of the first names of parsed_names_.
     std::span<const std::optional<std::string_view>> parsed = {};
   };
 
+  // Accounts for the time and the memory to parse a row, and to copy that many of its values.
+  [[nodiscard]] Result<void> admit(const Item& item, std::size_t copies);
   // Returns value_of() for a name that may require a parser.
   [[nodiscard]] Result<std::optional<std::string_view>> parse(std::string_view name, Item& item);
   template <class Get>

@@ -4,8 +4,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
@@ -84,6 +86,8 @@ class RowBlock {
   [[nodiscard]] virtual Result<Vector> pattern_samples(std::string_view field, Selection rows) {
     return text(field, rows);
   }
+  // Returns cell_of() for each record. By default, it reads the slots.
+  [[nodiscard]] virtual Result<Vector> cells(std::string_view name, Selection rows);
   // Returns ReadRecord::value. No row is absent.
   [[nodiscard]] virtual Result<Vector> messages(Selection rows) = 0;
 
@@ -104,10 +108,25 @@ class RowBlock {
   [[nodiscard]] virtual Result<std::span<const RowLayout>> layouts(Selection rows) = 0;
   // Returns the stored text of RowLayout::slots[slot]. All `rows` must have the same layout.
   [[nodiscard]] virtual Result<Vector> slot_text(std::size_t slot, Selection rows) = 0;
+  // Like slot_text(), but may return a value's template instead, which has the same brackets,
+  // braces and backslashes, and needs no variables to be decoded.
+  [[nodiscard]] virtual Result<Vector> slot_outlines(std::size_t slot, Selection rows) {
+    return slot_text(slot, rows);
+  }
+  // Like slot_text(), with the liberty of pattern_samples(). The masks are those of unescaped
+  // values.
+  [[nodiscard]] virtual Result<Vector> slot_samples(std::size_t slot, Selection rows) {
+    return slot_text(slot, rows);
+  }
 
   // Returns a whole record, with its stream and position. It is valid until the next call of any
   // method. This decodes every column, so it is the last resort.
   [[nodiscard]] virtual Result<ReadRecord> record(Row row) = 0;
+
+ protected:
+  using RecordFunction = std::function<std::optional<std::string>(const ReadRecord&)>;
+  // Applies `get` to each record().
+  [[nodiscard]] Result<Vector> values_in_records(Selection rows, const RecordFunction& get);
 };
 
 // Like text() and numbers(), but with the names that a stage sees in a record: _time, _stream and

@@ -1,0 +1,167 @@
+#include "storage/query/exec/row_block.h"
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
+#include "storage/query/matching.h"
+#include "storage/text/units.h"
+
+namespace lignum::query {
+
+namespace {
+
+Result<NumberVector> numbers_in_entries(Arena& arena, const Vector& texts) {
+  using enum NumberVector::Kind;
+  TRY_ASSIGN(parsed, arena.allocate<std::optional<double>>(texts.entries.size()));
+  std::ranges::transform(texts.entries, parsed.begin(), number_in);
+  TRY_ASSIGN(kinds, arena.allocate<NumberVector::Kind>(texts.codes.size()));
+  TRY_ASSIGN(values, arena.allocate<double>(texts.codes.size()));
+  for (std::size_t i = 0; i < kinds.size(); ++i) {
+    if (texts.codes[i] == Vector::kAbsent) continue;
+    const std::optional<double> number = parsed[texts.codes[i]];
+    kinds[i] = number ? kNumber : kText;
+    values[i] = number.value_or(0);
+  }
+  return NumberVector{.kinds = kinds, .values = values};
+}
+
+Result<Vector> level_cells(RowBlock& block, Selection rows) {
+  TRY_ASSIGN(levels, block.levels(rows));
+  std::array<std::uint32_t, std::numeric_limits<std::uint8_t>::max() + 1> code_of_level{};
+  std::vector<std::string_view> entries(1);
+  std::vector<std::uint32_t> codes(rows.size());
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const std::optional<Level> level = levels[i];
+    if (!level) continue;
+    std::uint32_t& code = code_of_level.at(static_cast<std::uint8_t>(*level));
+    if (code == Vector::kAbsent) {
+      code = static_cast<std::uint32_t>(entries.size());
+      entries.push_back(level_name(*level));
+    }
+    codes[i] = code;
+  }
+  VectorUnion all(rows);
+  all.insert(rows, {.codes = codes, .entries = entries});
+  // A stage may have extracted a text that is not the name of a level.
+  TRY(all.add(all.absent(), [&](Selection part) { return block.cells(kLevelName, part); }));
+  return all.finish(block.arena());
+}
+
+}  // namespace
+
+std::string time_cell(TimeMs time) {
+  return has_rfc3339(time) ? rfc3339(WallTime(time * kMillisecond), Zone::kUtc)
+                           : std::to_string(time);
+}
+
+std::optional<std::string_view> cell_of(std::string_view name, const ReadRecord& row) {
+  const auto field = std::ranges::find(row.fields, name, &FieldView::name);
+  return field == row.fields.end() ? std::nullopt : std::optional(field->value);
+}
+
+void VectorUnion::insert(Selection part, const Vector& values) {
+  if (values.entries.size() <= 1) return;
+  const auto shift = static_cast<std::uint32_t>(entries_.size() - 1);
+  entries_.insert(entries_.end(), values.entries.begin() + 1, values.entries.end());
+  std::size_t at = 0;
+  for (std::size_t i = 0; i < part.size(); ++i) {
+    while (rows_[at] != part[i]) ++at;
+    if (values.codes[i] != Vector::kAbsent) codes_[at] = values.codes[i] + shift;
+  }
+}
+
+RowSet VectorUnion::absent() const {
+  RowSet rows;
+  for (std::size_t i = 0; i < codes_.size(); ++i) {
+    if (codes_[i] == Vector::kAbsent) rows.push_back(rows_[i]);
+  }
+  return rows;
+}
+
+Result<Vector> VectorUnion::finish(Arena& arena) const {
+  TRY_ASSIGN(codes, copy_to(arena, codes_));
+  TRY_ASSIGN(entries, copy_to(arena, entries_));
+  return Vector{.codes = codes, .entries = entries};
+}
+
+Result<NumberVector> RowBlock::numbers(std::string_view field, Selection rows) {
+  TRY_ASSIGN(texts, text(field, rows));
+  return numbers_in_entries(arena(), texts);
+}
+
+Result<Vector> RowBlock::cells(std::string_view name, Selection rows) {
+  using Slot = RowLayout::Slot;
+  VectorUnion all(rows);
+  // A stored field of this name is called level_.
+  if (name == kLevelName) return all.finish(arena());
+  TRY_ASSIGN(groups, layouts(rows));
+  for (const RowLayout& layout : groups) {
+    if (!layout.is_known) {
+      return values_in_records(rows, [&](const ReadRecord& row) {
+        return std::optional<std::string>(cell_of(name, row));
+      });
+    }
+    const auto slot = std::ranges::find(layout.slots, name, &Slot::name);
+    if (slot == layout.slots.end() || slot->kind > Slot::Kind::kNullField) continue;
+    TRY_ASSIGN(values,
+               slot_text(static_cast<std::size_t>(slot - layout.slots.begin()), layout.rows));
+    all.insert(layout.rows, values);
+  }
+  return all.finish(arena());
+}
+
+Result<Vector> RowBlock::values_in_records(Selection rows, const RecordFunction& get) {
+  return make_vector(arena(), rows.size(), [&](std::size_t i) -> Result<RowText> {
+    TRY_ASSIGN(row, record(rows[i]));
+    TRY(check_work(row.value.size()));
+    TRY(arena().reserve(matching_bytes(row)));
+    const std::optional<std::string> value = get(row);
+    if (!value) return std::nullopt;
+    return arena().copy(*value);
+  });
+}
+
+Result<Vector> stage_text(RowBlock& block, std::string_view name, Selection rows) {
+  if (name == kStreamName) return block.streams(rows);
+  if (name == kLevelName) return level_cells(block, rows);
+  if (name != kTimeName) return block.text(name, rows);
+  TRY_ASSIGN(times, block.times(rows));
+  return make_vector(block.arena(), rows.size(),
+                     [&](std::size_t i) { return block.arena().copy(time_cell(times[i])); });
+}
+
+Result<NumberVector> stage_numbers(RowBlock& block, std::string_view name, Selection rows) {
+  if (name == kStreamName || name == kLevelName) {
+    TRY_ASSIGN(texts, stage_text(block, name, rows));
+    return numbers_in_entries(block.arena(), texts);
+  }
+  if (name != kTimeName) return block.numbers(name, rows);
+  TRY_ASSIGN(times, block.times(rows));
+  TRY_ASSIGN(kinds, block.arena().allocate<NumberVector::Kind>(rows.size()));
+  TRY_ASSIGN(values, block.arena().allocate<double>(rows.size()));
+  std::ranges::fill(kinds, NumberVector::Kind::kNumber);
+  // Times are clamped to the range of intervals.
+  const TimeMs most =
+      to_millis(interval_start(std::numeric_limits<TimeMs>::max(), {.interval = kMillisecond}));
+  std::ranges::transform(times, values.begin(), [most](TimeMs time) {
+    return static_cast<double>(std::clamp(time, -most, most));
+  });
+  return NumberVector{.kinds = kinds, .values = values};
+}
+
+}  // namespace lignum::query
