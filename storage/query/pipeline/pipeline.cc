@@ -37,12 +37,6 @@ Result<Pipeline> Pipeline::parse(std::string_view text) {
   return Pipeline(std::move(filter), std::move(stages), stage_text);
 }
 
-Pipeline Pipeline::of(ExternalSpec stage) {
-  return {Query::parse("").value(),
-          {{.name = {}, .operation = std::move(stage), .input = {}, .output = {}}},
-          ""};
-}
-
 std::size_t Pipeline::memory_bound(std::string_view text) {
   text = text.substr(0, Query::kBytesMax);
   const auto count = [text](char c) {
@@ -76,6 +70,25 @@ bool Pipeline::collects() const { return std::ranges::any_of(stages_, &StageSpec
 bool Pipeline::is_mergeable() const {
   const auto first = std::ranges::find_if_not(stages_, &StageSpec::is_streaming);
   return first != stages_.end() && first->collects();
+}
+
+void Pipeline::hoist_filters() {
+  while (!stages_.empty()) {
+    const auto* const where = std::get_if<WhereSpec>(&stages_.front().operation);
+    if (where == nullptr) return;
+    const std::string& condition = where->query.text();
+    auto filter = has_filter() ? Query::parse("(" + filter_.text() + ") AND (" + condition + ")")
+                               : Result<Query>(where->query);
+    // Together they may exceed a limit of one query.
+    if (!filter) return;
+    filter_ = *std::move(filter);
+    if (stages_.size() == 1) return;
+    // The next stage begins after the pipes that are part of the condition.
+    for (auto pipes = std::ranges::count(condition, '|'); pipes >= 0; --pipes) {
+      stage_text_.erase(0, stage_text_.find('|', 1));
+    }
+    stages_.erase(stages_.begin());
+  }
 }
 
 void Pipeline::add_limit(std::uint64_t rows) {

@@ -28,8 +28,6 @@ class Pipeline {
   // Accepts every query of Query::parse(), followed by any number of stages. kInvalidArgument gives
   // the position of a syntax error and an example.
   [[nodiscard]] static Result<Pipeline> parse(std::string_view text);
-  // Returns a pipeline with only this stage. It has no filter and no text.
-  [[nodiscard]] static Pipeline of(ExternalSpec stage);
   // Returns the byte position of the '|' before the first stage, or text.size() if there is none.
   // Validates only the filter, with the errors of parse().
   [[nodiscard]] static Result<std::size_t> find_stages(std::string_view text);
@@ -55,6 +53,10 @@ class Pipeline {
   // stage that is not streaming collects.
   [[nodiscard]] bool is_mergeable() const;
 
+  // Moves the `where` stages at the beginning into the filter, with which the nodes skip segments
+  // and batches. The rows stay the same, but the stages receive fewer records. The last stage
+  // remains.
+  void hoist_filters();
   // Appends `| limit ROWS`.
   void add_limit(std::uint64_t rows);
 

@@ -6,7 +6,6 @@
 #include <optional>
 #include <string_view>
 
-#include "raft/base/time.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/text/time_zone.h"
@@ -22,9 +21,5 @@ namespace lignum::query {
 // Parses CountBy::stages on a node. Returns nothing if the node cannot or should not run them; the
 // client then does.
 [[nodiscard]] std::optional<Pipeline> parse_pushed_stages(std::string_view stages);
-
-// Returns the ordinary count that gives the same groups as the first stage of a mergeable pipeline,
-// if there is one. `interval` replaces that of the stage.
-[[nodiscard]] std::optional<CountBy> plain_count_of(const Pipeline& pipeline, Duration interval);
 
 }  // namespace lignum::query

@@ -7,7 +7,6 @@
 // `top`, `uniq` or `patterns` they are the rows of a *table*, whose columns are known in advance.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,14 +24,12 @@ class RE2;
 
 namespace lignum::query {
 
-class Collector;
-
 // A column of a table. Every cell is text, or absent.
 struct Column {
   enum class Type : std::uint8_t {
     kText,
     kNumber,   // a JSON number
-    kTime,     // as time_cell() in field_reader.h returns it
+    kTime,     // as time_cell() returns it
     kSeconds,  // the same, without a fraction of a second
   };
   std::string name;
@@ -115,15 +112,9 @@ struct PatternsSpec {
   std::string source = "msg";
 };
 
-// A collecting stage that a higher layer implements, such as a range aggregation of LogQL. It has
-// no syntax; see Pipeline::of().
-struct ExternalSpec {
-  std::function<std::unique_ptr<Collector>()> make;
-};
-
 struct StageSpec {
   using Operation = std::variant<ParseSpec, WhereSpec, KeepFieldsSpec, DropFieldsSpec, LimitSpec,
-                                 StatsSpec, SortSpec, PatternsSpec, ExternalSpec>;
+                                 StatsSpec, SortSpec, PatternsSpec>;
   // As in the query: "top".
   std::string name;
   Operation operation;
@@ -134,8 +125,7 @@ struct StageSpec {
   [[nodiscard]] bool collects() const {
     return std::holds_alternative<StatsSpec>(operation) ||
            std::holds_alternative<SortSpec>(operation) ||
-           std::holds_alternative<PatternsSpec>(operation) ||
-           std::holds_alternative<ExternalSpec>(operation);
+           std::holds_alternative<PatternsSpec>(operation);
   }
   // True if the stage's result for a row does not depend on other rows.
   [[nodiscard]] bool is_streaming() const {
