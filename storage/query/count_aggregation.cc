@@ -55,6 +55,7 @@ RecordGroup group_of(const CountBy& by, const ReadRecord& record) {
   RecordGroup group;
   if (by.interval > Duration::zero()) group.time = interval_start(record.event_time, by);
   if (by.level) group.level = counted_level(record.level);
+  if (by.stream) group.stream = record.stream;
   if (!by.field.empty()) group.value = value_of(by.field, record);
   if (!by.second_field.empty()) group.second_value = value_of(by.second_field, record);
   return group;

@@ -34,6 +34,11 @@ struct CountBy {
   // that aggregates or sorts, and return Counts::state. Of the other members only `interval`
   // applies; it replaces the interval of `stats`.
   std::string stages = {};
+  // Groups by stream, which matters if one Counts covers several streams.
+  bool stream = false;
+  // The nodes may return the groups in Counts::state instead of `records` and `numbers`. That is
+  // much cheaper for many groups, but only Lignum's own tools can decode it.
+  bool encoded = false;
 };
 
 // Identifies the encoding of Counts::state, and what the stages compute. A node with another
@@ -47,6 +52,7 @@ struct RecordGroup {
   std::optional<Level> level;
   std::optional<std::string> value;
   std::optional<std::string> second_value = {};
+  std::string stream = {};
   friend auto operator<=>(const RecordGroup&, const RecordGroup&) = default;
 };
 
@@ -70,7 +76,8 @@ struct Counts {
   // The names of the fields of records that lack CountBy::field, which help to spot a misspelled
   // name. Limited to the first 100.
   std::set<std::string, std::less<>> other_fields;
-  // With CountBy::stages: the state of the stages, for query::PipelineExecutor::add_counts().
+  // With CountBy::stages: the state of the stages, for query::PipelineExecutor::add_counts(). With
+  // CountBy::encoded: the groups, for query::CountSink::merge().
   std::string state = {};
   // The shard that these records belong to. Set by Tail::next.
   StreamId stream_id = {};
