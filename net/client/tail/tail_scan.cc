@@ -29,7 +29,11 @@ TailScan::TailScan(const TailShards& shards, TailGroups& groups, Options options
       last_success_(now) {
   for (const TailShard& shard : shards) pending_[shard.group()].shards.push_back(shard.index());
   group_count_ = pending_.size();
-  for (auto& [id, group] : pending_) requests.push_back(next_request(id, group, now));
+  for (auto& [id, group] : pending_) {
+    // Column blocks are sorted in this way, so consecutive requests share few of them.
+    std::ranges::sort(group.shards, {}, [&](std::uint32_t index) { return shards[index].key(); });
+    requests.push_back(next_request(id, group, now));
+  }
 }
 
 TailRequest TailScan::next_request(GroupId id, Group& group, MonotonicTime now) const {
