@@ -428,6 +428,7 @@ void AsioClient::turn_tail(OpenTail& tail, MonotonicTime now) {
     // A node's connections outlive its users, whose abandoned long polls would stay in their share.
     if (is_search(call.request) || !tail.user.empty()) call.cancelled = tail.cancelled;
     call.shard = request.shard;
+    if (request.shard) core_.suggest_group(*request.shard, request.group);
     call.deadline = request.deadline;
     call.retry = request.retry;
     call.done = [this, weak = std::weak_ptr(tail.state),

@@ -37,6 +37,8 @@
 
 namespace lignum::net {
 
+class RoutingTable;
+
 // Runs three kinds of I/O-free state machines, the *cores*, over real sockets, with one io_context
 // on one background thread, called the client's thread. ClientCore routes and retries requests,
 // Producer batches appends, and each TailReader implements one tail, which is a merged reader of
@@ -84,9 +86,10 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // within `time_limit`. The callback is dropped if the client is closed before the request starts.
   void start_call(Call call, Duration time_limit);
   // Like tail(), but on behalf of `user`, with its requests charged to `account`, a user name or IP
-  // address (Request.account).
-  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(const std::string& user, TailOptions options,
-                                                       const std::string& account = {});
+  // address (Request.account). `metadata` is as in TailReader::Options.
+  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(
+      const std::string& user, TailOptions options, const std::string& account = {},
+      std::shared_ptr<const RoutingTable> metadata = nullptr);
 
   // The time that the client passes to its cores.
   [[nodiscard]] static MonotonicTime monotonic_now();

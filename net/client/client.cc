@@ -176,13 +176,15 @@ Result<std::unique_ptr<Tail>> AsioClient::tail(TailOptions options) {
 }
 
 Result<std::unique_ptr<Tail>> AsioClient::tail_for(const std::string& user, TailOptions options,
-                                                   const std::string& account) {
+                                                   const std::string& account,
+                                                   std::shared_ptr<const RoutingTable> metadata) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   const auto check = std::exchange(options.while_opening, nullptr);
   TailReader::Options reader{.tail = std::move(options),
                              .request_timeout = options_.request_timeout,
                              .backoff = {},
-                             .seed = 0};
+                             .seed = 0,
+                             .metadata = std::move(metadata)};
   const auto state = std::make_shared<TailState>(std::move(reader));
   boost::asio::post(*io_, [this, state, user, account] {
     tails_.push_back({.state = state, .user = user, .wakeup = MonotonicTime(), .account = account});

@@ -107,6 +107,8 @@ class ClientCore {
 
   // Starts a call. Its result is returned by take_ended().
   void call(Call call, MonotonicTime now);
+  // Routes the calls for a shard that no response has listed.
+  void suggest_group(ShardKey shard, GroupId group) { routing_.suggest_group(shard, group); }
 
   // Ends all calls with `error`. The result of a call that had already been sent has
   // maybe_processed set, because the server may have executed it.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -51,11 +52,11 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
   for (const wire::ConfigEntry& entry : stream.config()) {
     description.config.emplace(entry.name(), entry.value());
   }
+  description.shards.reserve(static_cast<std::size_t>(stream.shards_size()));
   for (const wire::ShardPlacement& placement : stream.shards()) {
-    StreamDescription::Shard shard;
+    StreamDescription::Shard& shard = description.shards.emplace_back();
     shard.number = ShardNumber(placement.shard());
     shard.group = GroupId(placement.group());
-    description.shards.push_back(shard);
   }
   return description;
 }

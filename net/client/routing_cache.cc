@@ -92,6 +92,10 @@ std::optional<std::string_view> RoutingCache::leader_of(GroupId group) const {
   return leader == leaders_.end() ? std::nullopt : std::optional<std::string_view>(leader->second);
 }
 
+void RoutingCache::suggest_group(ShardKey shard, GroupId group) {
+  if (groups_.size() < kShardsMax) groups_.try_emplace(shard, group);
+}
+
 void RoutingCache::correct_group(ShardKey shard, const wire::Failure& failure) {
   // An added shard may be in use before any reply has listed it.
   if (failure.has_group() && (groups_.size() < kShardsMax || groups_.contains(shard))) {

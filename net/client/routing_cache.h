@@ -44,6 +44,9 @@ class RoutingCache {
   // Returns the leader of a group. The metadata leader serves stream creation and deletion.
   [[nodiscard]] std::optional<std::string_view> leader_of(GroupId group) const;
 
+  // Records the group of a shard, unless one is known.
+  void suggest_group(ShardKey shard, GroupId group);
+
   // Called when a node refuses a request for the shard. If the failure names the shard's current
   // group, the cache records that group.
   void correct_group(ShardKey shard, const wire::Failure& failure);

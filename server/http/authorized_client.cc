@@ -17,20 +17,27 @@
 
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
+#include "net/client/proto_convert.h"
 #include "net/client/tail/event_time_tail.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
+#include "server/base/stream_validation.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
 #include "server/http/authenticator.h"
 #include "server/http/query_watchdog.h"
 #include "server/service/authorization.h"
+#include "server/service/call.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
 
@@ -81,7 +88,8 @@ class UserTail final : public Tail {
   UserTail& operator=(const UserTail&) = delete;
 
   // Call it once, and nothing else unless it succeeds.
-  Result<void> open(net::AsioClient& client, const std::string& user, TailOptions options) {
+  Result<void> open(net::AsioClient& client, const std::string& user, TailOptions options,
+                    Router::TablePtr metadata) {
     // The list from which the streams were chosen is not needed any more.
     listing_.clear();
     options.on_memory = [charge = charge_](std::size_t bytes) { return charge->set(bytes); };
@@ -95,7 +103,8 @@ class UserTail final : public Tail {
       watchdog_.release_slot();
       return memory_status_ ? watchdog_.poll() : memory_status_;
     };
-    TRY_ASSIGN(tail, client.tail_for(user, std::move(options), watchdog_.account()));
+    TRY_ASSIGN(tail,
+               client.tail_for(user, std::move(options), watchdog_.account(), std::move(metadata)));
     tail_ = std::move(tail);
     return {};
   }
@@ -161,6 +170,19 @@ class UserTail final : public Tail {
   std::chrono::steady_clock::time_point check_at_;
 };
 
+// Waits briefly until this node has every earlier change of the metadata. False if it may lack one.
+bool confirm_metadata(const Router& router) {
+  constexpr Duration kWaitMax = 200 * kMillisecond;
+  // Shared, because the reply may arrive after the wait has ended.
+  const auto reply = std::make_shared<std::promise<bool>>();
+  auto future = reply->get_future();
+  router.on_meta([reply, deadline = router.now().monotonic + kWaitMax](MetaGroup& meta) {
+    meta.when_current(
+        deadline, [reply](const Result<void>& current) { reply->set_value(current.has_value()); });
+  });
+  return future.wait_for(kWaitMax) == std::future_status::ready && future.get();
+}
+
 }  // namespace
 
 Result<void> AuthorizedClient::check_append(std::string_view stream) {
@@ -193,19 +215,49 @@ Result<AppendAck> AuthorizedClient::append_expecting(std::string_view stream, Sh
   return client_->append_expecting(stream, shard, expected, std::move(records));
 }
 
+Result<void> AuthorizedClient::admit_listed(const StreamDescription& stream, std::size_t number) {
+  TRY(watchdog_.pace_listing(number));
+  // Callers filter the list into a second one, and copy the names.
+  std::size_t bytes = 4 * sizeof stream + 3 * stream.name.size() +
+                      stream.shards.capacity() * sizeof(StreamDescription::Shard);
+  for (const auto& [name, value] : stream.config) bytes += 128 + name.size() + value.size();
+  return listing_.add(bytes);
+}
+
+Result<std::vector<StreamDescription>> AuthorizedClient::local_streams() {
+  TRY(authenticator_.check(caller_, {.permission = Permission::kLogin}, Freshness::kNewest));
+  const auto& node = authenticator_.node();
+  const auto visible = server::visible_streams(node.router, node.access, caller_);
+  const auto readable =
+      server::visible_streams(node.router, node.access, caller_, Permission::kRead);
+  std::vector<StreamDescription> streams;
+  Result<void> admitted;
+  wire::StreamInfo info;
+  node.router.table()->visit_after({}, [&](const net::StreamRoute& stream) {
+    if (is_internal_stream(stream.name) || !visible(stream.name)) return true;
+    info.Clear();
+    encode_stream(stream, info);
+    info.set_unreadable(!readable(stream.name));
+    streams.push_back(net::description_of(info));
+    admitted = admit_listed(streams.back(), streams.size());
+    return admitted.has_value();
+  });
+  TRY(admitted);
+  return streams;
+}
+
 Result<std::vector<StreamDescription>> AuthorizedClient::visible_streams() {
   listing_.clear();
+  // Sending the list through a connection to this very node would cost more than many queries do.
+  // A node that lags still sends the request, which waits longer and reports a stale list as such.
+  listed_locally_ = confirm_metadata(authenticator_.node().router);
   std::size_t listed = 0;
+  const auto admit = [&](const StreamDescription& stream) {
+    return admit_listed(stream, ++listed);
+  };
   // The slot is kept while the next page is requested, because the pages are decoded on the
   // client's thread, which all users share. Only the first page can wait for the metadata group.
-  auto streams = list_admitted([&](const StreamDescription& stream) -> Result<void> {
-    TRY(watchdog_.pace_listing(++listed));
-    // Callers filter the list into a second one, and copy the names.
-    std::size_t bytes = 4 * sizeof stream + 3 * stream.name.size() +
-                        stream.shards.capacity() * sizeof(StreamDescription::Shard);
-    for (const auto& [name, value] : stream.config) bytes += 128 + name.size() + value.size();
-    return listing_.add(bytes);
-  });
+  auto streams = listed_locally_ ? local_streams() : list_admitted(admit);
   watchdog_.release_slot();
   return streams;
 }
@@ -213,6 +265,7 @@ Result<std::vector<StreamDescription>> AuthorizedClient::visible_streams() {
 Result<std::vector<StreamDescription>> AuthorizedClient::list_streams() {
   TRY_ASSIGN(streams, visible_streams());
   std::vector<StreamDescription> readable;
+  readable.reserve(streams.size());
   for (StreamDescription& stream : streams) {
     const Requirement requirement{.permission = Permission::kRead, .name = stream.name};
     auto allowed = authenticator_.check(caller_, requirement, Freshness::kCached);
@@ -246,7 +299,8 @@ Result<std::unique_ptr<Tail>> AuthorizedClient::tail(TailOptions options) {
   options.buffer_bytes_max = std::min({options.buffer_bytes_max, listing_.meter().limit() / 16,
                                        options.streams.size() * stream_buffer_bytes});
   auto tail = std::make_unique<UserTail>(authenticator_, caller_, listing_, watchdog_);
-  TRY(tail->open(*client_, user_, std::move(options)));
+  TRY(tail->open(*client_, user_, std::move(options),
+                 listed_locally_ ? authenticator_.node().router.table() : nullptr));
   return tail;
 }
 

@@ -6,6 +6,7 @@
 // streams.
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <future>
 #include <memory>
@@ -85,6 +86,10 @@ class AuthorizedClient final : public net::AdminClient {
 
  private:
   [[nodiscard]] bool reaches_other_nodes() const override { return true; }
+  // Charges and paces the stream with this number in a list.
+  [[nodiscard]] Result<void> admit_listed(const StreamDescription& stream, std::size_t number);
+  // Like visible_streams(), from this node's metadata.
+  [[nodiscard]] Result<std::vector<StreamDescription>> local_streams();
 
   const std::shared_ptr<net::AsioClient> client_;
   const Authenticator& authenticator_;
@@ -94,6 +99,8 @@ class AuthorizedClient final : public net::AdminClient {
   net::MemoryCharge listing_;
   QueryWatchdog& watchdog_;
   std::string tail_condition_;
+  // The latest list of streams came from this node's metadata, so tails can use that too.
+  bool listed_locally_ = false;
   // The last stream that passed the check. Requests are short, so a permission change during one is
   // tolerated.
   std::string writable_;

@@ -71,7 +71,7 @@ Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::
       const bool matches =
           pattern ? !stream.unreadable && matches_pattern(name, stream.name) : stream.name == name;
       if (!matches) continue;
-      chosen.emplace(stream.name, stream.id);
+      chosen.emplace_hint(chosen.end(), stream.name, stream.id);
       found = true;
     }
     if (!found && !pattern) {

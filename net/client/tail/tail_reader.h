@@ -38,6 +38,8 @@
 
 namespace lignum::net {
 
+class RoutingTable;
+
 // Finds the start position in each shard, reads all shards concurrently, and returns their records
 // in merged order (tail_merge.h).
 //
@@ -86,6 +88,9 @@ class TailReader {
     // With more shards, short_cursor() holds append times (a TimeCursor) instead of offsets, which
     // take about 25 bytes per shard.
     std::size_t offset_cursor_shards_max = 256;
+    // A node's own metadata, which must be current. If it has all the streams, the tail begins
+    // without looking them up.
+    std::shared_ptr<const RoutingTable> metadata = nullptr;
   };
 
   explicit TailReader(Options options);
@@ -156,7 +161,13 @@ class TailReader {
   void on_resolve(const CallResult& result, MonotonicTime now);
   void on_all_resolved(MonotonicTime now);
   [[nodiscard]] Result<void> add_streams();
-  [[nodiscard]] Result<void> add_shards(const wire::StreamInfo& stream);
+  // Takes the streams from Options::metadata. Returns false if they must be looked up.
+  [[nodiscard]] Result<bool> add_known_streams();
+  // `groups` has the group of each shard.
+  [[nodiscard]] Result<void> add_shards(StreamId id, const std::string& name,
+                                        std::span<const GroupId> groups);
+  // Sends the first requests for the shards, once all have been added.
+  void on_streams_added(MonotonicTime now);
   // Adds shards to the stream of `first`, its shard 0, until it has `count`. They get the group of
   // `first`, until a lookup or a reply corrects that.
   [[nodiscard]] Result<void> extend_stream(const TailShard& first, std::uint32_t count);

@@ -142,7 +142,8 @@ TailRequest TailShard::read(const TailPosition& from, MonotonicTime now, std::ui
                       .request = {},
                       .shard = key_,
                       .retry = Retry::kNever,
-                      .deadline = now + wait_ms * kMillisecond + kReadTimeout};
+                      .deadline = now + wait_ms * kMillisecond + kReadTimeout,
+                      .group = group_};
   wire::ReadRequest& body = *request.request.mutable_read();
   body.set_stream(key_.stream.value());
   body.set_shard(key_.shard.value());

@@ -41,6 +41,8 @@ struct TailRequest {
   std::optional<ShardKey> shard;
   Retry retry = Retry::kNever;
   MonotonicTime deadline;
+  // With `shard`: its group as far as the tail knows, in case the owner has not seen a lookup.
+  GroupId group = {};
 };
 
 // Estimates the memory that decoded counts need in addition to the size of their encoding.

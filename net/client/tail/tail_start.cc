@@ -20,6 +20,7 @@
 #include "net/client/tail/tail_scan.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
@@ -97,6 +98,9 @@ void TailReader::send_resolve(MonotonicTime now) {
       return;
     }
     phase_ = Phase::kResolving;
+    const auto known = add_known_streams();
+    if (!known) return fail(known.error());
+    if (*known) return on_streams_added(now);
   }
   resolving_ = true;
   resolved_.clear();
@@ -186,6 +190,10 @@ void TailReader::on_all_resolved(MonotonicTime now) {
     return;
   }
   if (const auto added = add_streams(); !added) return fail(added.error());
+  on_streams_added(now);
+}
+
+void TailReader::on_streams_added(MonotonicTime now) {
   const TailOptions& tail = options_.tail;
   settings_ = {.level_mask = tail.level_mask,
                .query = tail.query,
@@ -314,7 +322,9 @@ Result<void> TailReader::add_streams() {
   for (const std::string& name : options_.tail.streams) {
     const auto found = resolved_.find(name);
     if (found != resolved_.end()) {
-      TRY(add_shards(found->second));
+      std::vector<GroupId> groups;
+      for (const auto& placement : found->second.shards()) groups.emplace_back(placement.group());
+      TRY(add_shards(StreamId(found->second.id()), name, groups));
     } else if (!options_.tail.skip_deleted) {
       return lignum::fail(Errc::kNotFound, "stream '" + name + "' does not exist");
     }
@@ -322,19 +332,35 @@ Result<void> TailReader::add_streams() {
   return {};
 }
 
-Result<void> TailReader::add_shards(const wire::StreamInfo& stream) {
-  const StreamId id(stream.id());
-  if (shards_.contains(id)) {
-    return lignum::fail(Errc::kInvalidArgument, "stream '" + stream.name() + "' is named twice");
+Result<bool> TailReader::add_known_streams() {
+  const auto table = std::exchange(options_.metadata, nullptr);
+  if (!table || options_.tail.shard) return false;
+  std::vector<const StreamRoute*> streams;
+  for (const std::string& name : options_.tail.streams) {
+    if (streams.emplace_back(table->find(name)) == nullptr) return false;
+    resolved_shards_ += streams.back()->shards.size();
   }
-  for (int i = 0; i < stream.shards_size(); ++i) {
+  if (resolved_shards_ > kShardsMax) return false;
+  TRY(report_memory());
+  for (const StreamRoute* const stream : streams) {
+    TRY(add_shards(stream->id, stream->name, stream->shards));
+  }
+  return true;
+}
+
+Result<void> TailReader::add_shards(StreamId id, const std::string& name,
+                                    std::span<const GroupId> groups) {
+  if (shards_.contains(id)) {
+    return lignum::fail(Errc::kInvalidArgument, "stream '" + name + "' is named twice");
+  }
+  for (std::size_t i = 0; i < groups.size(); ++i) {
     const ShardNumber number(static_cast<std::uint32_t>(i));
     if (options_.tail.shard && *options_.tail.shard != number) continue;
-    shards_.add(settings_, {.stream = id, .shard = number}, stream.name(), options_.seed)
-        .set_group(GroupId(stream.shards(i).group()));
+    shards_.add(settings_, {.stream = id, .shard = number}, name, options_.seed)
+        .set_group(groups[i]);
   }
   if (!shards_.contains(id)) {
-    return lignum::fail(Errc::kNotFound, "stream '" + stream.name() + "' has no such shard");
+    return lignum::fail(Errc::kNotFound, "stream '" + name + "' has no such shard");
   }
   return {};
 }
@@ -431,6 +457,7 @@ void TailReader::request_offsets(std::vector<std::uint32_t> shards, RequestMode 
   body.set_with_splits(wants_splits());
   if (request_mode == RequestMode::kSingle) {
     request.shard = first.key();
+    request.group = first.group();
     body.set_stream(first.key().stream.value());
     body.set_shard(first.key().shard.value());
     *request.request.mutable_offsets() = std::move(body);
