@@ -20,6 +20,7 @@ namespace {
 
 constexpr Duration kFirstSpan = kSecond;
 constexpr int kGrowth = 4;
+constexpr int kFastGrowth = 16;
 constexpr Duration kSpanMax{std::int64_t{1} << 55U};
 
 }  // namespace
@@ -33,6 +34,7 @@ ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range
       end_(options_.until),
       span_(kFirstSpan),
       bytes_max_(std::min(kWindowBytesMax, memory.limit() / 8)),
+      window_bytes_max_(std::min(bytes_max_, kWindowBytesMax / 8)),
       charge_(memory) {
   options_.follow = false;
   options_.results_only = true;
@@ -64,6 +66,7 @@ Result<void> ReverseTail::open_window() {
   window.start = {.kind = TailStart::Kind::kEarliest};
   if (range_.from) window.start = {.kind = TailStart::Kind::kOffset, .offset = *range_.from};
   if (end_) {
+    window.buffer_bytes_max = std::min(window.buffer_bytes_max, window_bytes_max_);
     // No records are expected before the oldest time; one final window verifies that.
     start_ = *end_ <= oldest_
                  ? range_.since
@@ -90,15 +93,21 @@ Result<void> ReverseTail::open_window() {
 void ReverseTail::close_window(bool too_large) {
   window_.reset();
   const Duration length = end_.value_or(start_) - start_;
+  const bool is_small = window_bytes_max_ < bytes_max_;
+  if (bytes_ > 0) window_bytes_max_ = std::min(bytes_max_, 2 * window_bytes_max_);
   if (too_large && length > Duration(1)) {
     if (start_ < oldest_) oldest_ = start_;
-    span_ = std::max(Duration(1), length / kGrowth);
+    has_overflowed_ = true;
+    // A burst can exceed the first limits many times over.
+    span_ = std::max(Duration(1), length / (is_small ? kFastGrowth : kGrowth));
     records_.clear();
     return;
   }
   everything_read_ = everything_read_ || start_ <= range_.since;
   end_ = start_;
-  if (bytes_ < bytes_max_ / 8) span_ = std::min(kSpanMax, span_ * kGrowth);
+  // Even an empty window costs time for each shard. But after an overflow, many records are near.
+  const int growth = bytes_ == 0 && !has_overflowed_ ? kFastGrowth : kGrowth;
+  if (bytes_ < window_bytes_max_ / 8) span_ = std::min(kSpanMax, span_ * growth);
 }
 
 bool ReverseTail::take(const ReadRecord& record) {
@@ -110,7 +119,7 @@ bool ReverseTail::take(const ReadRecord& record) {
   }
   records_.emplace_back(record);
   bytes_ += records_.back().bytes();
-  return bytes_ <= bytes_max_ || end_.value_or(start_) - start_ <= Duration(1);
+  return bytes_ <= window_bytes_max_ || end_.value_or(start_) - start_ <= Duration(1);
 }
 
 bool ReverseTail::take(const Gap& gap) {

@@ -26,8 +26,10 @@ namespace lignum {
 // append time is the time at which the leader accepted a record.
 //
 // Reads one time window at a time forwards, and returns its records backwards. The window grows
-// while it has few records, and is read again at a quarter of its length if its records exceed
-// kWindowBytesMax. The shortest window, one microsecond, holds at most one batch per Raft group.
+// while it has few records, and is read again at a fraction of its length if its records exceed
+// a limit. Most callers want only the newest records, so that limit starts at an eighth of
+// kWindowBytesMax and doubles with each window that has records. The shortest window, one
+// microsecond, holds at most one batch per Raft group.
 //
 // TailStart::kLast also searches by windows, but needs the record count in advance and keeps only
 // positions. A reverse reader may stop anywhere, and needs the records themselves.
@@ -87,6 +89,9 @@ class ReverseTail final : public Tail {
   std::vector<OwnedRecord> records_;
   std::size_t bytes_ = 0;
   const std::size_t bytes_max_;
+  // The limit for the current window, and whether any window has exceeded its limit.
+  std::size_t window_bytes_max_;
+  bool has_overflowed_ = false;
   net::MemoryCharge charge_;
   std::optional<OwnedRecord> returned_;
   std::vector<FieldView> fields_;

@@ -119,6 +119,8 @@ constexpr Duration kFinest = kMillisecond;
 // A window is scanned if it holds at most kExcess times the target number of records, plus kAFew.
 constexpr std::uint64_t kExcess = 4;
 constexpr std::uint64_t kAFew = 16;
+// A scan costs about as much for each shard as for this many records.
+constexpr std::uint64_t kRecordsPerShard = 8;
 constexpr std::uint64_t kRecordsMax = std::uint64_t{1} << 60U;
 
 }  // namespace
@@ -127,6 +129,7 @@ LastRecordsSearch::LastRecordsSearch(std::uint64_t count, std::vector<TailBounds
                                      WallTime newest)
     : count_(count), ends_(std::move(ends)), newest_(newest), span_(kFirstSpan), target_(count) {
   for (const TailBounds& end : ends_) {
+    records_ += end.watermark - std::min(end.start, end.watermark);
     if (end.last_append && end.start < end.watermark) last_appends_.push_back(*end.last_append);
   }
   std::ranges::sort(last_appends_, std::greater());
@@ -138,6 +141,8 @@ bool LastRecordsSearch::may_be_in_window(std::size_t shard) const {
 }
 
 Duration LastRecordsSearch::grown_span() const {
+  // No shorter window can have enough records.
+  if (target_ > records_) return kSpanMax;
   const Duration grown = std::min(kSpanMax, too_short_ * kGrowth);
   if (target_ == 0 || target_ > last_appends_.size()) return grown;
   // This window has the last records of target_ shards. A longer one would query more shards
@@ -211,6 +216,7 @@ std::optional<std::vector<Offset>> LastRecordsSearch::on_scanned() {
   CHECK(enough_.has_value());
   if (ring_.size() < count_ && !enough_->everything) {
     target_ = std::min(enough_->records, kRecordsMax / kExcess) * kExcess;
+    target_ = std::max(target_, kRecordsPerShard * std::uint64_t{last_appends_.size()});
     too_short_ = enough_->span;
     span_ = grown_span();
     enough_.reset();

@@ -41,6 +41,7 @@ std::vector<TailBounds> bounds(const Logs& logs, WallTime at) {
                    .watermark = Offset(log.size()),
                    .at = Offset(static_cast<std::uint64_t>(first)),
                    .closed = kNow});
+    if (!log.empty()) all.back().last_append = log.back();
   }
   return all;
 }
@@ -143,6 +144,12 @@ TEST(LastRecordsSearch, ScansEverythingAndEndsIfNothingMatches) {
   const Found found = search(logs, 3, [](std::size_t, std::uint64_t) { return false; });
   EXPECT_EQ(found.starts, (std::vector{Offset(2), Offset(1)}));
   EXPECT_EQ(search({{}, {}}, 3).starts, (std::vector{Offset(0), Offset(0)}));
+}
+
+TEST(LastRecordsSearch, ManyShardsWithoutAMatchNeedFewRounds) {
+  Logs logs;
+  for (int shard = 0; shard < 1000; ++shard) logs.emplace_back(5, kNow - shard * kMinute);
+  EXPECT_EQ(search(logs, 1, [](std::size_t, std::uint64_t) { return false; }).questions, 2U);
 }
 
 TEST(LastRecordsSearch, AgreesWithFullScan) {
