@@ -18,6 +18,7 @@
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/client_workload.h"
 #include "jepsen/sim/workload/record_registry.h"
+#include "jepsen/sim/workload/resuming_reader.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -196,6 +197,9 @@ void ClientWorkload::scan_levels() {
   options.start.kind = TailStart::Kind::kEarliest;
   options.level_mask = *mask;
   options.skip_gaps = true;
+  // In a quarter of the seeds, the nodes choose the offsets of wide tails (tail_scan.h).
+  options.results_only = world_.stream("scans").chance(1, 4);
+  if (options.results_only) ask_with_query(options);
   scanning_ = make_order_checker(*mask);
   scan_ends_ = workload_.registry_.ends();
   client_->open_tail(options, [this](SimTail& tail) { on_scanned(tail); });

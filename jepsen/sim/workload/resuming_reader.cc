@@ -47,7 +47,8 @@ constexpr std::array<Errc, 6> kWrong = {Errc::kInvalidArgument,  Errc::kNotFound
                                         Errc::kOffsetOutOfRange, Errc::kTrimmed,
                                         Errc::kProtocol,         Errc::kInternal};
 
-// Asks for the same levels with a query, which the nodes evaluate for each record.
+}  // namespace
+
 void ask_with_query(TailOptions& options) {
   const std::uint32_t mask = std::exchange(options.level_mask, 0xFFFFFFFFU);
   const auto lowest = static_cast<std::uint8_t>(std::countr_zero(mask));
@@ -58,8 +59,6 @@ void ask_with_query(TailOptions& options) {
     return (level_bit(record.level) & mask) != 0;
   };
 }
-
-}  // namespace
 
 ResumingReader::ResumingReader(Workload& workload, HostNumber host)
     : workload_(workload),

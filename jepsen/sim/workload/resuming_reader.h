@@ -27,6 +27,9 @@ namespace lignum::jepsen {
 
 class Workload;
 
+// Asks for the levels of `options` with a query, which the nodes evaluate for each record.
+void ask_with_query(TailOptions& options);
+
 // A reader that keeps changing its tail: it opens a tail, takes the cursor after any record, and
 // continues from there with another tail, often on another node and with another filter.
 //
