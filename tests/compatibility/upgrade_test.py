@@ -21,6 +21,7 @@ import threading
 import time
 import unittest
 import urllib.error
+import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, Member, contents_of, json_lines, output_of, run, wait_until
@@ -135,6 +136,10 @@ class Upgrade(unittest.TestCase):
         cls.raises_level = cls.new_level > cls.old_level
         for stream in "native", "http":
             cls.cluster.logctl("streams", "create", stream, "--shards", "2")
+        # With this many shards, clients send their requests by group.
+        cls.cluster.logctl("streams", "create", "wide", "--shards", "80")
+        cls.cluster.logctl("append", "wide", "--json", "--key-field", "n", stdin="".join(
+            json.dumps({"msg": "hit" if n < 300 else "miss", "n": n, "kind": "abc"[n % 3]}) + "\n" for n in range(400)))
         cls.load = Load(cls.cluster)
         cls.load.wait_for_progress()
 
@@ -160,8 +165,26 @@ class Upgrade(unittest.TestCase):
             node.stop()
             self.assertEqual(node.process.returncode, 0)
             self.restart(node, programs)
+            self.check_searches()
         self.load.restart_reader()
         self.load.wait_for_progress()
+
+    def check_searches(self):
+        """Both versions of logctl, and the HTTP API of each node, must give the same answers."""
+        stats = "hit | stats count() as records, sum(n) as total by kind | sort kind"
+        rows = [{"kind": kind, "records": 100, "total": sum(range(first, 300, 3))} for first, kind in enumerate("abc")]
+        for programs in self.old, self.new:
+            self.assertEqual(self.cluster.json("read", "wide", stats, programs=programs), rows)
+            counts = self.cluster.json("count", "wide", "hit", "--by", "kind", programs=programs)
+            self.assertEqual([row["records"] for row in counts], [100] * 3)
+            newest = self.cluster.json("read", "wide", "miss", "--reverse", programs=programs)
+            self.assertEqual(sorted(int(each["fields"]["n"]) for each in newest), list(range(300, 400)))
+        logql = urllib.parse.quote('sum(sum_over_time({stream="wide"} |= "hit" | unwrap n [1d]))')
+        for node in self.cluster.nodes:
+            path = f"/v1/streams/wide/records?query={urllib.parse.quote(stats)}"
+            self.assertEqual(json_lines(self.cluster.https(path, node=node)), rows)
+            result = json.loads(self.cluster.https(f"/loki/api/v1/query?query={logql}", node=node))["data"]["result"]
+            self.assertEqual([each["value"][1] for each in result], [str(sum(range(300)))])
 
     def erase_and_purge(self, text):
         """Returns the names of each node's column files afterwards."""
