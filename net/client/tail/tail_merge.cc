@@ -141,9 +141,9 @@ bool LastRecordsSearch::may_be_in_window(std::size_t shard) const {
 }
 
 Duration LastRecordsSearch::grown_span() const {
-  // No shorter window can have enough records.
-  if (target_ > records_) return kSpanMax;
   const Duration grown = std::min(kSpanMax, too_short_ * kGrowth);
+  // No window can have enough records, so the search must end with all of them.
+  if (target_ > records_) return std::max(grown, newest_.time_since_epoch());
   if (target_ == 0 || target_ > last_appends_.size()) return grown;
   // This window has the last records of target_ shards. A longer one would query more shards
   // needlessly.
