@@ -93,7 +93,8 @@ std::optional<std::string_view> RoutingCache::leader_of(GroupId group) const {
 }
 
 void RoutingCache::suggest_group(ShardKey shard, GroupId group) {
-  if (groups_.size() < kShardsMax) groups_.try_emplace(shard, group);
+  if (groups_.size() >= kShardsMax) groups_.clear();
+  groups_.try_emplace(shard, group);
 }
 
 void RoutingCache::correct_group(ShardKey shard, const wire::Failure& failure) {
