@@ -49,7 +49,7 @@ Examples:
 
 // Options of `count`.
 struct CountOptions {
-  // Selects the records; only streams, start, until, query and skip_gaps are used.
+  // Selects the records; only streams, start, until, query, skip_gaps and show_stats are used.
   ReadOptions records;
   CountBy by;
   ListFormat format = ListFormat::kTable;
@@ -94,6 +94,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
   const TailOptions where{.streams = what.streams, .shard = what.shard};
   SearchProgress progress(session, SearchProgress::Line::kShown);
   progress.watch_opening(what);
+  if (records.show_stats) progress.collect_stats(what);
   const auto opened = session.client.tail(std::move(what));
   if (!opened) return std::unexpected(with_advice(opened.error()));
   progress.begin(**opened, where, records.until);
@@ -113,6 +114,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
   }
   session.terminal.data(options.format == ListFormat::kJson ? table.json()
                                                             : table.chart(session.global.zone));
+  progress.print_stats();
   explain_counts(session, where, wanted, options.by, table);
   return ExitCode::kOk;
 }
@@ -134,6 +136,8 @@ class CountCommand final : public Command {
     records_.filters.declare(command);
     command.add_flag("--skip-gaps", records_.options.skip_gaps,
                      "Continue after records that are missing or unreadable");
+    command.add_flag("--stats", records_.options.show_stats,
+                     "Print what the search did on each node");
     command.add_option("-o,--output", output_, "table or json [table]");
     command.footer(kCountHelp);
   }

@@ -466,6 +466,7 @@ void ReadArguments::declare(CLI::App& app) {
   command.add_option("--group", options.group,
                      "Start at the offsets of this consumer group, and commit new ones");
   command.add_flag("--show-cursor", options.show_cursor, "Print the cursor at the end");
+  command.add_flag("--stats", options.show_stats, "Print what the search did on each node");
   command.add_flag("--skip-gaps", options.skip_gaps,
                    "Continue after records that are missing or unreadable");
   command.add_option("--fields", fields,
@@ -605,6 +606,7 @@ class Reader {
     if (pipeline_) pipeline_->print_report();
     if (interrupted && is_search_)
       session_.terminal.status("interrupted: the search is incomplete");
+    progress_.print_stats();
     if (outcome == ExitCode::kOk) give_hint();
     if (options_.show_cursor) session_.terminal.status("cursor: " + cursor(*tail));
     return outcome;
@@ -617,6 +619,7 @@ class Reader {
                        .until = options_.until,
                        .skip_gaps = options_.skip_gaps};
     progress_.watch_opening(wanted);
+    if (options_.show_stats) progress_.collect_stats(wanted);
     SelectedStreams chosen;
     if (has_pattern(options_.streams)) {
       auto found = selected_streams(session_.client, options_.streams);

@@ -67,6 +67,7 @@ struct ReadOptions {
   std::optional<std::string> group;
   // Print the cursor at the end.
   bool show_cursor = false;
+  bool show_stats = false;
   // Continue after records that are missing or unreadable, instead of failing.
   bool skip_gaps = false;
 

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <map>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -12,7 +14,9 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -45,6 +49,49 @@ void SearchProgress::update(const Tail& tail, std::uint64_t matches) {
   if (!is_due()) return;
   percent_ = percent_of(tail);
   show();
+}
+
+struct SearchProgress::Totals {
+  Mutex mutex;
+  std::map<NodeId, SearchWork> by_node GUARDED_BY(mutex);
+};
+
+void SearchProgress::collect_stats(TailOptions& options) {
+  totals_ = std::make_shared<Totals>();
+  options.on_search = [totals = totals_](const SearchWork& work) {
+    const MutexLock lock(totals->mutex);
+    SearchWork& sum = totals->by_node[work.node];
+    sum.requests += work.requests;
+    sum.segments_read += work.segments_read;
+    sum.segments_skipped += work.segments_skipped;
+    sum.blocks_read += work.blocks_read;
+    sum.blocks_skipped += work.blocks_skipped;
+    sum.bytes_decompressed += work.bytes_decompressed;
+    sum.rows_examined += work.rows_examined;
+    sum.cpu += work.cpu;
+    sum.elapsed += work.elapsed;
+  };
+}
+
+void SearchProgress::print_stats() const {
+  using Millis = std::chrono::duration<double, std::milli>;
+  if (!totals_) return;
+  const MutexLock lock(totals_->mutex);
+  if (totals_->by_node.empty()) {
+    session_.terminal.notice(
+        "no statistics: the nodes had nothing to search, or they run version 1.0");
+  }
+  for (const auto& [node, work] : totals_->by_node) {
+    session_.terminal.notice(
+        fmt::format("node {}: skipped {} of {} segments and {} of {} blocks, decompressed {}, "
+                    "examined {} rows; {} {} took {:.1f} ms (CPU {:.1f} ms)",
+                    node.value(), grouped(work.segments_skipped),
+                    grouped(work.segments_skipped + work.segments_read),
+                    grouped(work.blocks_skipped), grouped(work.blocks_skipped + work.blocks_read),
+                    human_bytes(work.bytes_decompressed), grouped(work.rows_examined),
+                    grouped(work.requests), work.requests == 1 ? "request" : "requests",
+                    Millis(work.elapsed).count(), Millis(work.cpu).count()));
+  }
 }
 
 Result<void> SearchProgress::while_opening() {

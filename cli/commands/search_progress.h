@@ -1,10 +1,11 @@
 #pragma once
 
-// The progress line of a long `logctl read` or `count`, and its response to Ctrl-C. A tail is the
-// record reader of net/client/client.h.
+// The progress line of a long `logctl read` or `count`, its response to Ctrl-C, and the report of
+// --stats. A tail is the record reader of net/client/client.h.
 
 #include <chrono>
 #include <cstdint>
+#include <memory>
 #include <optional>
 
 #include "cli/config/session.h"
@@ -36,8 +37,14 @@ class SearchProgress {
   // Call it after each item of the tail.
   void update(const Tail& tail, std::uint64_t matches);
 
+  // Asks the nodes to report their work for the tails with these options.
+  void collect_stats(TailOptions& options);
+  // Prints one line per node to standard error, if collect_stats() was called.
+  void print_stats() const;
+
  private:
   using Clock = std::chrono::steady_clock;
+  struct Totals;
 
   [[nodiscard]] bool is_due() const { return is_shown_ && Clock::now() >= due_at_; }
   [[nodiscard]] Result<void> while_opening();
@@ -54,6 +61,8 @@ class SearchProgress {
   net::TailPositions ends_;
   std::optional<std::uint64_t> percent_;
   std::uint64_t matches_ = 0;
+  // Shared with the client's thread, which may report after the tail has been destroyed.
+  std::shared_ptr<Totals> totals_;
 };
 
 }  // namespace lignum::cli

@@ -266,6 +266,9 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	reader moves the offsets. An end time requires *--range-by append-time*.
 *--show-cursor*
 	Print the cursor at the end.
+*--stats*
+	At the end, print what the search did on each node: the segments and blocks
+	skipped, the bytes decompressed, the rows examined and the time. Also for *count*.
 *--skip-gaps*
 	Continue after records that are missing or unreadable, instead of stopping.
 

@@ -287,7 +287,7 @@ struct TailStart {
   bool by_event_time = false;
 };
 
-// The work that one node has done for a search (docs/query.md).
+// The work that one node has done for a search (docs/cli.md, --stats).
 struct SearchWork {
   NodeId node;
   std::uint64_t requests = 0;

@@ -214,6 +214,9 @@ Result<AppendAck> FakeClient::append_expecting(std::string_view stream, ShardNum
 }
 
 Result<std::unique_ptr<Tail>> FakeClient::tail(TailOptions options) {
+  for (const SearchWork& work : search_work) {
+    if (options.on_search) options.on_search(work);
+  }
   std::vector<FakeTail::Entry> entries;
   for (const std::string& name : options.streams) {
     const auto found = streams.find(name);

@@ -57,6 +57,8 @@ class FakeClient final : public Client {
   std::string log_level = "info";
   std::map<std::string, User, std::less<>> users;
   std::map<std::string, Stream, std::less<>> streams;
+  // What each tail reports to TailOptions::on_search.
+  std::vector<SearchWork> search_work;
   std::map<std::string, ConsumerGroup, std::less<>> consumers;
   std::vector<std::string> calls;
   // The arguments of the latest create_stream() and seek_consumers() calls.

@@ -171,6 +171,28 @@ TEST_F(SearchTest, ReverseSplitsOversizedWindow) {
   EXPECT_EQ(out[out.size() - 2], 'a');
 }
 
+TEST_F(SearchTest, StatsAreSummedForEachNode) {
+  add("a");
+  EXPECT_THAT(hint({"read", "app", "--stats"}), HasSubstr("no statistics"));
+  const SearchWork work{.node = NodeId(2),
+                        .requests = 1,
+                        .segments_read = 1,
+                        .segments_skipped = 2,
+                        .blocks_read = 4,
+                        .blocks_skipped = 8,
+                        .bytes_decompressed = 50,
+                        .rows_examined = 700,
+                        .cpu = kMillisecond,
+                        .elapsed = 3 * kMillisecond};
+  client_.search_work = {work, {.node = NodeId(3), .requests = 1}, work};
+  for (const std::string command : {"read", "count"}) {
+    EXPECT_THAT(hint({command, "app", "--stats"}),
+                HasSubstr("node 2: skipped 4 of 6 segments and 16 of 24 blocks, decompressed 100 "
+                          "B, examined 1,400 rows; 2 requests took 6.0 ms (CPU 2.0 ms)\nnode 3: "));
+    EXPECT_EQ(hint({command, "app"}), "");
+  }
+}
+
 TEST_F(SearchTest, ShowsContextAroundMatches) {
   for (const std::string_view value : {"1", "2", "x3", "4", "5", "6", "7", "x8", "x9", "10"}) {
     add(value);
