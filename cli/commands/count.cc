@@ -87,7 +87,8 @@ Outcome run_count(Session& session, const CountOptions& options) {
   TailOptions what{.start = records.start,
                    .until = records.until,
                    .count = table.request(),
-                   .skip_gaps = records.skip_gaps};
+                   .skip_gaps = records.skip_gaps,
+                   .results_only = true};
   apply_query(wanted, what);
   const auto named = select_streams(session.client, records.streams, what);
   if (!named) return std::unexpected(with_advice(named.error()));

@@ -617,7 +617,8 @@ class Reader {
     TailOptions wanted{.start = options_.start,
                        .follow = options_.follow,
                        .until = options_.until,
-                       .skip_gaps = options_.skip_gaps};
+                       .skip_gaps = options_.skip_gaps,
+                       .results_only = !options_.has_cursor()};
     progress_.watch_opening(wanted);
     if (options_.show_stats) progress_.collect_stats(wanted);
     SelectedStreams chosen;

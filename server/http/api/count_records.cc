@@ -128,6 +128,7 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
 Result<std::unique_ptr<Tail>> open_for_count(const HandlerContext& backend,
                                              RecordSelection selection, const CountTable& stats) {
   auto pipeline = std::exchange(selection.pipeline, std::nullopt);
+  selection.options.results_only = true;
   if (!pipeline) {
     selection.options.count = stats.request();
     return open_tail(backend.client, std::move(selection), backend.memory);
