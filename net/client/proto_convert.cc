@@ -222,7 +222,7 @@ Result<Counts> counts_of(Bytes message) {
   }
   Counts counts;
   for (const wire::Counts::Group& group : decoded.groups()) {
-    RecordGroup key{.time = wall_time(group.time_us())};
+    RecordGroup key{.time = wall_time(group.time_us()), .stream = group.stream()};
     const std::uint32_t level = group.level();
     if (level > 0 && level <= static_cast<std::uint32_t>(Level::kFatal4)) {
       key.level = static_cast<Level>(level);

@@ -67,7 +67,8 @@ struct Numbers {
 };
 
 struct Counts {
-  // The stream that all these records belong to. Set by Tail::next and counts_in.
+  // The stream that all these records belong to. Set by Tail::next and counts_in. With
+  // TailOptions::results_only, this and the shard below may be unset.
   std::string stream = {};
   // The number of records in each group.
   std::map<RecordGroup, std::uint64_t> records;

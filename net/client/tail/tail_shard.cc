@@ -33,6 +33,16 @@ constexpr int kQuietRedirectsMax = 6;
 constexpr Duration kEarlyReply = 50 * kMillisecond;
 constexpr Duration kEarlyReplyPause = 10 * kMillisecond;
 
+template <class Groups>
+void name_stream(const std::string& stream, Groups& groups) {
+  Groups unnamed = std::exchange(groups, {});
+  while (!unnamed.empty()) {
+    auto group = unnamed.extract(unnamed.begin());
+    group.key().stream = stream;
+    groups.insert(groups.end(), std::move(group));
+  }
+}
+
 }  // namespace
 
 std::size_t decoding_overhead(const Counts& counts) {
@@ -171,12 +181,13 @@ void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request)
   wire::CountSpec& spec =
       by.stages.empty() ? *request.mutable_count() : *request.mutable_aggregate();
   spec.set_stages(by.stages);
-  if (!by.stages.empty()) spec.set_stages_version(kPipelineStateVersion);
+  if (!by.stages.empty() || by.encoded) spec.set_stages_version(kPipelineStateVersion);
   spec.set_second_field(by.second_field);
   spec.set_of(by.of);
   spec.set_origin_us(to_micros(by.origin));
   spec.set_interval_us(to_micros(by.interval));
   spec.set_level(by.level);
+  spec.set_stream(by.stream);
   spec.set_field(by.field);
   if (end_) spec.set_below_offset(end_->value());
   if (settings_.since) spec.set_since_us(to_micros(*settings_.since));
@@ -449,6 +460,11 @@ Counts TailShard::take_counts() {
   CHECK(counts_ != nullptr);
   Counts counts = std::move(*counts_);
   counts_.reset();
+  // A node of version 1.0 does not group by stream.
+  if (settings_.count && settings_.count->stream) {
+    name_stream(stream_, counts.records);
+    name_stream(stream_, counts.numbers);
+  }
   counts.stream = stream_;
   counts.stream_id = key_.stream;
   counts.shard = key_.shard;
