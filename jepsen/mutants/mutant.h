@@ -149,6 +149,7 @@ enum class Mutant : std::uint8_t {
   kEmptySectionDropped,
   kNewestTrimsFirst,
   kAddedShardOpensEarly,
+  kScannedShardReadAgain,
   kAnnouncementIgnored,
   kKeysMoveAtOnce,
   kSilentPeerIsEmpty,

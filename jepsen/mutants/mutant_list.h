@@ -33,7 +33,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 158> kMutantList = {{
+inline constexpr std::array<MutantDescription, 159> kMutantList = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -808,6 +808,11 @@ inline constexpr std::array<MutantDescription, 158> kMutantList = {{
      .bug = "an added shard opens at the time of its own group",
      .killers = {killers::kKeyOrder},
      .seed = 7802},
+    {.mutant = Mutant::kScannedShardReadAgain,
+     .name = "scanned-shard-read-again",
+     .place = "net/client/tail/tail_start.cc resume_scanned",
+     .bug = "a scan's counts are kept, but the progress of its unfinished shards is discarded",
+     .test = "Widths/TailScanTest.FindsEveryRecordOnceDespiteFaults/Wide"},
     {.mutant = Mutant::kAnnouncementIgnored,
      .name = "announcement-ignored",
      .place = "net/client/tail/tail_shard.cc note_stream_shards",

@@ -20,7 +20,8 @@ namespace lignum::net::tail_world {
 namespace {
 
 using TailScanTest = TailTest;
-INSTANTIATE_TEST_SUITE_P(Wide, TailScanTest, ::testing::Values(Width::kWide));
+INSTANTIATE_TEST_SUITE_P(Widths, TailScanTest, ::testing::Values(Width::kWide),
+                         [](const auto&) { return "Wide"; });
 
 TailOptions merged_count(const std::vector<std::string>& streams = {"app", "web"}) {
   return {.streams = streams,
@@ -55,7 +56,7 @@ TEST_P(TailScanTest, CountNeedsOneRequestPerGroupAndThousandShards) {
   EXPECT_EQ(requests, 6);
 }
 
-TEST_P(TailScanTest, EveryRecordIsFoundOnceDespiteFaultsMovesAndOldNodes) {
+TEST_P(TailScanTest, FindsEveryRecordOnceDespiteFaults) {
   for (std::uint64_t seed = 1; seed <= 60; ++seed) {
     SCOPED_TRACE(seed);
     TailFixture fixture(seed, {.lose_connection = 50, .refuse = 100, .repeat_reply = 50});
