@@ -147,6 +147,10 @@ lignum_library(lignum_query
     query/capture_pattern.cc
     query/condition.cc
     query/count_aggregation.cc
+    query/exec/aggregator.cc
+    query/exec/count_sink.cc
+    query/exec/distinct_sketch.cc
+    query/exec/key_table.cc
     query/json_normalization.cc
     query/exec/record_rows.cc
     query/exec/row_block.cc
@@ -164,12 +168,11 @@ lignum_library(lignum_query
     query/matching.cc
   PUBLIC lignum_base
   PRIVATE lignum_formats lignum_parse lignum_text Boost::json fmt::fmt PkgConfig::RE2
-          PkgConfig::UTF8PROC)
+          PkgConfig::UTF8PROC PkgConfig::XXHASH)
 
 # The stages that follow the pipes of a query.
 lignum_library(lignum_pipeline
   SOURCES
-    query/pipeline/distinct_counter.cc
     query/pipeline/executor.cc
     query/pipeline/field_reader.cc
     query/pipeline/message_pattern.cc

@@ -1,6 +1,8 @@
 #include "storage/query/count_aggregation.h"
 
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
@@ -21,27 +23,46 @@ namespace lignum::query {
 
 namespace {
 
-// Leaves 900 distinct values per power of ten, with an error of at most 0.5%.
-double to_three_digits(double number) {
-  constexpr double kTiny = 1e-300;
-  constexpr double kHuge = 1e300;
-  const double size = std::abs(number);
-  if (size < kTiny) return 0;
-  if (size < 1000 && number == std::floor(number)) return number;
-  const double shift = 2 - std::floor(std::log10(size));
-  // Only whole powers of ten are exact.
-  const double scale = std::pow(10.0, std::abs(shift));
-  if (shift >= 0) return std::round(number * scale) / scale;
-  return std::clamp(std::round(number / scale) * scale, -kHuge, kHuge);
+// A bucket is (decimal exponent + kBucketExponentMax) * kBucketsPerExponent + three digits, with
+// the sign of the number. Smaller numbers count as 0, and larger ones as 1e300.
+constexpr int kBucketExponentMax = 300;
+constexpr int kBucketsPerExponent = 1024;
+
+// Only positive powers of ten are exact, so a negative exponent divides.
+double times_power_of_ten(double number, int exponent) {
+  static const auto kPowers = [] {
+    std::array<double, kBucketExponentMax + 4> powers{};
+    for (std::size_t i = 0; i < powers.size(); ++i) powers.at(i) = std::pow(10.0, i);
+    return powers;
+  }();
+  const double power = kPowers.at(static_cast<std::size_t>(std::abs(exponent)));
+  return exponent >= 0 ? number * power : number / power;
 }
 
 }  // namespace
 
+std::int32_t bucket_of(double number) {
+  const double size = std::min(std::abs(number), 2e300);
+  if (!(size >= 1e-300)) return 0;
+  // 78,913 / 2^18 is log10(2). The result is the decimal exponent, or one less.
+  const int binary_exponent = static_cast<int>(std::bit_cast<std::uint64_t>(size) >> 52U) - 1023;
+  int exponent = std::max((binary_exponent * 78'913) >> 18, -kBucketExponentMax);
+  double digits = times_power_of_ten(size, 2 - exponent);
+  // The margin covers the error of an inexact power of ten.
+  if (digits >= 999.999'999'999'999) digits = times_power_of_ten(size, 2 - ++exponent);
+  const int rounded = (static_cast<int>(2 * digits) + 1) / 2;
+  const int bucket = (exponent + kBucketExponentMax) * kBucketsPerExponent + rounded;
+  return number < 0 ? -bucket : bucket;
+}
+
+double bucket_value(std::int32_t bucket) {
+  const int exponent = std::abs(bucket) / kBucketsPerExponent - kBucketExponentMax;
+  return std::clamp(times_power_of_ten(bucket % kBucketsPerExponent, exponent - 2), -1e300, 1e300);
+}
+
 WallTime interval_start(TimeMs time, const CountBy& by) {
-  // Leaves a margin of two intervals below.
-  constexpr Duration kMax = Duration::max() / 4;
-  const Duration length = std::clamp(by.interval, Duration(1), kMax);
-  const WallTime moment(std::clamp<TimeMs>(time, -to_millis(kMax), to_millis(kMax)) * kMillisecond);
+  const Duration length = std::clamp(by.interval, Duration(1), kCountedTimeMax);
+  const WallTime moment = clamped_time(time);
   const Duration into =
       (moment.time_since_epoch() - by.origin.time_since_epoch() % length) % length;
   return moment - (into < Duration::zero() ? into + length : into);
@@ -77,7 +98,7 @@ void add_number(Numbers& numbers, double number, std::uint64_t times) {
   numbers.most = numbers.count == 0 ? number : std::max(numbers.most, number);
   numbers.count += times;
   numbers.sum = decimal_add(numbers.sum, number, times);
-  numbers.rounded[to_three_digits(number)] += times;
+  numbers.rounded[bucket_value(bucket_of(number))] += times;
 }
 
 void add_numbers(Numbers& numbers, const Numbers& more) {

@@ -34,7 +34,7 @@ lignum_test(object_tests SOURCES object/ca_bundle_test.cc LIBRARIES lignum_objec
 lignum_test(query_tests SOURCES query/match_cancellation_test.cc query/query_test.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(pipeline_tests
-  SOURCES query/pipeline/approximation_test.cc query/pipeline/patterns_test.cc
+  SOURCES query/exec/sinks_test.cc query/pipeline/approximation_test.cc query/pipeline/patterns_test.cc
     query/pipeline/pushdown_test.cc query/pipeline/random_pipeline_test.cc
     query/pipeline/stage_parser_test.cc query/pipeline/stages_test.cc
   LIBRARIES lignum_pipeline lignum_formats LABELS unit)

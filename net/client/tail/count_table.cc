@@ -9,10 +9,10 @@
 #include <boost/json/string.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <optional>
 #include <ranges>
+#include <span>
 #include <string>
 #include <string_view>
 #include <tuple>
@@ -24,6 +24,10 @@
 #include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/exec/aggregator.h"
+#include "storage/query/exec/count_sink.h"
+#include "storage/query/exec/key_table.h"
+#include "storage/query/pipeline/state_codec.h"
 #include "storage/query/statistic_format.h"
 #include "storage/text/encoding.h"
 #include "storage/text/table_layout.h"
@@ -38,8 +42,9 @@ namespace {
 // The shortest time after which a local date can recur.
 constexpr Duration kYear = 364 * kDay;
 constexpr std::size_t kBarMax = 40;
-// The overhead of a std::map node, including the allocator's header.
-constexpr std::size_t kMapNodeBytes = 48;
+// Charged for each group and each value besides its key. Groups are far more compact than the rows
+// that are printed from them, so without this a table that fits could be too large to print.
+constexpr std::size_t kCountedRowBytes = 96;
 constexpr std::string_view kHowToCount =
     "expected level, a duration such as 1m, a field name, or a comma-separated list of these";
 
@@ -122,137 +127,184 @@ CountTable::CountTable(CountBy by, TimeZone zone, std::size_t bytes_max)
     : by_(std::move(by)),
       buckets_(by_.interval, std::move(zone)),
       request_(by_),
-      bytes_max_(bytes_max) {
+      bytes_max_(bytes_max),
+      counts_(by_) {
   request_.interval = buckets_.resolution();
-}
-
-void CountTable::Series::add(const CellKey& key, std::uint64_t more, const Numbers* numbers) {
-  const auto [found, is_new] = cells.try_emplace(key);
-  if (is_new) bytes += kMapNodeBytes + sizeof *found;
-  Cell& cell = found->second;
-  cell.records += more;
-  records += more;
-  if (numbers == nullptr) return;
-  const std::size_t before = cell.numbers.rounded.size();
-  query::add_numbers(cell.numbers, *numbers);
-  bytes += (cell.numbers.rounded.size() - before) * (kMapNodeBytes + 2 * sizeof(double));
+  request_.encoded = true;
 }
 
 Result<void> CountTable::add(const Counts& counts) {
-  for (const auto& [group, records] : counts.records) {
-    const auto found = counts.numbers.find(group);
-    const Numbers* const numbers = found == counts.numbers.end() ? nullptr : &found->second;
-    total_ += records;
-    if (numbers != nullptr) with_numbers_ += numbers->count;
-    const CellKey key(start_of(group.time), group.level);
-    if (!group.value && !group.second_value) {
-      without_.add(key, records, numbers);
-      continue;
-    }
-    has_field_ = has_field_ || group.value.has_value();
-    has_second_field_ = has_second_field_ || group.second_value.has_value();
-    const auto [value, is_new] = values_.try_emplace({group.value, group.second_value});
-    Series& series = value->second;
-    const std::size_t before = series.bytes;
-    if (is_new) {
-      series.error_max = error_max_;
-      series.bytes = kMapNodeBytes + sizeof *value + group.value.value_or("").size() +
-                     group.second_value.value_or("").size();
-    }
-    series.add(key, records, numbers);
-    value_bytes_ += series.bytes - before;
-    if (value_bytes_ > bytes_max_) evict();
-  }
-  for (const std::string& name : counts.other_fields) {
-    if (names_.size() < query::kOtherFieldsMax) names_.insert(name);
-  }
-  if (without_.bytes + others_.bytes <= 2 * bytes_max_) return {};
+  TRY(counts_.merge(counts, [this](WallTime time) -> std::optional<WallTime> {
+    const WallTime start = buckets_.start_of(time);
+    if (!intervals_max_) return start;
+    if (intervals_.size() < *intervals_max_) intervals_.insert(start);
+    if (intervals_.contains(start)) return start;
+    is_truncated_ = true;
+    return std::nullopt;
+  }));
+  index_groups();
+  if (bytes() - fixed_bytes_ > bytes_max_) evict();
+  if (fixed_bytes_ <= 2 * bytes_max_) return {};
   return fail(Errc::kTooLarge, fmt::format("the result of this count exceeds {}; count by a longer "
                                            "duration, or over a shorter time range",
                                            exact_size(2 * bytes_max_)));
 }
 
-void CountTable::move_to_others(SeriesMap::iterator value) {
-  for (const auto& [key, cell] : value->second.cells) {
-    others_.add(key, cell.records, &cell.numbers);
+std::size_t CountTable::bytes() const {
+  return counts_.groups().bytes() + series_.bytes() +
+         kCountedRowBytes * (series_of_.size() + series_.size());
+}
+
+void CountTable::index_groups() {
+  // If a value has only one group, its text need not be stored a second time.
+  const bool has_one_group = by_.interval == Duration::zero() && !by_.level;
+  query::StateWriter buffer;
+  for (auto group = static_cast<Group>(series_of_.size()); group < counts_.groups().size();
+       ++group) {
+    const query::CountKey key = key_of(group);
+    if (!key.value && !key.second_value) {
+      series_of_.push_back(query::KeyTable::kNone);
+      fixed_bytes_ += kCountedRowBytes + counts_.groups().bytes(group);
+      continue;
+    }
+    has_field_ = has_field_ || key.value.has_value();
+    has_second_field_ = has_second_field_ || key.second_value.has_value();
+    const query::CountKey values{.value = key.value, .second_value = key.second_value};
+    series_of_.push_back(
+        series_.insert(has_one_group ? query::KeyTable::Key{.tag = group} : values.encode(buffer)));
   }
-  value_bytes_ -= value->second.bytes;
-  values_.erase(value);
+  series_errors_.resize(series_.size(), error_max_);
+}
+
+std::vector<CountTable::Series> CountTable::all_series() const {
+  std::vector<Series> all;
+  all.reserve(series_.size());
+  for (Group group = 0; group < series_of_.size(); ++group) {
+    const std::uint32_t number = series_of_[group];
+    if (number == query::KeyTable::kNone) continue;
+    if (number == all.size()) {
+      all.push_back(
+          {.number = number,
+           .any_group = group,
+           .bytes = kCountedRowBytes + query::KeyTable::kKeyBytes + series_[number].cells.size()});
+    }
+    all[number].records += counts_.groups().count(group);
+    all[number].bytes += kCountedRowBytes + counts_.groups().bytes(group);
+  }
+  return all;
+}
+
+void CountTable::move_to_others(std::span<const Series> moved) {
+  constexpr std::uint64_t kMoved = ~std::uint64_t{0};
+  for (const Series& series : moved) series_errors_[series.number] = kMoved;
+  query::Aggregator& groups = counts_.groups();
+  query::StateWriter buffer;
+  std::vector<Group> targets;
+  // The loop also visits the groups that it adds.
+  for (Group group = 0; group < groups.size(); ++group) {
+    targets.push_back(group);
+    if (group >= series_of_.size() || series_of_[group] == query::KeyTable::kNone ||
+        series_errors_[series_of_[group]] != kMoved) {
+      continue;
+    }
+    const query::CountKey key = key_of(group);
+    const query::CountKey others{.time = key.time, .level = key.level, .stream = ""};
+    targets.back() = groups.add(others.encode(buffer), 0);
+  }
+  groups.regroup(targets);
+  // The remaining series are numbered again, in the same order.
+  std::erase(series_errors_, kMoved);
+  series_ = {};
+  series_of_.clear();
+  fixed_bytes_ = 0;
+  index_groups();
 }
 
 void CountTable::evict() {
-  const auto upper_bound = [](SeriesMap::iterator value) {
-    return value->second.records + value->second.error_max;
+  const auto upper_bound = [this](const Series& series) {
+    return series.records + series_errors_[series.number];
   };
-  std::vector<SeriesMap::iterator> rarest;
-  rarest.reserve(values_.size());
-  for (auto value = values_.begin(); value != values_.end(); ++value) rarest.push_back(value);
+  std::vector<Series> rarest = all_series();
   std::ranges::sort(rarest, {}, upper_bound);
-  for (const SeriesMap::iterator value : rarest) {
-    if (value_bytes_ <= bytes_max_ / 4 * 3) break;
-    error_max_ = std::max(error_max_, upper_bound(value));
-    move_to_others(value);
+  std::size_t left = 0;
+  for (const Series& series : rarest) left += series.bytes;
+  std::size_t evicted = 0;
+  for (; left > bytes_max_ / 4 * 3; ++evicted) {
+    error_max_ = std::max(error_max_, upper_bound(rarest[evicted]));
+    left -= rarest[evicted].bytes;
   }
+  move_to_others(std::span(rarest).first(evicted));
 }
 
 void CountTable::keep_most_frequent(std::size_t count) {
-  std::vector<SeriesMap::iterator> all;
-  all.reserve(values_.size());
-  for (auto value = values_.begin(); value != values_.end(); ++value) all.push_back(value);
-  std::ranges::sort(all, [](auto left, auto right) {
-    return std::tie(right->second.records, left->first) <
-           std::tie(left->second.records, right->first);
-  });
-  for (std::size_t i = count; i < all.size(); ++i) move_to_others(all[i]);
+  if (series_.size() <= count) return;
+  std::vector<Series> all = all_series();
+  const std::span<Series> rest = std::span(all).subspan(count);
+  std::ranges::nth_element(std::span(all), rest.begin(),
+                           [this](const Series& left, const Series& right) {
+                             if (left.records != right.records) return left.records > right.records;
+                             const query::CountKey first = key_of(left.any_group);
+                             const query::CountKey second = key_of(right.any_group);
+                             return std::tie(first.value, first.second_value) <
+                                    std::tie(second.value, second.second_value);
+                           });
+  move_to_others(rest);
+}
+
+std::uint64_t CountTable::with_numbers() const {
+  return by_.of.empty() ? 0 : counts_.groups().total_numbers(0);
 }
 
 std::optional<std::string> CountTable::missing_field() const {
-  if (total_ == 0) return std::nullopt;
+  if (total() == 0) return std::nullopt;
   if (!by_.field.empty() && !has_field_) return by_.field;
   if (!by_.second_field.empty() && !has_second_field_) return by_.second_field;
   return std::nullopt;
 }
 
 std::size_t CountTable::output_bytes() const {
-  // Vectors and strings need twice their size while they grow.
-  constexpr std::size_t kRowBytes = 2 * (sizeof(Row) + 100);
+  // A row, its sort key and its line. Strings need twice their size while they grow.
+  constexpr std::size_t kRowBytes = sizeof(Row) + 2 * std::size_t{200};
   const std::size_t names = escaped_size(by_.field) + escaped_size(by_.second_field);
-  // Every row repeats the names and the values.
-  const auto bytes_of = [&](const Values& values, const Series& series) {
+  // The histograms become maps, which are a third larger.
+  std::size_t bytes = by_.of.empty() ? 0 : counts_.bytes() / 3 * 4;
+  for (Group group = 0; group < series_of_.size(); ++group) {
+    // Every row repeats the names and the values.
+    const query::CountKey key = key_of(group);
     const std::size_t text =
-        escaped_size(values.first.value_or("")) + escaped_size(values.second.value_or(""));
-    const std::size_t numbers = by_.of.empty() ? 0 : series.bytes;
-    return numbers + series.cells.size() * (kRowBytes + 2 * names + 3 * text);
-  };
-  std::size_t bytes = bytes_of({}, without_) + bytes_of({}, others_);
-  for (const auto& [values, series] : values_) bytes += bytes_of(values, series);
+        escaped_size(key.value.value_or("")) + escaped_size(key.second_value.value_or(""));
+    bytes += kRowBytes + 2 * names + 3 * text;
+  }
   return bytes;
 }
 
 std::vector<CountTable::Row> CountTable::rows() const {
+  // Rows own strings and maps, so it is much faster to sort their keys.
+  using Text = std::optional<std::string_view>;
+  std::vector<std::tuple<WallTime, int, bool, bool, std::uint64_t, Text, Text, Group>> order;
+  order.reserve(series_of_.size());
+  for (Group group = 0; group < series_of_.size(); ++group) {
+    const query::CountKey key = key_of(group);
+    const bool others = key.stream.has_value();
+    const bool without = !others && !key.value && !key.second_value;
+    order.emplace_back(
+        key.time, -static_cast<int>(key.level.and_then(level_from_name).value_or(Level{})), without,
+        others, ~counts_.groups().count(group), key.value, key.second_value, group);
+  }
+  std::ranges::sort(order);
   std::vector<Row> rows;
-  const auto add_rows = [&](const Values& values, const Series& series) {
-    const bool others = &series == &others_;
-    for (const auto& [key, cell] : series.cells) {
-      rows.push_back({.group = {.time = key.first,
-                                .level = key.second,
-                                .value = values.first,
-                                .second_value = values.second},
-                      .others = others,
-                      .records = cell.records,
-                      .error_max = others ? error_max_ : series.error_max,
-                      .numbers = cell.numbers});
-    }
-  };
-  for (const auto& [values, series] : values_) add_rows(values, series);
-  add_rows({}, without_);
-  add_rows({}, others_);
-  std::ranges::sort(rows, {}, [](const Row& row) {
-    const RecordGroup& group = row.group;
-    const bool without = !row.others && !group.value && !group.second_value;
-    return std::make_tuple(group.time, -static_cast<int>(group.level.value_or(Level{})), without,
-                           row.others, ~row.records, std::cref(group));
-  });
+  rows.reserve(order.size());
+  for (const auto& sorted : order) {
+    const Group group = std::get<Group>(sorted);
+    const query::CountKey key = key_of(group);
+    const std::uint32_t series = series_of_[group];
+    const std::uint64_t error = series == query::KeyTable::kNone ? 0 : series_errors_[series];
+    rows.push_back({.group = key.to_group(),
+                    .others = key.stream.has_value(),
+                    .records = counts_.groups().count(group),
+                    .error_max = key.stream ? error_max_ : error,
+                    .numbers = counts_.numbers(group)});
+  }
   return rows;
 }
 
@@ -330,7 +382,7 @@ std::string caveats(const std::vector<CountTable::Row>& rows, std::uint64_t erro
 std::string CountTable::chart(Zone zone) const {
   const std::vector<std::string> names = key_names();
   const bool has_statistics = !by_.of.empty();
-  if (names.empty() && !has_statistics) return fmt::format("{}\n", total_);
+  if (names.empty() && !has_statistics) return fmt::format("{}\n", total());
   std::vector<std::vector<std::string>> lines;
   if (names.size() > 1 || has_statistics) {
     std::vector<std::string>& header = lines.emplace_back();

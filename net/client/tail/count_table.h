@@ -9,17 +9,19 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/query/exec/aggregator.h"
+#include "storage/query/exec/count_sink.h"
+#include "storage/query/exec/key_table.h"
 #include "storage/text/time_buckets.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
@@ -45,15 +47,17 @@ class CountTable {
   [[nodiscard]] static Result<CountBy> parse_by(std::string_view text);
 
   // If nothing is set in `by`, only the total is counted. Intervals are aligned to local time in
-  // `zone`. `by.origin`, which would set another alignment, must be 0.
+  // `zone`. `by.origin`, which would set another alignment, must be 0, and `by.stream` false.
   CountTable(CountBy by, TimeZone zone, std::size_t bytes_max = kBytesMax);
 
   // The grouping to request from the nodes. Its interval may be shorter than that of `by`.
   [[nodiscard]] const CountBy& request() const { return request_; }
-  // Returns the start of the interval that contains `time`.
-  [[nodiscard]] WallTime start_of(WallTime time) const { return buckets_.start_of(time); }
+  // Makes add() drop the counts of further intervals once there are `count`, after which
+  // is_truncated() is true.
+  void limit_intervals(std::size_t count) { intervals_max_ = count; }
+  [[nodiscard]] bool is_truncated() const { return is_truncated_; }
   // Adds counts grouped by request(). Fails with kTooLarge if the rows that have no field value,
-  // which cannot be evicted, exceed twice `bytes_max`.
+  // which cannot be evicted, exceed twice `bytes_max`, and with kProtocol if they are malformed.
   [[nodiscard]] Result<void> add(const Counts& counts);
   // An upper bound on the records of any one value that eviction has moved to "others". 0 if the
   // counts are exact.
@@ -62,19 +66,21 @@ class CountTable {
   void keep_most_frequent(std::size_t count);
   // bytes() estimates the table's memory usage, and output_bytes() the additional memory that
   // rows() and json() need.
-  [[nodiscard]] std::size_t bytes() const { return value_bytes_ + without_.bytes + others_.bytes; }
+  [[nodiscard]] std::size_t bytes() const;
   [[nodiscard]] std::size_t output_bytes() const;
   // The number of records counted.
-  [[nodiscard]] std::uint64_t total() const { return total_; }
+  [[nodiscard]] std::uint64_t total() const { return counts_.groups().total(); }
   // The number of records with a numeric value in CountBy::of.
-  [[nodiscard]] std::uint64_t with_numbers() const { return with_numbers_; }
+  [[nodiscard]] std::uint64_t with_numbers() const;
 
   // Returns the name of a grouping field that none of the counted records has. Returns nullopt if
   // there is no such field, or if no record was counted.
   [[nodiscard]] std::optional<std::string> missing_field() const;
   // Returns some field names seen in records that lack the first grouping field, to suggest to the
   // user.
-  [[nodiscard]] const std::set<std::string, std::less<>>& other_fields() const { return names_; }
+  [[nodiscard]] const std::set<std::string, std::less<>>& other_fields() const {
+    return counts_.other_fields();
+  }
 
   struct Row {
     // The row's key: the start of its interval, its level and its value.
@@ -97,30 +103,26 @@ class CountTable {
   [[nodiscard]] std::string json() const;
 
  private:
-  using Values = std::pair<std::optional<std::string>, std::optional<std::string>>;
+  using Group = query::Aggregator::Group;
 
-  struct Cell {
-    std::uint64_t records = 0;
-    Numbers numbers = {};
-  };
-  using CellKey = std::pair<WallTime, std::optional<Level>>;
-  // The rows of one value, by interval and level.
+  // The groups of one value, which differ in interval and level.
   struct Series {
-    std::map<CellKey, Cell> cells = {};
+    std::uint32_t number = 0;
+    Group any_group = 0;
     std::uint64_t records = 0;
-    // error_max_ when the value was inserted.
-    std::uint64_t error_max = 0;
-    // An estimate of the memory that it takes.
     std::size_t bytes = 0;
-
-    // `numbers` may be null.
-    void add(const CellKey& key, std::uint64_t more, const Numbers* numbers);
   };
-  using SeriesMap = std::map<Values, Series>;
 
+  // In the key of an "others" row, only the stream is set instead of the values.
+  [[nodiscard]] query::CountKey key_of(Group group) const {
+    return query::CountKey::decode(counts_.groups().key(group));
+  }
+  // Assigns the new groups to their series.
+  void index_groups();
+  [[nodiscard]] std::vector<Series> all_series() const;
   // Evicts the rarest values until a quarter of the memory is free.
   void evict();
-  void move_to_others(SeriesMap::iterator value);
+  void move_to_others(std::span<const Series> moved);
   // Returns rows(), plus the empty intervals between them when grouping only by time.
   [[nodiscard]] std::vector<Row> printed_rows() const;
   // Return the names of the grouping keys, and a row's values for them. Without a zone, times are
@@ -133,18 +135,21 @@ class CountTable {
   const TimeBuckets buckets_;
   CountBy request_;
   const std::size_t bytes_max_;
-  std::uint64_t total_ = 0;
-  std::uint64_t with_numbers_ = 0;
-  SeriesMap values_;
-  std::size_t value_bytes_ = 0;
+  std::optional<std::size_t> intervals_max_;
+  std::set<WallTime> intervals_;
+  bool is_truncated_ = false;
+  query::CountSink counts_;
+  // Numbers the series. series_of_ is indexed by group, and has kNone for a group without a value.
+  query::KeyTable series_;
+  std::vector<std::uint32_t> series_of_;
+  // By series: error_max_ when it was inserted.
+  std::vector<std::uint64_t> series_errors_;
   std::uint64_t error_max_ = 0;
-  // Records without the grouping fields, and records whose values were evicted.
-  Series without_;
-  Series others_;
+  // The memory that the groups without a value had when they were indexed.
+  std::size_t fixed_bytes_ = 0;
   // Whether any record had the first and the second grouping field.
   bool has_field_ = false;
   bool has_second_field_ = false;
-  std::set<std::string, std::less<>> names_;
 };
 
 // Returns a JSON-safe form of a value, with invalid UTF-8 bytes escaped.

@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -105,21 +104,15 @@ boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool 
 Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
                          net::MemoryCharge& charge) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
-  std::set<WallTime> times;
+  stats.limit_intervals(kChartRowsMax);
   bool whole = true;
   while (exchange.is_open() && std::chrono::steady_clock::now() < until) {
     TRY_ASSIGN(item, tail.next(kCountsWait));
     if (std::holds_alternative<Tail::End>(item)) return whole;
     whole = whole && !unreadable_text(item);
-    Counts counts = counts_in(stats.request(), item);
-    const std::size_t too_many = std::erase_if(counts.records, [&](const auto& counted) {
-      const WallTime start = stats.start_of(counted.first.time);
-      if (times.size() < kChartRowsMax) times.insert(start);
-      return !times.contains(start);
-    });
-    TRY(stats.add(counts));
+    TRY(stats.add(counts_in(stats.request(), item)));
     TRY(charge.set(stats.bytes()));
-    if (too_many > 0) break;
+    if (stats.is_truncated()) break;
   }
   return false;
 }

@@ -88,6 +88,9 @@ class Aggregator {
   [[nodiscard]] std::uint64_t values(Group group, std::size_t measure) const;
   [[nodiscard]] Numbers numbers(Group group, std::size_t measure) const;
   [[nodiscard]] Distinct distinct(Group group, std::size_t measure) const;
+  // The rows that were ever added, and the numbers of a measure in all groups.
+  [[nodiscard]] std::uint64_t total() const { return total_; }
+  [[nodiscard]] std::uint64_t total_numbers(std::size_t measure) const;
   // The most rows that shrink_to() may have dropped for any one key.
   [[nodiscard]] std::uint64_t error_max() const { return error_max_; }
   // Estimates of the memory of all groups, and of one.
@@ -144,6 +147,7 @@ class Aggregator {
     void merge_state(StateReader& in, std::span<const Group> groups);
     void add_distinct_to(DistinctSketch& sketch, Group group) const;
     void sketch_sets_above(std::size_t bytes);
+    void renumber_details(std::span<const Group> groups);
   };
 
   [[nodiscard]] Result<std::span<const Group>> insert_keys(Arena& arena, const Rows& rows,
@@ -157,6 +161,7 @@ class Aggregator {
   KeyTable keys_;
   std::vector<Count> counts_;
   std::vector<Accumulators> measures_;
+  std::uint64_t total_ = 0;
   std::uint64_t error_max_ = 0;
 };
 

@@ -4,9 +4,11 @@
 // nodes in a client.
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -21,6 +23,10 @@
 #include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
+
+// Returns interval_start() of each row in microseconds, or nothing if `by` has no interval.
+[[nodiscard]] Result<std::span<std::int64_t>> interval_tags(const CountBy& by, RowBlock& block,
+                                                            Selection rows);
 
 // A RecordGroup as the key of an Aggregator. It does not own its texts.
 struct CountKey {
@@ -70,6 +76,7 @@ class CountSink final : public Sink {
   // Notes the fields of the rows that are absent in `values`.
   [[nodiscard]] Result<void> note_other_fields(RowBlock& block, Selection rows,
                                                const Vector& values);
+  [[nodiscard]] Result<void> note_names(RowBlock& block, const RowLayout& layout);
   void note_name(std::string_view name);
 
   const CountBy by_;

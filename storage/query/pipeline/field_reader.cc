@@ -9,14 +9,15 @@
 #include <vector>
 
 #include "raft/base/check.h"
-#include "raft/base/time.h"
+#include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/query/matching.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/pipeline/state_codec.h"
-#include "storage/text/units.h"
 
 namespace lignum::query {
 
@@ -26,81 +27,39 @@ bool is_record_attribute(std::string_view name) {
   return name == kTimeName || name == kStreamName || name == kLevelName;
 }
 
-std::optional<std::string> record_attribute(std::string_view name, const ReadRecord& record) {
-  if (name == kTimeName) return time_cell(record.event_time);
-  if (name == kStreamName) return std::string(record.stream);
-  if (record.level) return std::string(level_name(*record.level));
-  // A stage has extracted a text that is not the name of a level.
-  return std::optional<std::string>(cell_of(kLevelName, record));
-}
-
 }  // namespace
 
-std::string time_cell(TimeMs time) {
-  return has_rfc3339(time) ? rfc3339(WallTime(time * kMillisecond), Zone::kUtc)
-                           : std::to_string(time);
-}
-
-std::optional<std::string_view> cell_of(std::string_view name, const ReadRecord& row) {
-  const auto field = std::ranges::find(row.fields, name, &FieldView::name);
-  return field == row.fields.end() ? std::nullopt : std::optional(field->value);
-}
-
 FieldReader::FieldReader(std::vector<std::string> names, const Columns& input)
-    : names_(std::move(names)), is_table_(!input.empty()), seen_(names_.size()) {
-  for (const std::string& name : names_) {
-    if (!is_table_ && !is_record_attribute(name)) ordinary_names_.push_back(name);
-  }
-}
+    : names_(std::move(names)), is_table_(!input.empty()), seen_(names_.size()) {}
 
-Cells FieldReader::read(const ReadRecord& row) {
-  Cells cells = values_of(ordinary_names_, row);
-  for (std::size_t i = 0; i < names_.size(); ++i) {
-    if (is_table_) {
-      cells.emplace_back(cell_of(names_[i], row));
-    } else if (is_record_attribute(names_[i])) {
-      cells.insert(cells.begin() + static_cast<std::ptrdiff_t>(i),
-                   record_attribute(names_[i], row));
-    }
-  }
-  note(view(cells));
-  return cells;
-}
-
-CellViews FieldReader::view(const Cells& cells) {
-  views_.assign(cells.begin(), cells.end());
-  return views_;
-}
-
-CellViews FieldReader::read(const ReadRecord& attributes, CellViews values) {
-  CHECK(!is_table_ && values.size() == ordinary_names_.size());
-  if (values.size() < names_.size()) {
-    if (std::ranges::count(names_, kTimeName) > 0) time_cell_ = time_cell(attributes.event_time);
-    views_.clear();
-    auto value = values.begin();
-    for (const std::string& name : names_) {
-      if (name == kTimeName) {
-        views_.emplace_back(time_cell_);
-      } else if (name == kStreamName) {
-        views_.emplace_back(attributes.stream);
-      } else if (name == kLevelName) {
-        views_.emplace_back(attributes.level.transform(level_name));
-      } else {
-        views_.push_back(*value++);
-      }
-    }
-    values = views_;
-  }
-  note(values);
+Result<Vector> FieldReader::text(RowBlock& block, std::size_t field, Selection rows) {
+  if (is_table_) return block.text(names_[field], rows);
+  TRY_ASSIGN(values, stage_text(block, names_[field], rows));
+  note(field, rows, values.entries.size() > 1);
   return values;
 }
 
-void FieldReader::note(CellViews cells) {
-  CHECK(cells.size() == seen_.size());
-  has_read_ = true;
-  for (std::size_t i = 0; i < cells.size(); ++i) {
-    if (cells[i]) seen_[i] = true;
-  }
+Result<NumberVector> FieldReader::numbers(RowBlock& block, std::size_t field, Selection rows) {
+  if (is_table_) return block.numbers(names_[field], rows);
+  TRY_ASSIGN(values, stage_numbers(block, names_[field], rows));
+  const auto is_present = [](NumberVector::Kind kind) {
+    return kind != NumberVector::Kind::kAbsent;
+  };
+  note(field, rows, std::ranges::any_of(values.kinds, is_present));
+  return values;
+}
+
+Result<Vector> FieldReader::pattern_samples(RowBlock& block, std::size_t field, Selection rows) {
+  if (is_table_ || is_record_attribute(names_[field])) return text(block, field, rows);
+  TRY_ASSIGN(values, block.pattern_samples(names_[field], rows));
+  note(field, rows, values.entries.size() > 1);
+  return values;
+}
+
+// This need not be undone if the stage rejects the rows, because they are then added again.
+void FieldReader::note(std::size_t field, Selection rows, bool occurs) {
+  has_read_ = has_read_ || !rows.empty();
+  if (occurs) seen_[field] = true;
 }
 
 void FieldReader::write_state(StateWriter& out) const {
@@ -115,18 +74,16 @@ void FieldReader::merge_state(StateReader& in) {
   }
 }
 
-std::vector<std::string> FieldReader::missing() const {
-  std::vector<std::string> names;
-  for (std::size_t i = 0; has_read_ && !is_table_ && i < names_.size(); ++i) {
-    if (!seen_[i] && !is_record_attribute(names_[i])) names.push_back(names_[i]);
-  }
-  return names;
+bool FieldReader::is_missing(std::size_t field) const {
+  return has_read_ && !seen_[field] && !is_record_attribute(names_[field]);
 }
 
-void FieldReader::merge(const FieldReader& other) {
-  CHECK(names_ == other.names_);
-  has_read_ = has_read_ || other.has_read_;
-  for (std::size_t i = 0; i < seen_.size(); ++i) seen_[i] = seen_[i] || other.seen_[i];
+std::vector<std::string> FieldReader::missing() const {
+  std::vector<std::string> names;
+  for (std::size_t i = 0; i < names_.size(); ++i) {
+    if (is_missing(i)) names.push_back(names_[i]);
+  }
+  return names;
 }
 
 ReadRecord TableRowBuilder::build(Cells cells, const ReadRecord& origin) {

@@ -6,26 +6,29 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <limits>
 #include <memory>
+#include <numeric>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <tuple>
 #include <vector>
 
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/parse/line_parser.h"
-#include "storage/query/count_types.h"
+#include "storage/query/exec/aggregator.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/key_table.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/field_reader.h"
-#include "storage/query/pipeline/frequent_items.h"
 #include "storage/query/pipeline/message_pattern.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -43,13 +46,34 @@ struct Occurrences {
   TimeMs last = std::numeric_limits<TimeMs>::min();
   bool has_colors = false;
 
-  [[nodiscard]] static std::size_t bytes() { return 0; }
   void merge(const Occurrences& other) {
     first = std::min(first, other.first);
     last = std::max(last, other.last);
     has_colors = has_colors || other.has_colors;
   }
 };
+
+struct MaskedMessages {
+  Vector templates;
+  // By entry.
+  std::span<const bool> has_colors;
+};
+
+Result<MaskedMessages> mask_messages(Arena& arena, const Vector& messages) {
+  TRY_ASSIGN(templates, arena.allocate<std::string_view>(messages.entries.size()));
+  TRY_ASSIGN(has_colors, arena.allocate<bool>(messages.entries.size()));
+  for (std::size_t i = 1; i < templates.size(); ++i) {
+    const std::string_view text = messages.entries[i];
+    if (!may_continue(2 * text.size())) return fail(Errc::kCancelled, "the search was canceled");
+    TRY(arena.reserve(2 * text.size()));
+    has_colors[i] = storage::may_have_colors(text);
+    TRY_ASSIGN(masked, arena.copy(has_colors[i] ? message_template(storage::without_colors(text))
+                                                : message_template(text)));
+    templates[i] = masked;
+  }
+  return MaskedMessages{.templates = {.codes = messages.codes, .entries = templates},
+                        .has_colors = has_colors};
+}
 
 class PatternsStage final : public Collector {
  public:
@@ -60,76 +84,68 @@ class PatternsStage final : public Collector {
         reader_({source_}, stage.input),
         builder_(stage.output) {}
 
-  Result<void> add(const ReadRecord& row) override {
-    const Cells cells = reader_.read(row);
-    TRY(add_projected(row, reader_.view(cells)));
-    return {};
-  }
-
-  FieldReader* projection() override { return &reader_; }
-
-  Result<bool> add_projected(const ReadRecord& attributes, CellViews cells) override {
-    const std::optional<std::string_view>& text = cells.front();
-    if (!text) return true;
-    const Occurrences more{.first = attributes.event_time,
-                           .last = attributes.event_time,
-                           .has_colors = storage::may_have_colors(*text)};
-    templates_.add(more.has_colors ? message_template(storage::without_colors(*text))
-                                   : message_template(*text),
-                   1, [&](Occurrences& known) { known.merge(more); });
-    enforce_budget();
-    return true;
-  }
-
-  Result<void> merge(Collector& other) override {
-    auto& same = dynamic_cast<PatternsStage&>(other);
-    templates_.merge(same.templates_);
-    reader_.merge(same.reader_);
+  Result<void> add(RowBlock& block, Selection rows, std::size_t bytes_max) override {
+    if (rows.empty()) return {};
+    TRY_ASSIGN(messages, reader_.pattern_samples(block, 0, rows));
+    TRY_ASSIGN(masked, mask_messages(block.arena(), messages));
+    TRY_ASSIGN(times, block.times(rows));
+    TRY_ASSIGN(tags, block.arena().allocate<std::int64_t>(rows.size()));
+    std::ranges::transform(messages.codes, tags.begin(), [](std::uint32_t code) {
+      return code == Vector::kAbsent ? KeyTable::kSkip : 0;
+    });
+    const KeyTable::Rows keys{.count = rows.size(), .tags = tags, .cells = {&masked.templates, 1}};
+    TRY_ASSIGN(groups, templates_.add(block.arena(), {.keys = keys}, bytes_max));
+    occurrences_.resize(templates_.size());
+    for (std::size_t i = 0; i < groups.size(); ++i) {
+      if (groups[i] == KeyTable::kNone) continue;
+      occurrences_[groups[i]].merge({.first = times[i],
+                                     .last = times[i],
+                                     .has_colors = masked.has_colors[messages.codes[i]]});
+    }
     enforce_budget();
     return {};
   }
 
   void write_state(StateWriter& out) const override {
-    CHECK(templates_.error_max() == 0);
     reader_.write_state(out);
-    out.count(templates_.items().size());
-    for (const Templates::Item& item : templates_.items()) {
-      out.text(item.key);
-      out.count(item.count);
-      out.integer(item.value.first);
-      out.integer(item.value.last);
-      out.flag(item.value.has_colors);
+    templates_.write_state(out);
+    for (const Occurrences& each : occurrences_) {
+      out.integer(each.first);
+      out.integer(each.last);
+      out.flag(each.has_colors);
     }
   }
 
-  Result<void> merge_state(StateReader& in, const Counts& /*origin*/) override {
+  Result<void> merge_state(StateReader& in) override {
     reader_.merge_state(in);
-    for (std::size_t left = in.length(); left > 0; --left) {
-      const std::string_view key = in.text().value_or("");
-      const std::uint64_t count = in.count();
-      const Occurrences more{.first = in.integer(), .last = in.integer(), .has_colors = in.flag()};
-      in.require(is_template(key));
-      TRY(in.check());
-      templates_.add(key, count, [&](Occurrences& known) { known.merge(more); });
-      enforce_budget();
+    TRY_ASSIGN(groups, templates_.merge_state(in, [](std::int64_t /*tag*/) { return 0; }));
+    occurrences_.resize(templates_.size());
+    for (const Group group : groups) {
+      in.require(is_template(template_of(group)));
+      occurrences_[group].merge(
+          {.first = in.integer(), .last = in.integer(), .has_colors = in.flag()});
     }
-    return {};
+    enforce_budget();
+    return in.check();
   }
 
   void finish() override {
-    result_bytes_ = templates_.bytes();
-    Templates::Items templates = templates_.take_all();
-    std::ranges::sort(templates, {}, [](const Templates::Item& item) {
-      return std::make_tuple(~item.count, std::cref(item.key));
+    std::vector<Group> order(templates_.size());
+    std::iota(order.begin(), order.end(), 0U);
+    std::ranges::sort(order, {}, [this](Group group) {
+      return std::tuple(~templates_.count(group), template_of(group));
     });
-    for (; !templates.empty(); templates.pop_front()) {
-      const Templates::Item& item = templates.front();
-      if (!may_continue(item.key.size() * PatternClusterer::kCandidatesMax)) break;
-      const std::size_t number = clusterer_.add(item.key);
+    for (const Group group : order) {
+      const std::string_view text = template_of(group);
+      if (!may_continue(text.size() * PatternClusterer::kCandidatesMax)) break;
+      const std::size_t number = clusterer_.add(text);
       if (number == result_.size()) result_.push_back({.number = number});
-      result_[number].count += item.count;
-      result_[number].occurrences.merge(item.value);
+      result_[number].count += templates_.count(group);
+      result_[number].occurrences.merge(occurrences_[group]);
     }
+    result_bytes_ = templates_.bytes();
+    templates_.clear();
+    occurrences_ = std::vector<Occurrences>();
     std::ranges::sort(result_, {}, [](const Pattern& pattern) {
       return std::tuple(~pattern.count, pattern.number);
     });
@@ -165,7 +181,7 @@ class PatternsStage final : public Collector {
   }
 
  private:
-  using Templates = FrequentItems<Occurrences>;
+  using Group = Aggregator::Group;
 
   struct Pattern {
     // Its number in clusterer_.
@@ -176,7 +192,13 @@ class PatternsStage final : public Collector {
 
   // Frees a quarter of the budget, so that the cost is amortized.
   void enforce_budget() {
-    if (templates_.bytes() > bytes_max_) templates_.shrink_to(bytes_max_ / 4 * 3);
+    if (templates_.bytes() > bytes_max_) {
+      keep_groups(occurrences_, templates_.shrink_to(bytes_max_ / 4 * 3));
+    }
+  }
+
+  [[nodiscard]] std::string_view template_of(Group group) const {
+    return StateReader(templates_.key(group).cells).text().value_or("");
   }
 
   [[nodiscard]] std::string query_for(const Pattern& pattern) const {
@@ -192,7 +214,9 @@ class PatternsStage final : public Collector {
   const std::string& source_;
   const std::size_t bytes_max_;
   FieldReader reader_;
-  Templates templates_;
+  Aggregator templates_{1, {}, sizeof(Occurrences) + sizeof(Pattern)};
+  // By group of templates_.
+  std::vector<Occurrences> occurrences_;
 
   TableRowBuilder builder_;
   PatternClusterer clusterer_;

@@ -1,4 +1,8 @@
 // The `sort` stage: keeps the first rows of an order, in bounded memory.
+//
+// Rebuilding a record from columns is expensive. So the rows of a block are first narrowed by the
+// numbers of the first field, then compared by their whole keys, and only those that remain among
+// the first rows after the entire block are rebuilt.
 
 #include <fmt/format.h>
 
@@ -8,9 +12,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <tuple>
@@ -23,11 +29,12 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/format/owned_record.h"
 #include "storage/query/count_aggregation.h"
-#include "storage/query/count_types.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/field_reader.h"
-#include "storage/query/pipeline/frequent_items.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/pipeline/state_codec.h"
@@ -44,15 +51,11 @@ struct SortValue {
   Kind kind = Kind::kMissing;
   bool descending = false;
   double number = 0;
-  std::string text = {};
+  std::string_view text = {};
 
   friend std::weak_ordering operator<=>(const SortValue& left, const SortValue& right) {
     if (left.kind != right.kind) return left.kind <=> right.kind;
     return left.descending ? ascending(right, left) : ascending(left, right);
-  }
-  // Only std::three_way_comparable needs it.
-  [[maybe_unused]] friend bool operator==(const SortValue& left, const SortValue& right) {
-    return std::is_eq(left <=> right);
   }
 
   static std::weak_ordering ascending(const SortValue& left, const SortValue& right) {
@@ -67,13 +70,13 @@ struct SortValue {
   [[nodiscard]] std::pair<std::size_t, std::string_view> digits() const {
     constexpr double kExactMax = 0x1p53;
     if (std::abs(number) < kExactMax) return {};
-    const std::string_view rest = std::string_view(text).substr(text.find_first_not_of("+-0"));
+    const std::string_view rest = text.substr(text.find_first_not_of("+-0"));
     if (rest.find_first_not_of("0123456789") != std::string_view::npos) return {};
     return {rest.size(), rest};
   }
 };
 
-SortValue sort_value(const SortSpec::Key& key, std::optional<std::string> text) {
+SortValue sort_value(const SortSpec::Key& key, std::optional<std::string_view> text) {
   SortValue value{.descending = key.descending};
   if (!text) return value;
   std::optional<double> number = number_in(*text);
@@ -82,22 +85,83 @@ SortValue sort_value(const SortSpec::Key& key, std::optional<std::string> text) 
   }
   value.kind = number ? SortValue::Kind::kNumber : SortValue::Kind::kText;
   value.number = number.value_or(0);
-  value.text = *std::move(text);
+  value.text = *text;
   return value;
 }
 
+// It does not own its values.
 struct SortKey {
-  std::vector<SortValue> values;
-  // Ties are in the order of a tail, so that the result does not depend on the order of arrival.
-  std::tuple<WallTime, StreamId, ShardNumber, Offset> position;
+  std::span<const SortValue> values;
+  RowPosition position;
 
-  friend auto operator<=>(const SortKey&, const SortKey&) = default;
+  friend bool operator<(const SortKey& left, const SortKey& right) {
+    for (std::size_t i = 0; i < left.values.size(); ++i) {
+      const std::weak_ordering order = left.values[i] <=> right.values[i];
+      if (std::is_neq(order)) return std::is_lt(order);
+    }
+    // Ties are in the order of a tail, so that the result does not depend on the order of arrival.
+    const auto tied = [](const RowPosition& at) {
+      return std::tie(at.append_time, at.stream_id, at.shard, at.offset);
+    };
+    return tied(left.position) < tied(right.position);
+  }
 };
 
-// The receiver knows the stream and the shard.
+// A copy of a key and of its texts. Moving a vector does not move its elements.
+class OwnedSortKey : public SortKey {
+ public:
+  explicit OwnedSortKey(const SortKey& key) : SortKey(key), values_(values.begin(), values.end()) {
+    texts_.reserve(text_bytes(key));
+    for (SortValue& value : values_) {
+      const auto copy = texts_.insert(texts_.end(), value.text.begin(), value.text.end());
+      value.text = std::string_view(copy, texts_.end());
+    }
+    values = values_;
+  }
+  OwnedSortKey(OwnedSortKey&&) = default;
+  OwnedSortKey& operator=(OwnedSortKey&&) = default;
+
+  // The memory of a copy of `key`, with the overhead of its allocations and of a map's node.
+  static std::size_t bytes_of(const SortKey& key) {
+    constexpr std::size_t kOverheadBytes = 128;
+    return kOverheadBytes + sizeof(OwnedSortKey) + key.values.size_bytes() + text_bytes(key);
+  }
+
+ private:
+  static std::size_t text_bytes(const SortKey& key) {
+    std::size_t bytes = 0;
+    for (const SortValue& value : key.values) bytes += value.text.size();
+    return bytes;
+  }
+
+  std::vector<SortValue> values_;
+  std::vector<char> texts_;
+};
+
+void write_sort_key(const SortKey& key, StateWriter& out) {
+  for (const SortValue& value : key.values) {
+    out.text(value.kind == SortValue::Kind::kMissing ? std::nullopt : std::optional(value.text));
+  }
+  out.integer(to_micros(key.position.append_time));
+  out.count(key.position.stream_id.value());
+  out.count(key.position.shard.value());
+  out.count(key.position.offset.value());
+}
+
+// The result points into the state and `values`.
+SortKey read_sort_key(StateReader& in, const SortSpec& spec, std::vector<SortValue>& values) {
+  values.clear();
+  for (const SortSpec::Key& key : spec.keys) values.push_back(sort_value(key, in.text()));
+  return {.values = values,
+          .position = {.append_time = wall_time(in.integer()),
+                       .stream_id = StreamId(in.count()),
+                       .shard = ShardNumber(static_cast<std::uint32_t>(in.count())),
+                       .offset = Offset(in.count())}};
+}
+
+// The position is part of the row's key.
 void write_row(const ReadRecord& row, StateWriter& out) {
-  out.count(row.offset.value());
-  out.integer(to_micros(row.append_time));
+  out.text(row.stream);
   out.integer(row.event_time);
   out.integer(row.event_nanos ? std::int64_t{*row.event_nanos} : -1);
   out.integer(row.level ? static_cast<int>(*row.level) : 0);
@@ -110,15 +174,15 @@ void write_row(const ReadRecord& row, StateWriter& out) {
   }
 }
 
-// The result points into the state, `origin` and `fields`.
-ReadRecord read_row(StateReader& in, const Counts& origin, std::vector<FieldView>& fields) {
+// The result points into the state and `fields`.
+ReadRecord read_row(StateReader& in, const RowPosition& position, std::vector<FieldView>& fields) {
   constexpr std::int64_t kNanosPerMillisecond = 1'000'000;
   ReadRecord row;
-  row.stream = origin.stream;
-  row.stream_id = origin.stream_id;
-  row.shard = origin.shard;
-  row.offset = Offset(in.count());
-  row.append_time = wall_time(in.integer());
+  row.stream = in.text().value_or("");
+  row.stream_id = position.stream_id;
+  row.shard = position.shard;
+  row.offset = position.offset;
+  row.append_time = position.append_time;
   row.event_time = in.integer();
   const std::int64_t nanos = in.integer();
   if (nanos >= 0) row.event_nanos = static_cast<std::uint32_t>(nanos);
@@ -145,91 +209,85 @@ class SortStage final : public Collector {
       : spec_(std::get<SortSpec>(stage.operation)),
         rows_max_(spec_.limit.value_or(SortSpec::kDefaultRows)),
         bytes_max_(options.bytes_max),
+        is_table_(!stage.input.empty()),
         reader_(key_names(), stage.input) {}
 
-  Result<void> add(const ReadRecord& row) override {
-    ++input_rows_;
-    Cells cells = reader_.read(row);
-    SortKey key{.values = {}, .position = {row.append_time, row.stream_id, row.shard, row.offset}};
-    key.values.reserve(cells.size());
-    for (std::size_t i = 0; i < cells.size(); ++i) {
-      key.values.push_back(sort_value(spec_.keys[i], std::move(cells[i])));
+  Result<void> add(RowBlock& block, Selection rows, std::size_t bytes_max) override {
+    if (rows.empty()) return {};
+    TRY_ASSIGN(narrowed, narrow(block, rows));
+    TRY_ASSIGN(best, best_of(block, narrowed));
+    // A field is reported as missing only if the other rows lack it too.
+    for (std::size_t i = 0; i < spec_.keys.size(); ++i) {
+      if (narrowed.size() < rows.size() && reader_.is_missing(i)) TRY(reader_.text(block, i, rows));
     }
-    if (is_cut_off(key)) return {};
-    bytes_ += bytes_of(*rows_.emplace(std::move(key), OwnedRecord(row)));
-    drop_excess();
-    return {};
-  }
-
-  FieldReader* projection() override { return &reader_; }
-
-  // Decides only the rows whose first value alone puts them beyond the cutoff.
-  Result<bool> add_projected(const ReadRecord& /*attributes*/, CellViews cells) override {
-    if (!cutoff_ || sort_value(spec_.keys.front(), std::optional<std::string>(cells.front())) <=
-                        cutoff_->values.front()) {
-      return false;
+    // Once the stage is full, each row that enters displaces one from the end.
+    std::size_t entering = std::min<std::uint64_t>(best.size(), rows_max_ - rows_.size());
+    std::size_t held = bytes();
+    for (auto last = rows_.rbegin();
+         entering < best.size() && last != rows_.rend() && best[entering].key < last->first;
+         ++last, ++entering) {
+      held -= last->second.size();
     }
-    ++input_rows_;
-    return true;
-  }
-
-  Result<void> merge(Collector& other) override {
-    auto& same = dynamic_cast<SortStage&>(other);
-    reader_.merge(same.reader_);
-    input_rows_ += same.input_rows_;
-    bytes_ += std::exchange(same.bytes_, 0);
-    rows_.merge(same.rows_);
-    if (same.cutoff_ && !is_cut_off(*same.cutoff_)) cutoff_ = std::move(same.cutoff_);
+    if (entering < best.size()) held += OwnedSortKey::bytes_of(best[entering].key);
+    TRY_ASSIGN(more, rebuild(block, best.first(entering), held, bytes_max));
+    if (!may_continue(rows.size() * spec_.keys.size() * sizeof(SortValue))) {
+      return fail(Errc::kCancelled, "the search was canceled");
+    }
+    input_rows_ += rows.size();
+    for (const Rows::value_type& row : more) bytes_ += bytes_of(row);
+    rows_.merge(more);
+    if (entering < best.size()) cutoff_.emplace(best[entering].key);
     drop_excess();
     return {};
   }
 
   void write_state(StateWriter& out) const override {
     reader_.write_state(out);
-    out.count(input_rows_ - rows_.size());
+    out.count(input_rows_);
     out.count(rows_.size());
-    std::vector<FieldView> fields;
-    for (const auto& [key, row] : rows_) write_row(row.view(fields), out);
-    out.flag(cutoff_.has_value());
-    if (!cutoff_) return;
-    for (const SortValue& value : cutoff_->values) {
-      const bool is_missing = value.kind == SortValue::Kind::kMissing;
-      out.text(is_missing ? std::nullopt : std::optional<std::string_view>(value.text));
+    for (const auto& [key, row] : rows_) {
+      write_sort_key(key, out);
+      out.text(row);
     }
-    out.integer(to_micros(std::get<WallTime>(cutoff_->position)));
-    out.count(std::get<Offset>(cutoff_->position).value());
+    out.flag(cutoff_.has_value());
+    if (cutoff_) write_sort_key(*cutoff_, out);
   }
 
-  Result<void> merge_state(StateReader& in, const Counts& origin) override {
+  Result<void> merge_state(StateReader& in) override {
     reader_.merge_state(in);
     input_rows_ += in.count();
+    std::vector<SortValue> values;
     for (std::size_t left = in.length(); left > 0; --left) {
-      const ReadRecord row = read_row(in, origin, fields_);
+      const SortKey key = read_sort_key(in, spec_, values);
+      const std::string_view row = in.text().value_or("");
       TRY(in.check());
-      TRY(add(row));
+      if (is_cut_off(key)) continue;
+      StateReader trial(row);
+      read_row(trial, key.position, fields_);
+      trial.require(trial.at_end());
+      TRY(trial.check());
+      bytes_ += bytes_of(*rows_.emplace(key, row));
+      drop_excess();
     }
-    if (!in.flag()) return {};
-    SortKey cutoff;
-    for (const SortSpec::Key& key : spec_.keys) {
-      cutoff.values.push_back(sort_value(key, std::optional<std::string>(in.text())));
+    if (in.flag()) {
+      const SortKey cutoff = read_sort_key(in, spec_, values);
+      if (!is_cut_off(cutoff)) cutoff_.emplace(cutoff);
+      drop_excess();
     }
-    const WallTime append_time = wall_time(in.integer());
-    cutoff.position = {append_time, origin.stream_id, origin.shard, Offset(in.count())};
-    if (!is_cut_off(cutoff)) cutoff_ = std::move(cutoff);
-    drop_excess();
-    return {};
+    return in.check();
   }
 
   void finish() override {
     output_rows_ = rows_.size();
-    if (cutoff_) cutoff_ = SortKey();
+    if (cutoff_) cutoff_.emplace(SortKey());
   }
 
   std::optional<ReadRecord> next() override {
     if (rows_.empty()) return std::nullopt;
     bytes_ -= bytes_of(*rows_.begin());
     returned_ = rows_.extract(rows_.begin());
-    return returned_.mapped().view(fields_);
+    StateReader row(returned_.mapped());
+    return read_row(row, returned_.key().position, fields_);
   }
 
   void release() override {
@@ -238,9 +296,8 @@ class SortStage final : public Collector {
   }
 
   [[nodiscard]] std::size_t bytes() const override {
-    return bytes_ + (cutoff_ ? bytes_of(*cutoff_) : 0);
+    return bytes_ + (cutoff_ ? OwnedSortKey::bytes_of(*cutoff_) : 0);
   }
-  [[nodiscard]] std::size_t values_read() const override { return reader_.size(); }
 
   void add_to_report(PipelineReport& report) const override {
     std::ranges::move(reader_.missing(), std::back_inserter(report.missing_fields));
@@ -255,7 +312,13 @@ class SortStage final : public Collector {
   }
 
  private:
-  using Rows = std::multimap<SortKey, OwnedRecord>;
+  // The rows are encoded by write_row().
+  using Rows = std::multimap<OwnedSortKey, std::string>;
+
+  struct Candidate {
+    SortKey key;
+    Row row = 0;
+  };
 
   [[nodiscard]] std::vector<std::string> key_names() const {
     std::vector<std::string> names;
@@ -263,17 +326,113 @@ class SortStage final : public Collector {
     return names;
   }
 
-  static std::size_t bytes_of(const SortKey& key) {
-    std::size_t bytes = sizeof key;
-    for (const SortValue& value : key.values) bytes += sizeof value + value.text.size();
-    return bytes;
+  // Returns a rank for each row, such that a row with a lower rank is sorted first. Returns nothing
+  // if the numbers of the first field would not help.
+  Result<std::span<double>> ranks_of(RowBlock& block, Selection rows) {
+    const SortSpec::Key& key = spec_.keys.front();
+    const bool is_time = key.field == kTimeName && !is_table_;
+    const bool ends_in_text = cutoff_ && cutoff_->values.front().kind != SortValue::Kind::kNumber;
+    if (key.field == kLevelName || (ends_in_text && !is_time)) return {};
+    TRY_ASSIGN(numbers, reader_.numbers(block, 0, rows));
+    // Times are compared as text, which is chronological only in RFC 3339.
+    const auto is_date = [](double time) { return has_rfc3339(static_cast<TimeMs>(time)); };
+    if (is_time && !std::ranges::all_of(numbers.values, is_date)) return {};
+    TRY_ASSIGN(ranks, block.arena().allocate<double>(rows.size()));
+    const double sign = key.descending ? -1 : 1;
+    for (std::size_t i = 0; i < ranks.size(); ++i) {
+      const bool is_number = numbers.kinds[i] == NumberVector::Kind::kNumber;
+      ranks[i] = is_number ? sign * numbers.values[i] : std::numeric_limits<double>::infinity();
+    }
+    return ranks;
+  }
+
+  // Removes rows that can be neither in the result nor the cutoff, without formatting their values.
+  Result<Selection> narrow(RowBlock& block, Selection rows) {
+    TRY_ASSIGN(ranks, ranks_of(block, rows));
+    if (ranks.empty()) return rows;
+    double worst = std::numeric_limits<double>::infinity();
+    if (cutoff_ && spec_.keys.front().field != kTimeName) {
+      const SortValue& value = cutoff_->values.front();
+      worst = value.descending ? -value.number : value.number;
+    }
+    TRY_ASSIGN(room, block.arena().allocate<double>(rows.size()));
+    const auto is_near = [&worst](double rank) { return rank <= worst; };
+    const std::span near(room.begin(), std::ranges::copy_if(ranks, room.begin(), is_near).out);
+    if (near.size() > rows_max_) {
+      std::ranges::nth_element(near, near.subspan(rows_max_).begin());
+      worst = near[rows_max_];
+    }
+    TRY_ASSIGN(kept, block.arena().allocate<Row>(near.size()));
+    std::size_t count = 0;
+    for (std::size_t i = 0; i < ranks.size(); ++i) {
+      if (is_near(ranks[i])) kept[count++] = rows[i];
+    }
+    return kept.first(count);
+  }
+
+  // Returns the value of each entry of a field.
+  static Result<std::span<SortValue>> sort_values(RowBlock& block, const SortSpec::Key& key,
+                                                  const Vector& texts) {
+    TRY_ASSIGN(values, block.arena().allocate<SortValue>(texts.entries.size()));
+    for (std::size_t i = 1; i < values.size(); ++i) values[i] = sort_value(key, texts.entries[i]);
+    return values;
+  }
+
+  // Returns the first rows that are not cut off, in their order: at most one more than rows_max_.
+  Result<std::span<Candidate>> best_of(RowBlock& block, Selection rows) {
+    if (rows.empty()) return {};
+    const std::size_t width = spec_.keys.size();
+    TRY_ASSIGN(values, block.arena().allocate<SortValue>(rows.size() * width));
+    for (std::size_t field = 0; field < width; ++field) {
+      TRY_ASSIGN(texts, reader_.text(block, field, rows));
+      TRY_ASSIGN(entries, sort_values(block, spec_.keys[field], texts));
+      for (std::size_t i = 0; i < rows.size(); ++i)
+        values[i * width + field] = entries[texts.codes[i]];
+    }
+    TRY_ASSIGN(positions, block.positions(rows));
+    TRY_ASSIGN(all, block.arena().allocate<Candidate>(rows.size()));
+    std::size_t count = 0;
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      const SortKey key{.values = values.subspan(i * width, width), .position = positions[i]};
+      if (!is_cut_off(key)) all[count++] = {.key = key, .row = rows[i]};
+    }
+    const std::span<Candidate> best = all.first(count > rows_max_ ? rows_max_ + 1 : count);
+    std::ranges::partial_sort(
+        all.first(count), best.end(), [](const Candidate& left, const Candidate& right) {
+          return left.row < right.row ? !(right.key < left.key) : left.key < right.key;
+        });
+    return best;
+  }
+
+  // Copies the records of `entering`. Fails if they and `held` bytes exceed `bytes_max`.
+  static Result<Rows> rebuild(RowBlock& block, std::span<Candidate> entering, std::size_t held,
+                              std::size_t bytes_max) {
+    // A column is decoded fastest from front to back.
+    std::ranges::sort(entering, {}, &Candidate::row);
+    Rows rows;
+    StateWriter out;
+    std::size_t added = 0;
+    for (const Candidate& candidate : entering) {
+      TRY_ASSIGN(record, block.record(candidate.row));
+      out.clear();
+      write_row(record, out);
+      const std::size_t size = out.result().size();
+      added += OwnedSortKey::bytes_of(candidate.key) + size;
+      if (held + added > bytes_max) break;
+      if (!may_continue(size)) return fail(Errc::kCancelled, "the search was canceled");
+      TRY(block.arena().reserve(added + size));
+      rows.emplace(candidate.key, out.result());
+    }
+    if (held + added > bytes_max)
+      return fail(Errc::kTooLarge, "the rows do not fit into one reply");
+    return rows;
   }
 
   static std::size_t bytes_of(const Rows::value_type& row) {
-    return kTreeNodeBytes + bytes_of(row.first) + row.second.bytes();
+    return OwnedSortKey::bytes_of(row.first) + row.second.size();
   }
 
-  [[nodiscard]] bool is_cut_off(const SortKey& key) const { return cutoff_ && key > *cutoff_; }
+  [[nodiscard]] bool is_cut_off(const SortKey& key) const { return cutoff_ && *cutoff_ < key; }
 
   void drop_excess() {
     while (!rows_.empty()) {
@@ -289,12 +448,13 @@ class SortStage final : public Collector {
   const SortSpec& spec_;
   const std::uint64_t rows_max_;
   const std::size_t bytes_max_;
+  const bool is_table_;
   FieldReader reader_;
   Rows rows_;
   std::size_t bytes_ = 0;
   // The first row that was dropped. Later rows are rejected even if they would fit, so that the
   // result is a prefix of the full order.
-  std::optional<SortKey> cutoff_;
+  std::optional<OwnedSortKey> cutoff_;
   std::uint64_t input_rows_ = 0;
   // Set by finish().
   std::optional<std::uint64_t> output_rows_;

@@ -3,20 +3,20 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <compare>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
 #include <memory>
+#include <numeric>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -24,9 +24,15 @@
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/decimal_sum.h"
-#include "storage/query/pipeline/distinct_counter.h"
+#include "storage/query/exec/aggregator.h"
+#include "storage/query/exec/count_sink.h"
+#include "storage/query/exec/distinct_sketch.h"
+#include "storage/query/exec/key_table.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/field_reader.h"
-#include "storage/query/pipeline/frequent_items.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/pipeline/state_codec.h"
@@ -44,9 +50,7 @@ struct AggregatedField {
   std::string name;
   // Its numbers are milliseconds since 1970.
   bool is_time = false;
-  bool needs_numbers = false;
-  bool needs_histogram = false;
-  bool needs_distinct = false;
+  Aggregator::Measure measure = {};
   // The values that were ignored because they are not numbers.
   std::uint64_t non_numbers = 0;
 };
@@ -60,205 +64,129 @@ std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec) {
     if (field == fields.end()) field = fields.insert(field, {.name = *aggregate.field});
     field->is_time = aggregate.of_time;
     if (aggregate.function == kCountUniq) {
-      field->needs_distinct = true;
+      field->measure.distinct = true;
     } else if (aggregate.function != kCount) {
-      field->needs_numbers = true;
+      field->measure.numbers = true;
     }
-    if (aggregate.function == kPercentile) field->needs_histogram = true;
+    if (aggregate.function == kPercentile) field->measure.histogram = true;
   }
   return fields;
 }
 
-// The values of one aggregated field in one group.
-struct FieldSummary {
-  std::uint64_t values = 0;
-  Numbers numbers;
-  DistinctCounter distinct;
-
-  void write_state(StateWriter& out) const {
-    CHECK(distinct.is_exact());
-    out.count(values);
-    out.count(numbers.count);
-    for (const double number : {numbers.sum, numbers.least, numbers.most}) out.real(number);
-    out.count(numbers.rounded.size());
-    for (const auto& [number, times] : numbers.rounded) {
-      out.real(number);
-      out.count(times);
-    }
-    out.count(distinct.count());
-    for (std::size_t i = 0, end = distinct.count(); i < end; ++i) out.text(distinct.value(i));
-  }
-
-  void merge_state(StateReader& in) {
-    values += in.count();
-    Numbers more{.count = in.count(),
-                 .sum = in.real(),
-                 .least = in.real(),
-                 .most = in.real(),
-                 .rounded = {}};
-    in.require(more.least <= more.most);
-    for (std::size_t left = in.length(); left > 0; --left) {
-      const double number = in.real();
-      const std::uint64_t times = in.count();
-      in.require(!std::isnan(number));
-      if (!std::isnan(number)) more.rounded[number] = times;
-    }
-    add_numbers(numbers, more);
-    for (std::size_t left = in.length(); left > 0; --left) distinct.add(in.text().value_or(""));
-  }
-};
-
-// The key of a group is the start of its interval and its cells, encoded as in a state. Returns
-// true if the group with the first key and count is listed before the other one.
-bool precedes(std::string_view left_key, std::uint64_t left_count, std::string_view right_key,
-              std::uint64_t right_count) {
-  StateReader left(left_key);
-  StateReader right(right_key);
-  std::strong_ordering order = left.integer() <=> right.integer();
-  if (std::is_eq(order)) order = right_count <=> left_count;
-  while (std::is_eq(order) && !left.at_end()) order = left.text() <=> right.text();
-  return std::is_lt(order);
+Aggregator make_aggregator(const StatsSpec& spec, const std::vector<AggregatedField>& fields) {
+  std::vector<Aggregator::Measure> measures;
+  std::ranges::transform(fields, std::back_inserter(measures), &AggregatedField::measure);
+  return Aggregator(spec.by.size(), measures, sizeof(Aggregator::Group));
 }
 
-struct GroupSummary {
-  // One for each aggregated field.
-  std::vector<FieldSummary> fields;
-
-  [[nodiscard]] std::size_t bytes() const {
-    std::size_t bytes = 0;
-    for (const FieldSummary& field : fields) {
-      bytes += sizeof field + field.distinct.bytes() +
-               field.numbers.rounded.size() * (kTreeNodeBytes + 2 * sizeof(double));
-    }
-    return bytes;
+// Converts the cells of a table's time column to milliseconds since 1970.
+Result<NumberVector> times_in_cells(RowBlock& block, Selection rows, std::string_view column) {
+  TRY_ASSIGN(cells, block.text(column, rows));
+  TRY_ASSIGN(times, block.times(rows));
+  TRY_ASSIGN(kinds, block.arena().allocate<NumberVector::Kind>(rows.size()));
+  TRY_ASSIGN(values, block.arena().allocate<double>(rows.size()));
+  const auto millis = [](WallTime time) { return static_cast<double>(to_millis(time)); };
+  const auto number_from = [&](std::string_view cell, TimeMs event_time) -> std::optional<double> {
+    if (column == kTimeName) return millis(clamped_time(event_time));
+    // A time cell is a number if RFC 3339 cannot express it.
+    if (const std::optional<double> number = number_in(cell)) return number;
+    const auto time = parse_calendar_time(cell);
+    return time ? std::optional(millis(*time)) : std::nullopt;
+  };
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const std::optional<std::string_view> cell = cells[i];
+    if (!cell) continue;
+    const std::optional<double> number = number_from(*cell, times[i]);
+    kinds[i] = number ? NumberVector::Kind::kNumber : NumberVector::Kind::kText;
+    values[i] = number.value_or(0);
   }
+  return NumberVector{.kinds = kinds, .values = values};
+}
 
-  void merge(GroupSummary& other) {
-    for (std::size_t i = 0; i < fields.size(); ++i) {
-      fields[i].values += other.fields[i].values;
-      add_numbers(fields[i].numbers, other.fields[i].numbers);
-      fields[i].distinct.merge(other.fields[i].distinct);
-    }
-  }
-};
-
+// The tag of a group is the start of its interval in microseconds.
 class StatsStage final : public Collector {
  public:
   StatsStage(const StageSpec& stage, const PipelineOptions& options)
       : stage_(stage),
         spec_(std::get<StatsSpec>(stage.operation)),
         bytes_max_(options.bytes_max),
-        resolution_{.interval = options.resolution, .field = {}},
+        resolution_(options.resolution),
         buckets_(spec_.interval.value_or(Duration::zero()), options.zone),
         fields_(aggregated_fields(spec_)),
         reader_(names_to_read(), stage.input),
+        groups_(make_aggregator(spec_, fields_)),
         builder_(stage.output) {}
 
-  Result<void> add(const ReadRecord& row) override {
-    const Cells cells = reader_.read(row);
-    TRY(add_projected(row, reader_.view(cells)));
-    return {};
-  }
-
-  FieldReader* projection() override { return &reader_; }
-
-  Result<bool> add_projected(const ReadRecord& attributes, CellViews cells) override {
-    add_rows(attributes, cells, 1);
-    TRY(enforce_budget());
-    return true;
-  }
-
-  [[nodiscard]] bool accepts_repeats() const override {
-    return !spec_.interval && std::ranges::count(names_to_read(), kTimeName) == 0;
-  }
-
-  Result<void> add_repeats(const ReadRecord& attributes, CellViews cells,
-                           std::uint64_t times) override {
-    add_rows(attributes, cells, times);
-    return enforce_budget();
-  }
-
-  Result<void> merge(Collector& other) override {
-    auto& same = dynamic_cast<StatsStage&>(other);
-    groups_.merge(same.groups_);
-    reader_.merge(same.reader_);
+  Result<void> add(RowBlock& block, Selection rows, std::size_t bytes_max) override {
+    if (rows.empty()) return {};
+    TRY_ASSIGN(weights, block.weights(rows));
+    TRY_ASSIGN(keys, read_keys(block, rows));
+    std::vector<Aggregator::Values> values;
+    std::vector<std::uint64_t> non_numbers;
     for (std::size_t i = 0; i < fields_.size(); ++i) {
-      fields_[i].non_numbers += same.fields_[i].non_numbers;
+      TRY_ASSIGN(read, read_values(block, rows, i));
+      TRY_ASSIGN(ignored, count_non_numbers(block, rows, i, read.numbers));
+      values.push_back(read);
+      non_numbers.push_back(ignored);
     }
+    TRY(groups_.add(block.arena(), {.keys = keys, .values = values, .weights = weights},
+                    bytes_max));
+    for (std::size_t i = 0; i < fields_.size(); ++i) fields_[i].non_numbers += non_numbers[i];
     return enforce_budget();
+  }
+
+  [[nodiscard]] std::optional<CountedRows> counted_rows(TimeMs earliest,
+                                                        TimeMs latest) const override {
+    if (!stage_.input.empty() || interval_of(earliest) != interval_of(latest)) return std::nullopt;
+    CountedRows counted;
+    for (const std::string& name : reader_.names()) {
+      if (name == kLevelName) {
+        counted.level = true;
+      } else if (name != kStreamName) {
+        if (name == kTimeName || (counted.field && counted.field != name)) return std::nullopt;
+        counted.field = name;
+      }
+    }
+    return counted;
   }
 
   void write_state(StateWriter& out) const override {
-    CHECK(groups_.error_max() == 0);
     reader_.write_state(out);
     for (const AggregatedField& field : fields_) out.count(field.non_numbers);
-    out.count(groups_.items().size());
-    for (const Groups::Item& group : groups_.items()) {
-      out.encoded(group.key);
-      out.count(group.count);
-      for (const FieldSummary& field : group.value.fields) field.write_state(out);
-    }
+    groups_.write_state(out);
   }
 
-  Result<void> merge_state(StateReader& in, const Counts& /*origin*/) override {
+  Result<void> merge_state(StateReader& in) override {
     reader_.merge_state(in);
     for (AggregatedField& field : fields_) field.non_numbers += in.count();
-    std::vector<std::optional<std::string_view>> by(spec_.by.size());
-    for (std::size_t left = in.length(); left > 0; --left) {
-      const TimeMs time = in.integer();
-      for (std::optional<std::string_view>& cell : by) cell = in.text();
-      groups_.add(key_of(time, by), in.count(), [&](GroupSummary& group) {
-        group.fields.resize(fields_.size());
-        for (FieldSummary& field : group.fields) field.merge_state(in);
-      });
-      TRY(in.check());
-      TRY(enforce_budget());
-    }
-    return {};
-  }
-
-  Result<void> add_counts(const Counts& counts) override {
-    if (!fields_.empty() || spec_.by.size() > 2) return Collector::add_counts(counts);
-    for (const auto& [group, records] : counts.records) {
-      const std::array<std::optional<std::string_view>, 2> values = {group.value,
-                                                                     group.second_value};
-      const CellViews by = CellViews(values).first(spec_.by.size());
-      reader_.note(by);
-      if (is_skipped(by)) continue;
-      groups_.add(key_of(to_millis(group.time), by), records, [](GroupSummary& /*group*/) {});
-      TRY(enforce_budget());
-    }
-    return {};
+    TRY(groups_.merge_state(
+        in, [this](std::int64_t tag) { return interval_of(to_millis(wall_time(tag))); }));
+    return enforce_budget();
   }
 
   void finish() override {
-    result_bytes_ = groups_.bytes();
-    result_ = groups_.take_all();
     // As in SQL, an aggregation without groups always has a row.
-    needs_empty_row_ = result_.empty() && spec_.by.empty() && !spec_.interval;
+    if (spec_.by.empty() && !spec_.interval) groups_.add({}, 0);
+    result_.resize(groups_.size());
+    std::iota(result_.begin(), result_.end(), 0U);
     // A heap orders only as many rows as `top` or a `limit` takes.
-    std::ranges::make_heap(result_, follows);
+    std::ranges::make_heap(result_, Follows{groups_});
   }
 
   std::optional<ReadRecord> next() override {
-    if (std::exchange(needs_empty_row_, false)) {
-      return build_row({.key = std::string(key_of(0, {})),
-                        .value = {.fields = std::vector<FieldSummary>(fields_.size())}});
-    }
     if (result_.empty()) return std::nullopt;
-    std::ranges::pop_heap(result_, follows);
-    const Groups::Item group = std::move(result_.back());
+    std::ranges::pop_heap(result_, Follows{groups_});
+    const Group group = result_.back();
     result_.pop_back();
     return build_row(group);
   }
 
   void release() override {
-    result_ = Groups::Items();
-    result_bytes_ = 0;
+    result_ = std::vector<Group>();
+    groups_.clear();
   }
 
-  [[nodiscard]] std::size_t bytes() const override { return groups_.bytes() + result_bytes_; }
-  [[nodiscard]] std::size_t values_read() const override { return reader_.size(); }
+  [[nodiscard]] std::size_t bytes() const override { return groups_.bytes(); }
 
   void add_to_report(PipelineReport& report) const override {
     std::ranges::move(reader_.missing(), std::back_inserter(report.missing_fields));
@@ -272,7 +200,7 @@ class StatsStage final : public Collector {
       report.warnings.push_back(fmt::format(
           "approximate: the distinct values exceed {}; count_uniq is an estimate with a standard "
           "error of {}%",
-          human_bytes(bytes_max_), DistinctCounter::kStandardErrorPercent));
+          human_bytes(bytes_max_), DistinctSketch::kStandardErrorPercent));
     }
     if (has_rounded_) {
       report.warnings.emplace_back(
@@ -286,11 +214,21 @@ class StatsStage final : public Collector {
   }
 
  private:
-  using Groups = FrequentItems<GroupSummary>;
+  using Group = Aggregator::Group;
 
-  static bool follows(const Groups::Item& later, const Groups::Item& earlier) {
-    return precedes(earlier.key, earlier.count, later.key, later.count);
-  }
+  // Groups are listed by time, then by descending count, and then by their cells.
+  struct Follows {
+    const Aggregator& groups;
+
+    bool operator()(Group later, Group earlier) const {
+      std::strong_ordering order = groups.key(earlier).tag <=> groups.key(later).tag;
+      if (std::is_eq(order)) order = groups.count(later) <=> groups.count(earlier);
+      StateReader left(groups.key(earlier).cells);
+      StateReader right(groups.key(later).cells);
+      while (std::is_eq(order) && !left.at_end()) order = left.text() <=> right.text();
+      return std::is_lt(order);
+    }
+  };
 
   [[nodiscard]] std::vector<std::string> names_to_read() const {
     std::vector<std::string> names = spec_.by;
@@ -298,123 +236,114 @@ class StatsStage final : public Collector {
     return names;
   }
 
-  // Clamps the time to the range that time zones support.
-  static WallTime clamped(TimeMs time) {
-    CountBy by;
-    by.interval = kMillisecond;
-    return interval_start(time, by);
-  }
-
-  [[nodiscard]] TimeMs interval_of(TimeMs time) const {
+  [[nodiscard]] std::int64_t interval_of(TimeMs time) const {
     if (!spec_.interval) return 0;
-    if (resolution_.interval > Duration::zero())
-      return to_millis(interval_start(time, resolution_));
-    return to_millis(buckets_.start_of(clamped(time)));
+    return to_micros(resolution_ > Duration::zero()
+                         ? interval_start(time, {.interval = resolution_, .field = {}})
+                         : buckets_.start_of(clamped_time(time)));
   }
 
-  // The result is valid until the next call.
-  [[nodiscard]] std::string_view key_of(TimeMs time, CellViews by) {
-    key_.clear();
-    key_.integer(interval_of(time));
-    for (const std::optional<std::string_view>& cell : by) key_.text(cell);
-    return key_.result();
+  Result<KeyTable::Rows> read_keys(RowBlock& block, Selection rows) {
+    TRY_ASSIGN(cells, block.arena().allocate<Vector>(spec_.by.size()));
+    for (std::size_t i = 0; i < cells.size(); ++i) {
+      TRY_ASSIGN(cell, reader_.text(block, i, rows));
+      cells[i] = cell;
+    }
+    TRY_ASSIGN(tags, spec_.interval ? read_intervals(block, rows) : skip_missing(block, cells));
+    return KeyTable::Rows{.count = rows.size(), .tags = tags, .cells = cells};
   }
 
-  [[nodiscard]] bool is_skipped(CellViews by) const {
-    return spec_.skips_missing && !spec_.interval &&
-           std::ranges::none_of(by, [](const auto& cell) { return cell.has_value(); });
+  Result<std::span<std::int64_t>> read_intervals(RowBlock& block, Selection rows) const {
+    if (resolution_ > Duration::zero()) {
+      return interval_tags({.interval = resolution_, .field = {}}, block, rows);
+    }
+    TRY_ASSIGN(times, block.times(rows));
+    TRY_ASSIGN(tags, block.arena().allocate<std::int64_t>(rows.size()));
+    std::ranges::transform(times, tags.begin(), [this](TimeMs time) { return interval_of(time); });
+    return tags;
   }
 
-  static std::optional<double> number_from(std::string_view value, const ReadRecord& row,
-                                           const AggregatedField& field) {
-    if (field.name == kTimeName) return static_cast<double>(to_millis(clamped(row.event_time)));
-    // A time cell is a number if RFC 3339 cannot express it.
-    const std::optional<double> number = number_in(value);
-    if (number || !field.is_time) return number;
-    const auto time = parse_calendar_time(value);
-    return time ? std::optional(static_cast<double>(to_millis(*time))) : std::nullopt;
+  // Returns the tags that implement StatsSpec::skips_missing, if any are needed.
+  Result<std::span<std::int64_t>> skip_missing(RowBlock& block,
+                                               std::span<const Vector> cells) const {
+    if (!spec_.skips_missing || std::ranges::count(cells.front().codes, Vector::kAbsent) == 0)
+      return {};
+    TRY_ASSIGN(tags, block.arena().allocate<std::int64_t>(cells.front().codes.size()));
+    for (std::size_t i = 0; i < tags.size(); ++i) {
+      const auto is_absent = [i](const Vector& cell) { return cell.codes[i] == Vector::kAbsent; };
+      if (std::ranges::all_of(cells, is_absent)) tags[i] = KeyTable::kSkip;
+    }
+    return tags;
   }
 
-  static void add_value(std::string_view value, const ReadRecord& row, std::uint64_t times,
-                        AggregatedField& field, FieldSummary& summary) {
-    summary.values += times;
-    if (field.needs_distinct) summary.distinct.add(value);
-    if (!field.needs_numbers) return;
-    const std::optional<double> number = number_from(value, row, field);
-    if (!number) {
+  Result<Aggregator::Values> read_values(RowBlock& block, Selection rows, std::size_t index) {
+    const AggregatedField& field = fields_[index];
+    const bool needs_text = field.measure.distinct || !field.measure.numbers;
+    TRY_ASSIGN(text, needs_text ? reader_.text(block, spec_.by.size() + index, rows) : Vector());
+    if (!field.measure.numbers) return Aggregator::Values{.text = text};
+    const bool is_time_column = !stage_.input.empty() && (field.is_time || field.name == kTimeName);
+    TRY_ASSIGN(numbers, is_time_column ? times_in_cells(block, rows, field.name)
+                                       : reader_.numbers(block, spec_.by.size() + index, rows));
+    return Aggregator::Values{.text = text, .numbers = numbers};
+  }
+
+  Result<std::uint64_t> count_non_numbers(RowBlock& block, Selection rows, std::size_t index,
+                                          const NumberVector& numbers) {
+    std::vector<Row> others;
+    for (std::size_t i = 0; i < numbers.kinds.size(); ++i) {
+      if (numbers.kinds[i] == NumberVector::Kind::kText) others.push_back(rows[i]);
+    }
+    if (others.empty()) return 0;
+    TRY_ASSIGN(texts, reader_.text(block, spec_.by.size() + index, others));
+    TRY_ASSIGN(weights, block.weights(others));
+    std::uint64_t count = 0;
+    for (std::size_t i = 0; i < others.size(); ++i) {
       // Access logs and JSON write these for a missing value, so they indicate no wrong format.
-      if (!value.empty() && value != "-" && value != "null") field.non_numbers += times;
-    } else if (field.needs_histogram) {
-      add_number(summary.numbers, *number, times);
-    } else {
-      add_numbers(summary.numbers, {.count = times,
-                                    .sum = times == 1 ? *number : decimal_add(0, *number, times),
-                                    .least = *number,
-                                    .most = *number,
-                                    .rounded = {}});
+      const std::string_view text = texts[i].value_or("");
+      if (!text.empty() && text != "-" && text != "null") count += weights.empty() ? 1 : weights[i];
     }
+    return count;
   }
 
-  void add_rows(const ReadRecord& attributes, CellViews cells, std::uint64_t times) {
-    const CellViews by = cells.first(spec_.by.size());
-    if (is_skipped(by)) return;
-    groups_.add(key_of(attributes.event_time, by), times, [&](GroupSummary& group) {
-      group.fields.resize(fields_.size());
-      for (std::size_t i = 0; i < fields_.size(); ++i) {
-        const std::optional<std::string_view>& value = cells[by.size() + i];
-        if (value) add_value(*value, attributes, times, fields_[i], group.fields[i]);
-      }
-    });
-  }
-
-  // Frees a quarter of the budget, so that the cost is amortized. An estimated count_uniq() is a
-  // smaller loss than a missing group, so the largest sets are given up first.
+  // Frees a quarter of the budget, so that the cost is amortized.
   Result<void> enforce_budget() {
-    if (groups_.bytes() <= bytes_max_) return {};
-    const std::size_t target = bytes_max_ / 4 * 3;
-    const bool has_sets = std::ranges::any_of(fields_, &AggregatedField::needs_distinct);
-    for (std::size_t size = DistinctCounter::kSketchBytes << 10;
-         has_sets && size >= DistinctCounter::kSketchBytes && groups_.bytes() > target; size /= 4) {
-      groups_.update_all([size](GroupSummary& group) {
-        for (FieldSummary& field : group.fields) {
-          if (field.distinct.bytes() > size) field.distinct.convert_to_sketch();
-        }
-      });
-    }
-    groups_.shrink_to(target);
+    if (groups_.bytes() > bytes_max_) groups_.shrink_to(bytes_max_ / 4 * 3);
     if (groups_.bytes() <= bytes_max_) return {};
     return fail(Errc::kTooLarge,
                 fmt::format("one group of '{}' exceeds {}; use fewer functions or shorter fields",
                             stage_.name, human_bytes(bytes_max_)));
   }
 
-  ReadRecord build_row(const Groups::Item& group) {
-    StateReader key(group.key);
-    const TimeMs time = key.integer();
+  ReadRecord build_row(Group group) {
+    StateReader key(groups_.key(group).cells);
+    const TimeMs time = to_millis(wall_time(groups_.key(group).tag));
+    std::vector<Numbers> numbers(fields_.size());
+    for (std::size_t i = 0; i < numbers.size(); ++i) numbers[i] = groups_.numbers(group, i);
     Cells cells;
     if (spec_.interval) cells.emplace_back(time_cell(time));
     while (!key.at_end()) cells.emplace_back(key.text());
     for (const Aggregate& aggregate : spec_.aggregates) {
       if (!aggregate.field) {
-        cells.emplace_back(std::to_string(group.count));
+        cells.emplace_back(std::to_string(groups_.count(group)));
         continue;
       }
       const auto field = std::ranges::find(fields_, *aggregate.field, &AggregatedField::name);
       const auto index = static_cast<std::size_t>(field - fields_.begin());
-      cells.push_back(result_of(aggregate, group.value.fields.at(index)));
+      cells.push_back(result_of(aggregate, group, index, numbers[index]));
     }
     return builder_.build(std::move(cells), time);
   }
 
-  std::optional<std::string> result_of(const Aggregate& aggregate, const FieldSummary& summary) {
+  std::optional<std::string> result_of(const Aggregate& aggregate, Group group, std::size_t field,
+                                       const Numbers& numbers) {
     using enum Aggregate::Function;
     const Aggregate::Function function = aggregate.function;
-    if (function == kCount) return std::to_string(summary.values);
+    if (function == kCount) return std::to_string(groups_.values(group, field));
     if (function == kCountUniq) {
-      has_estimate_ = has_estimate_ || !summary.distinct.is_exact();
-      return std::to_string(summary.distinct.count());
+      const Aggregator::Distinct distinct = groups_.distinct(group, field);
+      has_estimate_ = has_estimate_ || distinct.is_estimate;
+      return std::to_string(distinct.count);
     }
-    const Numbers& numbers = summary.numbers;
     if (numbers.count == 0) return std::nullopt;
     if (function == kPercentile) return statistic_json(percentile(numbers, aggregate.percent));
     if (function == kMin || function == kMax) {
@@ -432,18 +361,15 @@ class StatsStage final : public Collector {
   const StageSpec& stage_;
   const StatsSpec& spec_;
   const std::size_t bytes_max_;
-  const CountBy resolution_;
+  const Duration resolution_;
   const TimeBuckets buckets_;
   std::vector<AggregatedField> fields_;
   // Reads the fields of `by`, then those of fields_.
   FieldReader reader_;
-  StateWriter key_;
-  Groups groups_;
+  Aggregator groups_;
 
   TableRowBuilder builder_;
-  Groups::Items result_;
-  std::size_t result_bytes_ = 0;
-  bool needs_empty_row_ = false;
+  std::vector<Group> result_;
   // These describe the rows that were returned.
   bool has_estimate_ = false;
   bool has_rounded_ = false;

@@ -90,6 +90,34 @@ TEST(CountTable, TooManyIntervalsAreRefused) {
   EXPECT_THAT(added.error().message(), HasSubstr("count by a longer duration"));
 }
 
+TEST(CountTable, ValueMovesToOthersWithAllItsIntervalsAndNumbers) {
+  CountTable tally({.interval = kMinute, .field = "ip", .of = "n"}, TimeZone::utc());
+  tally.limit_intervals(2);
+  const auto add = [&](const char* value, int minute, std::uint64_t records) {
+    Counts counts = counts_of(value, records, WallTime(minute * kMinute));
+    query::add_number(counts.numbers[counts.records.begin()->first], static_cast<double>(records),
+                      1);
+    ASSERT_TRUE(tally.add(counts));
+  };
+  add("a", 0, 5);
+  add("b", 0, 3);
+  add("c", 0, 1);
+  add("b", 1, 4);
+  add("c", 1, 2);
+  EXPECT_FALSE(tally.is_truncated());
+  add("c", 2, 100);
+  EXPECT_TRUE(tally.is_truncated());
+  tally.keep_most_frequent(1);
+  std::vector<std::string> rows;
+  for (const CountTable::Row& row : tally.rows()) {
+    rows.push_back(fmt::format("{} {} {} {}", row.group.value.value_or("others"), row.records,
+                               row.numbers.sum, query::percentile(row.numbers, 50)));
+  }
+  EXPECT_THAT(rows, ElementsAre("b 3 3 3", "others 6 6 1", "b 4 4 4", "others 2 2 2"));
+  EXPECT_EQ(tally.total(), 15U);
+  EXPECT_EQ(tally.with_numbers(), 5U);
+}
+
 TEST(CountTable, RoundedNumbersAreMarked) {
   const auto printed = [](std::initializer_list<double> numbers) {
     Counts counts = counts_of(std::nullopt, numbers.size());

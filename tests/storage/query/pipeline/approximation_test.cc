@@ -13,8 +13,8 @@
 
 #include "raft/base/error.h"
 #include "raft/base/random.h"
-#include "storage/query/pipeline/distinct_counter.h"
-#include "storage/query/pipeline/frequent_items.h"
+#include "storage/query/exec/aggregator.h"
+#include "storage/query/exec/distinct_sketch.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
 namespace lignum::query {
@@ -27,45 +27,36 @@ using testing::StartsWith;
 
 constexpr std::size_t kSmallBudget = std::size_t{64} << 10;
 
-struct NoValue {
-  [[nodiscard]] static std::size_t bytes() { return 0; }
-  void merge(const NoValue& /*other*/) {}
-};
-
-TEST(FrequentItems, ErrorBoundsHoldAfterEvictionsAndMerges) {
+TEST(Aggregator, ErrorBoundsHoldAfterEvictions) {
   constexpr std::size_t kBytes = 4'000;
   for (std::uint64_t seed = 0; seed < 20; ++seed) {
     SCOPED_TRACE(seed);
     Random random(seed);
     std::map<std::uint64_t, std::uint64_t> truth;
-    FrequentItems<NoValue> all;
+    Aggregator all(0);
     for (int parts = 0; parts < 4; ++parts) {
-      FrequentItems<NoValue> part;
       const std::uint64_t shift = random.below(30);
       for (int i = 0; i < 1'000; ++i) {
         const std::uint64_t key = shift + random.below(1 + random.below(1 + random.below(400)));
         ++truth[key];
-        part.add(std::to_string(key), 1, [](NoValue&) {});
-        if (part.bytes() > kBytes) part.shrink_to(kBytes / 4 * 3);
+        all.add({.tag = static_cast<std::int64_t>(key)}, 1);
+        if (all.bytes() > kBytes) all.shrink_to(kBytes / 4 * 3);
       }
-      all.merge(part);
-      all.shrink_to(kBytes);
     }
     EXPECT_GT(all.error_max(), 0U);
     EXPECT_LT(all.error_max(), 4'000U / 20);
-    for (const auto& entry : all.take_all()) {
-      const std::uint64_t count = truth.extract(std::stoull(entry.key)).mapped();
-      EXPECT_LE(entry.count, count);
-      EXPECT_GE(entry.count + entry.error_max, count);
-      EXPECT_LE(entry.error_max, all.error_max());
+    for (Aggregator::Group group = 0; group < all.size(); ++group) {
+      const std::uint64_t count =
+          truth.extract(static_cast<std::uint64_t>(all.key(group).tag)).mapped();
+      EXPECT_LE(all.count(group), count);
+      EXPECT_GE(all.count(group) + all.error_max(), count);
     }
     for (const auto& [key, count] : truth) EXPECT_LE(count, all.error_max());
   }
 }
 
-TEST(DistinctCounter, SketchIsWithinThreeStandardErrors) {
-  DistinctCounter counter;
-  counter.convert_to_sketch();
+TEST(DistinctSketch, SketchIsWithinThreeStandardErrors) {
+  DistinctSketch counter;
   EXPECT_EQ(counter.count(), 0U);
   std::uint64_t values = 0;
   for (const std::uint64_t count : {1U, 100U, 5'000U, 40'000U, 300'000U}) {
@@ -73,23 +64,27 @@ TEST(DistinctCounter, SketchIsWithinThreeStandardErrors) {
       counter.add(fmt::format("10.0.{}.{}", values / 256, values % 256));
     const auto exact = static_cast<double>(count);
     EXPECT_NEAR(static_cast<double>(counter.count()), exact,
-                exact * 3 * DistinctCounter::kStandardErrorPercent / 100);
+                exact * 3 * DistinctSketch::kStandardErrorPercent / 100);
   }
 }
 
-TEST(DistinctCounter, MergedSetsAndSketchesEqualOneSketch) {
-  DistinctCounter whole;
-  whole.convert_to_sketch();
-  std::vector<DistinctCounter> parts(3);
-  parts[1].convert_to_sketch();
-  for (std::size_t i = 0; i < 9'000; ++i) {
-    whole.add(std::to_string(i / 2));
-    parts[i % 3].add(std::to_string(i / 2));
+// The rare groups come first, so that evicting them renumbers the sketch and the histogram.
+TEST(Approximation, SurvivingGroupKeepsItsSketchAndHistogram) {
+  DistinctSketch whole;
+  std::vector<TestRecord> records;
+  for (int i = 0; i < 3'000; ++i) {
+    records.push_back({.message = std::to_string(i), .fields = {{"v", "rare"}, {"n", "-1"}}});
+    records.push_back(
+        {.message = "often", .fields = {{"v", std::to_string(i)}, {"n", std::to_string(i % 3)}}});
+    whole.add(std::to_string(i));
   }
-  parts[0].merge(parts[1]);
-  parts[0].merge(parts[2]);
-  EXPECT_FALSE(parts[0].is_exact());
-  EXPECT_EQ(parts[0].count(), whole.count());
+  for (const std::size_t parts : {1U, 3U}) {
+    const auto result = run_pipeline("| stats count_uniq(v), p50(n), sum(n) by msg | limit 1",
+                                     records, {.bytes_max = kSmallBudget}, parts);
+    ASSERT_TRUE(result);
+    EXPECT_THAT(result->rows, ElementsAre(fmt::format("often|{}|1|3000", whole.count())));
+    EXPECT_EQ(result->report.warnings.size(), 2U);
+  }
 }
 
 // Returns distinct values without digits, and then 500 records of one value.

@@ -1,4 +1,4 @@
-#include "storage/query/pipeline/distinct_counter.h"
+#include "storage/query/exec/distinct_sketch.h"
 
 #include <algorithm>
 #include <array>
@@ -6,10 +6,8 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <numbers>
 #include <string_view>
-#include <utility>
 
 #include "raft/base/random.h"
 
@@ -17,7 +15,7 @@ namespace lignum::query {
 
 namespace {
 
-constexpr int kIndexBits = std::countr_zero(DistinctCounter::kSketchBytes);
+constexpr int kIndexBits = std::countr_zero(DistinctSketch::kSketchBytes);
 constexpr int kRankMax = 64 - kIndexBits + 1;
 
 // Ertl's function sigma, which accounts for the empty registers. `share` is below 1.
@@ -34,20 +32,7 @@ double sigma(double share) {
 
 }  // namespace
 
-std::string_view DistinctCounter::value(std::size_t number) const {
-  const std::size_t begin = number == 0 ? 0 : ends_[number - 1];
-  return std::string_view(text_).substr(begin, ends_[number] - begin);
-}
-
-void DistinctCounter::add(std::string_view value) {
-  if (is_exact()) {
-    const auto hash = static_cast<std::uint32_t>(std::hash<std::string_view>()(value));
-    if (index_.contains(Lookup{.hash = hash, .value = value, .counter = this})) return;
-    index_.insert({.hash = hash, .number = static_cast<std::uint32_t>(ends_.size())});
-    text_ += value;
-    ends_.push_back(text_.size());
-    return;
-  }
+void DistinctSketch::add(std::string_view value) {
   // Unlike std::hash, this is the same on every node.
   const std::uint64_t hash = Random(0, value).next();
   const int rank = std::min(std::countl_zero(hash << kIndexBits) + 1, kRankMax);
@@ -55,24 +40,7 @@ void DistinctCounter::add(std::string_view value) {
   highest = std::max(highest, static_cast<std::uint8_t>(rank));
 }
 
-void DistinctCounter::merge(DistinctCounter& other) {
-  if (!other.is_exact()) convert_to_sketch();
-  for (std::size_t i = 0; i < other.registers_.size(); ++i) {
-    registers_[i] = std::max(registers_[i], other.registers_[i]);
-  }
-  for (std::size_t i = 0; i < other.ends_.size(); ++i) add(other.value(i));
-  const DistinctCounter freed = std::exchange(other, {});
-}
-
-void DistinctCounter::convert_to_sketch() {
-  if (!is_exact()) return;
-  const DistinctCounter exact = std::exchange(*this, {});
-  registers_.resize(kSketchBytes);
-  for (std::size_t i = 0; i < exact.ends_.size(); ++i) add(exact.value(i));
-}
-
-std::uint64_t DistinctCounter::count() const {
-  if (is_exact()) return ends_.size();
+std::uint64_t DistinctSketch::count() const {
   std::array<double, kRankMax + 1> histogram{};
   for (const std::uint8_t rank : registers_) ++histogram.at(rank);
   constexpr auto kRegisters = static_cast<double>(kSketchBytes);
