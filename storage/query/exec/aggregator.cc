@@ -21,7 +21,7 @@
 #include "storage/query/exec/distinct_sketch.h"
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/vector.h"
-#include "storage/query/match_cancellation.h"
+#include "storage/query/exec/vector_functions.h"
 #include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
@@ -261,9 +261,7 @@ Result<std::span<const Aggregator::Group>> Aggregator::insert_keys(Arena& arena,
                                                                    std::size_t bytes_max) {
   const std::size_t before = bytes();
   const auto check = [&](std::size_t key_bytes) -> Result<void> {
-    if (!may_continue(key_bytes + rows.keys.count)) {
-      return fail(Errc::kCancelled, "the search was canceled");
-    }
+    TRY(check_work(key_bytes + rows.keys.count));
     if (bytes() > bytes_max) return fail(Errc::kTooLarge, "the groups do not fit into one reply");
     // A key is built, and then copied.
     return arena.reserve(bytes() - before + 2 * key_bytes);

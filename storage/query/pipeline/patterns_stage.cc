@@ -26,6 +26,7 @@
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/field_reader.h"
@@ -64,7 +65,7 @@ Result<MaskedMessages> mask_messages(Arena& arena, const Vector& messages) {
   TRY_ASSIGN(has_colors, arena.allocate<bool>(messages.entries.size()));
   for (std::size_t i = 1; i < templates.size(); ++i) {
     const std::string_view text = messages.entries[i];
-    if (!may_continue(2 * text.size())) return fail(Errc::kCancelled, "the search was canceled");
+    TRY(check_work(2 * text.size()));
     TRY(arena.reserve(2 * text.size()));
     has_colors[i] = storage::may_have_colors(text);
     TRY_ASSIGN(masked, arena.copy(has_colors[i] ? message_template(storage::without_colors(text))

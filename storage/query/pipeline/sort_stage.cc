@@ -33,7 +33,7 @@
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/vector.h"
-#include "storage/query/match_cancellation.h"
+#include "storage/query/exec/vector_functions.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -230,9 +230,7 @@ class SortStage final : public Collector {
     }
     if (entering < best.size()) held += OwnedSortKey::bytes_of(best[entering].key);
     TRY_ASSIGN(more, rebuild(block, best.first(entering), held, bytes_max));
-    if (!may_continue(rows.size() * spec_.keys.size() * sizeof(SortValue))) {
-      return fail(Errc::kCancelled, "the search was canceled");
-    }
+    TRY(check_work(rows.size() * spec_.keys.size() * sizeof(SortValue)));
     input_rows_ += rows.size();
     for (const Rows::value_type& row : more) bytes_ += bytes_of(row);
     rows_.merge(more);
@@ -419,7 +417,7 @@ class SortStage final : public Collector {
       const std::size_t size = out.result().size();
       added += OwnedSortKey::bytes_of(candidate.key) + size;
       if (held + added > bytes_max) break;
-      if (!may_continue(size)) return fail(Errc::kCancelled, "the search was canceled");
+      TRY(check_work(size));
       TRY(block.arena().reserve(added + size));
       rows.emplace(candidate.key, out.result());
     }
