@@ -173,6 +173,10 @@ lignum_library(lignum_query
 # The stages that follow the pipes of a query.
 lignum_library(lignum_pipeline
   SOURCES
+    query/exec/mapped_rows.cc
+    query/exec/parsed_rows.cc
+    query/exec/parser_map.cc
+    query/exec/row_operator.cc
     query/pipeline/executor.cc
     query/pipeline/field_reader.cc
     query/pipeline/message_pattern.cc
@@ -180,7 +184,6 @@ lignum_library(lignum_pipeline
     query/pipeline/pipeline.cc
     query/pipeline/pushdown.cc
     query/pipeline/row_json.cc
-    query/pipeline/row_stages.cc
     query/pipeline/sort_stage.cc
     query/pipeline/stage_parser.cc
     query/pipeline/stats_stage.cc

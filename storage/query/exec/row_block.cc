@@ -78,7 +78,7 @@ void VectorUnion::insert(Selection part, const Vector& values) {
   if (values.entries.size() <= 1) return;
   const auto shift = static_cast<std::uint32_t>(entries_.size() - 1);
   entries_.insert(entries_.end(), values.entries.begin() + 1, values.entries.end());
-  std::size_t at = 0;
+  auto at = static_cast<std::size_t>(std::ranges::lower_bound(rows_, part.front()) - rows_.begin());
   for (std::size_t i = 0; i < part.size(); ++i) {
     while (rows_[at] != part[i]) ++at;
     if (values.codes[i] != Vector::kAbsent) codes_[at] = values.codes[i] + shift;
@@ -155,11 +155,8 @@ Result<NumberVector> stage_numbers(RowBlock& block, std::string_view name, Selec
   TRY_ASSIGN(kinds, block.arena().allocate<NumberVector::Kind>(rows.size()));
   TRY_ASSIGN(values, block.arena().allocate<double>(rows.size()));
   std::ranges::fill(kinds, NumberVector::Kind::kNumber);
-  // Times are clamped to the range of intervals.
-  const TimeMs most =
-      to_millis(interval_start(std::numeric_limits<TimeMs>::max(), {.interval = kMillisecond}));
-  std::ranges::transform(times, values.begin(), [most](TimeMs time) {
-    return static_cast<double>(std::clamp(time, -most, most));
+  std::ranges::transform(times, values.begin(), [](TimeMs time) {
+    return static_cast<double>(to_millis(clamped_time(time)));
   });
   return NumberVector{.kinds = kinds, .values = values};
 }

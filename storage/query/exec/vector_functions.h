@@ -111,6 +111,9 @@ class VectorUnion {
   }
   // Returns the rows that have no value yet.
   [[nodiscard]] RowSet absent() const;
+  // Valid until the next change.
+  [[nodiscard]] Vector view() const { return {.codes = codes_, .entries = entries_}; }
+  // Copies view() into the arena.
   [[nodiscard]] Result<Vector> finish(Arena& arena) const;
 
  private:

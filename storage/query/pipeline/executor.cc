@@ -1,26 +1,29 @@
 #include "storage/query/pipeline/executor.h"
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <iterator>
+#include <limits>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
-
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_types.h"
-#include "storage/query/match_cancellation.h"
-#include "storage/query/matching.h"
-#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/row_operator.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
 #include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/pushdown.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/pipeline/state_codec.h"
@@ -29,217 +32,183 @@ namespace lignum::query {
 
 namespace {
 
-// The temporary memory for a row of up to this size is not reported.
-constexpr std::size_t kSmallRowBytes = 1024;
-
-// True if a field of exactly this name can stand in for whatever the name refers to in a record.
-bool names_only_field(const std::string& name) {
-  return is_listed(name) && !name.contains('.') && name != "key" && name != kLevelName &&
-         name != kTimeName && name != kStreamName;
-}
-
 std::unique_ptr<Collector> make_collector(const StageSpec& spec, const PipelineOptions& options) {
   if (std::holds_alternative<StatsSpec>(spec.operation)) return make_stats_stage(spec, options);
   if (std::holds_alternative<SortSpec>(spec.operation)) return make_sort_stage(spec, options);
-  if (const auto* external = std::get_if<ExternalSpec>(&spec.operation)) return external->make();
   return make_patterns_stage(spec, options);
+}
+
+// Lets a block of records resolve all fields of `stats` when it parses a record.
+void announce_fields(const StatsSpec* stats, RowBlock* block) {
+  auto* const records = dynamic_cast<RecordRows*>(block);
+  if (stats == nullptr || records == nullptr) return;
+  for (const std::string& name : stats->by) records->expect(name);
+  for (const auto& function : stats->aggregates) {
+    if (function.field) records->expect(*function.field);
+  }
 }
 
 }  // namespace
 
-bool PipelineExecutor::Phase::is_done() const {
-  return std::ranges::any_of(stages, &RowStage::is_done);
-}
+// Consecutive operators, and the collecting stage after them.
+struct PipelineExecutor::Phase {
+  Phase(Arena& arena, const Columns& columns)
+      : input(arena, columns.empty() ? RecordRows::Kind::kRecords : RecordRows::Kind::kTable) {}
+
+  [[nodiscard]] std::uint64_t rows_wanted() const {
+    std::uint64_t rows = std::numeric_limits<std::uint64_t>::max();
+    for (const auto& each : operators) rows = std::min(rows, each->rows_wanted());
+    return rows;
+  }
+
+  // Returns the rows that pass the operators, after the collector has added them.
+  Result<SelectedRows> run(RowBlock& block, Selection rows,
+                           std::size_t bytes_max = std::numeric_limits<std::size_t>::max()) {
+    TRY(check_work(rows.size()));
+    SelectedRows left{.block = &block, .rows = rows};
+    std::size_t applied = 0;
+    for (; applied < operators.size() && !left.rows.empty(); ++applied) {
+      TRY_ASSIGN(output, operators[applied]->apply(*left.block, left.rows));
+      left = output;
+    }
+    if (collector && !left.rows.empty()) {
+      announce_fields(stats, left.block);
+      TRY(collector->add(*left.block, left.rows, bytes_max));
+    }
+    // Nothing may fail after the collector has changed, or the rows would be added twice.
+    for (std::size_t i = 0; i < applied; ++i) operators[i]->commit();
+    return left;
+  }
+
+  // The rows of push() that were not processed yet.
+  RecordRows input;
+  std::vector<std::unique_ptr<RowOperator>> operators;
+  // Null in the last phase, and only there.
+  std::unique_ptr<Collector> collector;
+  // Null unless the collector is `stats`.
+  const StatsSpec* stats = nullptr;
+};
 
 PipelineExecutor::PipelineExecutor(Pipeline pipeline, const PipelineOptions& options)
-    : pipeline_(std::move(pipeline)), on_memory_(options.on_memory), phases_(1) {
+    : pipeline_(std::move(pipeline)),
+      on_memory_(options.on_memory),
+      arena_([this](std::size_t scratch) { return report_memory(scratch); }) {
+  phases_.push_back(std::make_unique<Phase>(arena_, Columns()));
   for (const StageSpec& spec : pipeline_.stages()) {
     if (spec.collects()) {
-      phases_.back().collector = make_collector(spec, options);
-      phases_.emplace_back();
+      phases_.back()->collector = make_collector(spec, options);
+      phases_.back()->stats = std::get_if<StatsSpec>(&spec.operation);
+      phases_.push_back(std::make_unique<Phase>(arena_, spec.output));
     } else {
-      phases_.back().stages.push_back(make_row_stage(spec));
+      phases_.back()->operators.push_back(make_row_operator(spec));
     }
   }
-  projection_ = find_projection();
 }
+
+PipelineExecutor::~PipelineExecutor() = default;
+
+bool PipelineExecutor::needs_input() const { return phases_.front()->rows_wanted() > 0; }
 
 Result<std::optional<ReadRecord>> PipelineExecutor::add(const ReadRecord& record) {
   CHECK(!finished_);
-  Phase& first = phases_.front();
   ++records_;
-  ReadRecord row = record;
-  TRY_ASSIGN(passes, apply(first, row));
-  if (!passes) return std::nullopt;
-  if (!first.collector) return row;
-  TRY(collect(*first.collector, row));
-  return std::nullopt;
+  return push(*phases_.front(), record);
 }
 
-std::optional<std::vector<std::string>> PipelineExecutor::find_projection() const {
-  const Phase& first = phases_.front();
-  const FieldReader* const reader = first.collector ? first.collector->projection() : nullptr;
-  if (reader == nullptr) return std::nullopt;
-  const std::span<const std::string> collected = reader->ordinary_names();
-  if (first.stages.empty()) return std::vector(collected.begin(), collected.end());
-  // Stages that extract fields receive a record with only the message and the fields that are read.
-  const std::span<const StageSpec> stages = pipeline_.stages();
-  if (std::holds_alternative<SortSpec>(stages[first.stages.size()].operation)) return std::nullopt;
-  std::vector<std::string> names = {"msg"};
-  for (const StageSpec& stage : stages.first(first.stages.size())) {
-    const auto* const parse = std::get_if<ParseSpec>(&stage.operation);
-    if (parse == nullptr) return std::nullopt;
-    if (parse->source != names.front()) names.push_back(parse->source);
+Result<std::optional<ReadRecord>> PipelineExecutor::push(Phase& phase, const ReadRecord& row) {
+  if (phase.collector) {
+    TRY(phase.input.copy(row));
+    // A `limit` must end the input with the row that reaches it.
+    if (phase.input.is_full() || phase.input.rows().size() >= phase.rows_wanted())
+      TRY(flush(phase));
+    return std::nullopt;
   }
-  std::ranges::remove_copy(collected, std::back_inserter(names), "msg");
-  if (!std::all_of(names.begin() + 1, names.end(), names_only_field)) return std::nullopt;
-  return names;
+  // A live tail cannot wait for more rows, so each is a block. Several share the arena's memory.
+  constexpr std::size_t kSharedBytes = std::size_t{16} << 10;
+  if (arena_.bytes() > kSharedBytes) arena_.reset();
+  phase.input.clear();
+  TRY(phase.input.adopt(row));
+  TRY_ASSIGN(left, phase.run(phase.input, phase.input.rows()));
+  if (left.rows.empty()) return std::nullopt;
+  return left.block->record(left.rows.front());
 }
 
-std::optional<std::span<const std::string>> PipelineExecutor::projection() const {
-  return projection_;
-}
+Result<void> PipelineExecutor::flush() { return flush(*phases_.front()); }
 
-ReadRecord PipelineExecutor::projected_row(const ReadRecord& attributes, CellViews values) {
-  CHECK(projection_.has_value());
-  projected_fields_.clear();
-  for (std::size_t i = 1; i < values.size(); ++i) {
-    const std::optional<std::string_view>& value = values[i];
-    if (value) projected_fields_.push_back({.name = (*projection_)[i], .value = *value});
-  }
-  ReadRecord row = attributes;
-  const std::string_view message = values.front().value_or("");
-  row.value = std::as_bytes(std::span(message));
-  row.fields = projected_fields_;
-  return row;
-}
-
-bool PipelineExecutor::accepts_repeats() const {
-  return projection_ && phases_.front().collector->accepts_repeats();
-}
-
-Result<void> PipelineExecutor::add_repeats(const ReadRecord& attributes, CellViews values,
-                                           std::uint64_t times) {
-  CHECK(!finished_ && projection_ && values.size() == projection_->size() && times > 0);
-  Phase& first = phases_.front();
-  FieldReader& reader = *first.collector->projection();
-  records_ += times;
-  if (first.stages.empty()) {
-    return first.collector->add_repeats(attributes, reader.read(attributes, values), times);
-  }
-  // With a projection, the row stages only extract fields, and drop nothing.
-  ReadRecord row = projected_row(attributes, values);
-  TRY(apply(first, row));
-  for (const auto& stage : first.stages) stage->count_repeats(times - 1);
-  const Cells cells = reader.read(row);
-  return first.collector->add_repeats(row, reader.view(cells), times);
-}
-
-Result<bool> PipelineExecutor::add_projected(const ReadRecord& attributes, CellViews values) {
-  CHECK(!finished_ && projection_ && values.size() == projection_->size());
-  if (!phases_.front().stages.empty()) {
-    TRY(add(projected_row(attributes, values)));
-    return true;
-  }
-  Collector& collector = *phases_.front().collector;
-  std::size_t value_bytes = sizeof attributes;
-  for (const auto& value : values) value_bytes += value.value_or("").size();
-  // A stage may copy the values twice.
-  if (!may_continue(2 * value_bytes)) return fail(Errc::kCancelled, "the pipeline was canceled");
-  if (on_memory_) TRY(report_memory(value_bytes <= kSmallRowBytes ? 0 : 2 * value_bytes));
-  TRY_ASSIGN(added,
-             collector.add_projected(attributes, collector.projection()->read(attributes, values)));
-  if (added) ++records_;
-  return added;
-}
-
-Result<bool> PipelineExecutor::apply(Phase& phase, ReadRecord& row) {
-  for (const auto& stage : phase.stages) {
-    TRY(admit(*stage, row));
-    if (!stage->apply(row)) return false;
-  }
-  return true;
-}
-
-Result<void> PipelineExecutor::collect(Collector& collector, const ReadRecord& row) {
-  TRY(admit(collector, row));
-  return collector.add(row);
-}
-
-Result<void> PipelineExecutor::admit(const Stage& stage, const ReadRecord& row) {
-  std::size_t row_bytes = sizeof row + row.value.size() + (row.key ? row.key->size() : 0);
-  for (const FieldView& field : row.fields) {
-    row_bytes += sizeof field + field.name.size() + field.value.size();
-  }
-  // A stage copies the values that it reads, and may copy the row.
-  const std::size_t copied_bytes = row_bytes * (stage.values_read() + 1);
-  if (!may_continue(copied_bytes)) return fail(Errc::kCancelled, "the pipeline was canceled");
-  if (!on_memory_) return {};
-  return report_memory(row_bytes <= kSmallRowBytes ? 0 : copied_bytes + matching_bytes(row));
+Result<void> PipelineExecutor::flush(Phase& phase) {
+  if (!phase.collector || phase.input.rows().empty()) return {};
+  TRY(phase.run(phase.input, phase.input.rows()));
+  phase.input.clear();
+  arena_.reset();
+  return report_memory(0);
 }
 
 Result<void> PipelineExecutor::report_memory(std::size_t scratch) {
   constexpr std::size_t kStepBytes = std::size_t{64} << 10;
+  if (!on_memory_) return {};
   const std::size_t needed = (bytes() + scratch) / kStepBytes * kStepBytes;
   if (needed == reported_bytes_) return {};
   reported_bytes_ = needed;
   return on_memory_(needed);
 }
 
-Result<void> PipelineExecutor::merge(PipelineExecutor& other) {
-  Phase& first = phases_.front();
-  Phase& more = other.phases_.front();
-  CHECK(!finished_ && !other.finished_);
-  CHECK(pipeline_.is_mergeable() && more.collector && first.stages.size() == more.stages.size());
-  for (std::size_t i = 0; i < first.stages.size(); ++i) first.stages[i]->merge(*more.stages[i]);
-  records_ += other.records_;
-  return first.collector->merge(*more.collector);
+Result<void> PipelineExecutor::add(RowBlock& block, Selection rows, std::size_t bytes_max) {
+  CHECK(!finished_ && pipeline_.is_mergeable());
+  TRY_ASSIGN(weights, block.weights(rows));
+  TRY(phases_.front()->run(block, rows, bytes_max));
+  if (weights.empty()) records_ += rows.size();
+  for (const std::uint64_t weight : weights) records_ += weight;
+  return {};
 }
 
-std::string PipelineExecutor::encode_state() const {
-  CHECK(!finished_ && pipeline_.is_mergeable());
+std::optional<CountedRows> PipelineExecutor::counted_rows(TimeMs earliest, TimeMs latest) const {
+  const Phase& first = *phases_.front();
+  if (!first.collector || !first.operators.empty()) return std::nullopt;
+  return first.collector->counted_rows(earliest, latest);
+}
+
+Counts PipelineExecutor::state() const {
+  const Phase& first = *phases_.front();
+  CHECK(!finished_ && pipeline_.is_mergeable() && first.input.rows().empty());
+  if (records_ == 0) return {};
   StateWriter out;
   out.count(records_);
-  for (const auto& stage : phases_.front().stages) stage->write_state(out);
-  phases_.front().collector->write_state(out);
-  return std::string(out.result());
+  for (const auto& each : first.operators) each->write_state(out);
+  first.collector->write_state(out);
+  return {.state = std::string(out.result())};
 }
 
 Result<void> PipelineExecutor::add_counts(const Counts& counts) {
   CHECK(!finished_);
-  const Phase& first = phases_.front();
+  Phase& first = *phases_.front();
   StateReader in(counts.state);
-  in.require(pipeline_.is_mergeable() && (first.stages.empty() || !counts.state.empty()));
+  in.require(pipeline_.is_mergeable() && (counts.records.empty() || is_ordinary_count(pipeline_)));
   TRY(in.check());
-  if (counts.state.empty()) {
-    for (const auto& [group, records] : counts.records) records_ += records;
-    TRY(first.collector->add_counts(counts));
-  } else {
-    records_ += in.count();
-    for (const auto& stage : first.stages) stage->merge_state(in);
-    TRY(first.collector->merge_state(in, counts));
-    in.require(in.at_end());
-    TRY(in.check());
+  for (const auto& [group, records] : counts.records) {
+    records_ += records;
+    TRY(first.input.adopt({.event_time = to_millis(group.time)}, records));
+    if (first.input.is_full()) TRY(flush());
   }
-  // Merging a group takes about as long as matching this many bytes.
-  constexpr std::size_t kGroupWork = 256;
-  if (!may_continue(kGroupWork * (counts.records.size() + counts.state.size() / 16))) {
-    return fail(Errc::kCancelled, "the pipeline was canceled");
-  }
-  return on_memory_ ? report_memory(0) : Result<void>();
+  TRY(flush());
+  if (counts.state.empty()) return {};
+  records_ += in.count();
+  for (const auto& each : first.operators) each->merge_state(in);
+  TRY(first.collector->merge_state(in));
+  in.require(in.at_end());
+  TRY(in.check());
+  // Merging a byte takes about as long as matching this many.
+  constexpr std::size_t kMergeWork = 16;
+  TRY(check_work(kMergeWork * counts.state.size()));
+  return report_memory(0);
 }
 
 Result<void> PipelineExecutor::finish() {
   CHECK(!finished_);
   finished_ = true;
-  for (std::size_t index = 0; phases_[index].collector; ++index) {
-    Collector& collector = *phases_[index].collector;
-    while (true) {
-      TRY_ASSIGN(row, pull(index));
-      if (!row) break;
-      TRY(collect(collector, *row));
-    }
-    collector.finish();
+  for (std::size_t index = 0; phases_[index]->collector; ++index) {
+    TRY(pull(index));
+    TRY(flush(*phases_[index]));
+    phases_[index]->collector->finish();
   }
   return {};
 }
@@ -251,13 +220,13 @@ Result<std::optional<ReadRecord>> PipelineExecutor::next() {
 
 Result<std::optional<ReadRecord>> PipelineExecutor::pull(std::size_t index) {
   if (index == 0) return std::nullopt;
-  Phase& phase = phases_[index];
-  Collector& source = *phases_[index - 1].collector;
-  while (!phase.is_done()) {
-    std::optional<ReadRecord> row = source.next();
+  Phase& phase = *phases_[index];
+  Collector& source = *phases_[index - 1]->collector;
+  while (phase.rows_wanted() > 0) {
+    const std::optional<ReadRecord> row = source.next();
     if (!row) break;
-    TRY_ASSIGN(passes, apply(phase, *row));
-    if (passes) return row;
+    TRY_ASSIGN(result, push(phase, *row));
+    if (result) return result;
   }
   source.release();
   return std::nullopt;
@@ -265,18 +234,17 @@ Result<std::optional<ReadRecord>> PipelineExecutor::pull(std::size_t index) {
 
 PipelineReport PipelineExecutor::report() const {
   PipelineReport report;
-  for (const Phase& phase : phases_) {
-    for (const auto& stage : phase.stages) stage->add_to_report(report);
-    if (phase.collector) phase.collector->add_to_report(report);
+  for (const auto& phase : phases_) {
+    for (const auto& each : phase->operators) each->add_to_report(report);
+    if (phase->collector) phase->collector->add_to_report(report);
   }
   return report;
 }
 
 std::size_t PipelineExecutor::bytes() const {
   std::size_t bytes = 0;
-  for (const Phase& phase : phases_) {
-    for (const auto& stage : phase.stages) bytes += stage->bytes();
-    if (phase.collector) bytes += phase.collector->bytes();
+  for (const auto& phase : phases_) {
+    if (phase->collector) bytes += phase->collector->bytes();
   }
   return bytes;
 }

@@ -45,10 +45,10 @@ class FieldReader {
   // Encode what was seen, and add what another reader of the same fields has seen.
   void write_state(StateWriter& out) const;
   void merge_state(StateReader& in);
-
- private:
+  // Remembers whether one of the rows has the field, as the methods that read it do.
   void note(std::size_t field, Selection rows, bool occurs);
 
+ private:
   std::vector<std::string> names_;
   bool is_table_;
   bool has_read_ = false;

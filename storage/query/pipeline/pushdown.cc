@@ -16,6 +16,13 @@
 
 namespace lignum::query {
 
+bool is_ordinary_count(const Pipeline& pipeline) {
+  const auto* const stats = std::get_if<StatsSpec>(&pipeline.stages().front().operation);
+  const auto has_field = [](const auto& function) { return function.field.has_value(); };
+  return stats != nullptr && stats->by.empty() &&
+         std::ranges::none_of(stats->aggregates, has_field);
+}
+
 std::optional<CountBy> pushdown_request(const Pipeline& pipeline, const TimeZone& zone) {
   if (!pipeline.is_mergeable()) return std::nullopt;
   const auto stages = pipeline.stages();
@@ -26,10 +33,7 @@ std::optional<CountBy> pushdown_request(const Pipeline& pipeline, const TimeZone
     by.interval = TimeBuckets(*stats->interval, zone).resolution();
   }
   // Nodes of every version can answer an ordinary count.
-  const auto has_field = [](const auto& function) { return function.field.has_value(); };
-  const bool only_counts = collector == stages.begin() && stats != nullptr && stats->by.empty() &&
-                           std::ranges::none_of(stats->aggregates, has_field);
-  if (!only_counts) by.stages = pipeline.stage_text();
+  if (!is_ordinary_count(pipeline)) by.stages = pipeline.stage_text();
   return by;
 }
 

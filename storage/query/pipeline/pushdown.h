@@ -12,6 +12,9 @@
 
 namespace lignum::query {
 
+// True if the first stage, which must exist, only counts records over time.
+[[nodiscard]] bool is_ordinary_count(const Pipeline& pipeline);
+
 // Returns the request whose results PipelineExecutor::add_counts() accepts: an ordinary count if
 // the pipeline only counts records over time, or else one with CountBy::stages. Returns
 // nothing if the stages need the records. `zone` is that of the executor.

@@ -1,0 +1,181 @@
+#include "storage/query/exec/mapped_rows.h"
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/row_operator.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
+#include "storage/query/matching.h"
+
+namespace lignum::query {
+
+Result<SelectedRows> RecordMap::apply(RowBlock& block, Selection rows) {
+  if (dynamic_cast<RecordRows*>(&block) == nullptr) {
+    TRY_ASSIGN(mapped, wrap(block, rows));
+    mapped_ = std::move(mapped);
+    return SelectedRows{.block = mapped_.get(), .rows = rows};
+  }
+  // These records are decoded already, so no shortcut is faster than changing them.
+  RecordRows& output = new_output(block.arena());
+  for (const Row row : rows) {
+    TRY_ASSIGN(record, block.record(row));
+    TRY(change(row, record, block.arena()));
+    TRY(output.adopt(record));
+  }
+  return SelectedRows{.block = &output, .rows = output.rows()};
+}
+
+Result<std::unique_ptr<RowBlock>> RecordMap::wrap(RowBlock& block, Selection /*rows*/) {
+  return std::make_unique<MappedRows>(block, *this);
+}
+
+const RecordMap::Probes& RecordMap::probes_of(const Node& node) {
+  CHECK(node.written.has_value());
+  const auto [probes, is_new] = probes_.try_emplace(&node);
+  if (is_new) {
+    probes->second = {
+        .has_field = {.kind = Node::Kind::kField, .name = node.name},
+        .has_pair = {.kind = Node::Kind::kText, .condition = Condition::contains(*node.written)}};
+  }
+  return probes->second;
+}
+
+Result<ReadRecord> MappedRows::record(Row row) {
+  TRY_ASSIGN(result, input_.record(row));
+  record_memory_.reset();
+  TRY(map_.change(row, result, record_memory_));
+  return result;
+}
+
+Result<RowSet> MappedRows::changed(std::string_view name, Selection rows) {
+  return map_.affects(name) ? RowSet(rows.begin(), rows.end()) : RowSet();
+}
+
+Result<Vector> MappedRows::changed_text(std::string_view name, Selection rows) {
+  return values_in_records(rows, [name](const ReadRecord& row) { return value_of(name, row); });
+}
+
+Result<Vector> MappedRows::text(std::string_view field, Selection rows) {
+  TRY_ASSIGN(different, changed(field, rows));
+  if (different.empty()) return input_.text(field, rows);
+  if (different.size() == rows.size()) return changed_text(field, rows);
+  VectorUnion all(rows);
+  TRY(all.add(different, [&](Selection part) { return changed_text(field, part); }));
+  TRY(all.add(rows_except(rows, different),
+              [&](Selection part) { return input_.text(field, part); }));
+  return all.finish(arena());
+}
+
+Result<NumberVector> MappedRows::numbers(std::string_view field, Selection rows) {
+  TRY_ASSIGN(different, changed(field, rows));
+  return different.empty() ? input_.numbers(field, rows) : RowBlock::numbers(field, rows);
+}
+
+Result<Vector> MappedRows::pattern_samples(std::string_view field, Selection rows) {
+  TRY_ASSIGN(different, changed(field, rows));
+  return different.empty() ? input_.pattern_samples(field, rows) : text(field, rows);
+}
+
+Result<Vector> MappedRows::cells(std::string_view name, Selection rows) {
+  if (!map_.affects(name)) return input_.cells(name, rows);
+  return values_in_records(rows, [name](const ReadRecord& row) {
+    return std::optional<std::string>(cell_of(name, row));
+  });
+}
+
+Result<std::span<const std::optional<Level>>> MappedRows::levels(Selection rows) {
+  if (!map_.affects(kLevelName)) return input_.levels(rows);
+  TRY_ASSIGN(result, arena().allocate<std::optional<Level>>(rows.size()));
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    TRY_ASSIGN(row, record(rows[i]));
+    result[i] = row.level;
+  }
+  return result;
+}
+
+Result<std::span<const RowLayout>> MappedRows::layouts(Selection rows) {
+  return copy_to<RowLayout>(arena(), {{.rows = rows, .is_known = false}});
+}
+
+Result<Vector> MappedRows::slot_text(std::size_t /*slot*/, Selection /*rows*/) {
+  return fail(Errc::kInternal, "the rows of a stage have no slots");
+}
+
+Result<Selection> MappedRows::filter(const Node& node, Selection rows) {
+  TRY_ASSIGN(found, filter_tree(node, rows));
+  TRY(check_work(rows.size()));
+  return copy_to(arena(), found);
+}
+
+Result<RowSet> MappedRows::filter_tree(const Node& node, Selection rows) {
+  using enum Node::Kind;
+  if (rows.empty()) return {};
+  if (node.kind == kField || node.kind == kText) return filter_term(node, rows);
+  RowSet found;
+  if (node.kind == kTime) {
+    TRY(find_in_input(node, rows, found));
+    return found;
+  }
+  if (node.kind == kLevels) {
+    TRY_ASSIGN(of_rows, levels(rows));
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      if ((level_bit(of_rows[i]) & node.levels) != 0) found.push_back(rows[i]);
+    }
+    return found;
+  }
+  // Each child sees only the rows that the earlier ones have not decided.
+  RowSet open(rows.begin(), rows.end());
+  for (const Node& child : node.children) {
+    TRY_ASSIGN(matching, filter_tree(child, open));
+    open = node.kind == kAll ? std::move(matching) : rows_except(open, matching);
+  }
+  return node.kind == kAny ? rows_except(rows, open) : open;
+}
+
+Result<RowSet> MappedRows::filter_term(const Node& node, Selection rows) {
+  RowSet same;
+  if (node.kind == Node::Kind::kField && !map_.affects(node.name)) {
+    if (!node.written) {
+      same.assign(rows.begin(), rows.end());
+    } else if (!names_message(node.name)) {
+      // Without the field, the condition looks for name=value in all the others.
+      TRY(find_in_input(map_.probes_of(node).has_field, rows, same));
+    }
+  }
+  RowSet found;
+  TRY(find_in_input(node, same, found));
+  TRY(find_in_records(node, rows_except(rows, same), found));
+  return found;
+}
+
+Result<void> MappedRows::find_in_input(const Node& node, Selection rows, RowSet& found) {
+  if (rows.empty()) return {};
+  TRY_ASSIGN(matching, input_.filter(node, rows));
+  insert_rows(matching, found);
+  return {};
+}
+
+Result<void> MappedRows::find_in_records(const Node& node, Selection rows, RowSet& found) {
+  RowSet matching;
+  for (const Row row : rows) {
+    TRY_ASSIGN(whole, record(row));
+    TRY(arena().reserve(record_memory_.bytes() + matching_bytes(whole)));
+    if (matches(node, whole)) matching.push_back(row);
+  }
+  insert_rows(matching, found);
+  return {};
+}
+
+}  // namespace lignum::query

@@ -1,0 +1,103 @@
+#pragma once
+
+// Runs a stage that is defined on records, such as `json`, on a block of columns. The result is a
+// lazy block, so the later stages determine which columns are read.
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string_view>
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/row_operator.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
+#include "storage/query/loki_field_names.h"
+
+namespace lignum::query {
+
+// A stage that changes each record, and drops none.
+class RecordMap : public RowOperator {
+ public:
+  // Two questions about a field condition with Node::written.
+  struct Probes {
+    Node has_field;
+    Node has_pair;
+  };
+
+  Result<SelectedRows> apply(RowBlock& block, Selection rows) override;
+
+  // The definition of the stage. Afterwards `record` may point into `arena`.
+  [[nodiscard]] virtual Result<void> change(Row row, ReadRecord& record, Arena& arena) = 0;
+  // False if change() never changes what the name refers to.
+  [[nodiscard]] virtual bool affects(std::string_view name) const = 0;
+  // The result lives as long as this object, as RowBlock::filter() requires.
+  [[nodiscard]] const Probes& probes_of(const Node& node);
+
+ protected:
+  using RowOperator::RowOperator;
+
+ private:
+  // Returns the lazy block; by default a MappedRows.
+  [[nodiscard]] virtual Result<std::unique_ptr<RowBlock>> wrap(RowBlock& block, Selection rows);
+
+  std::unique_ptr<RowBlock> mapped_;
+  std::map<const Node*, Probes> probes_;
+};
+
+// The rows of a block after a RecordMap. It asks its input about whatever the map does not affect,
+// and rebuilds records for the rest. A subclass adds shortcuts, which must give the same answers.
+class MappedRows : public RowBlock {
+ public:
+  MappedRows(RowBlock& input, RecordMap& map) : input_(input), map_(map) {}
+
+  Arena& arena() final { return input_.arena(); }
+  Result<Selection> filter(const Node& node, Selection rows) final;
+  Result<Vector> text(std::string_view field, Selection rows) final;
+  Result<NumberVector> numbers(std::string_view field, Selection rows) final;
+  Result<Vector> pattern_samples(std::string_view field, Selection rows) override;
+  Result<Vector> cells(std::string_view name, Selection rows) override;
+  Result<Vector> messages(Selection rows) final { return text(kLineName, rows); }
+  Result<std::span<const TimeMs>> times(Selection rows) final { return input_.times(rows); }
+  Result<std::span<const std::uint32_t>> nanos(Selection rows) final { return input_.nanos(rows); }
+  Result<std::span<const std::optional<Level>>> levels(Selection rows) override;
+  Result<Vector> streams(Selection rows) final { return input_.streams(rows); }
+  Result<std::span<const RowPosition>> positions(Selection rows) final {
+    return input_.positions(rows);
+  }
+  // The layout is not known, so there are no slots.
+  Result<std::span<const RowLayout>> layouts(Selection rows) final;
+  Result<Vector> slot_text(std::size_t slot, Selection rows) final;
+  Result<ReadRecord> record(Row row) final;
+
+ protected:
+  [[nodiscard]] RowBlock& input() { return input_; }
+  // Returns at least the rows in which the first value of the name differs from that in the input.
+  [[nodiscard]] virtual Result<RowSet> changed(std::string_view name, Selection rows);
+  // Implements text() for such rows.
+  [[nodiscard]] virtual Result<Vector> changed_text(std::string_view name, Selection rows);
+  // Implements filter() for a node of the kind kField or kText.
+  [[nodiscard]] virtual Result<RowSet> filter_term(const Node& node, Selection rows);
+
+  // These add the matching `rows` to `found`: those that match in the input, and after the map.
+  [[nodiscard]] Result<void> find_in_input(const Node& node, Selection rows, RowSet& found);
+  [[nodiscard]] Result<void> find_in_records(const Node& node, Selection rows, RowSet& found);
+
+ private:
+  [[nodiscard]] Result<RowSet> filter_tree(const Node& node, Selection rows);
+
+  RowBlock& input_;
+  RecordMap& map_;
+  // For the last record().
+  Arena record_memory_{[this](std::size_t bytes) { return input_.arena().reserve(bytes); }};
+};
+
+}  // namespace lignum::query

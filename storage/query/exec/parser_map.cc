@@ -1,0 +1,228 @@
+#include "storage/query/exec/parser_map.h"
+#include <fmt/format.h>
+#include <re2/re2.h>
+#include <re2/stringpiece.h>
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <iterator>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+#include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/parse/line_parser.h"
+#include "storage/query/capture_pattern.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/mapped_rows.h"
+#include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/row_operator.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
+#include "storage/query/logfmt.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
+#include "storage/query/matching.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
+#include "storage/query/unicode.h"
+#include "storage/text/units.h"
+
+namespace lignum::query {
+
+ParserMap::ParserMap(const StageSpec& stage, const ParseSpec& spec)
+    : RecordMap(stage, {spec.source}), spec_(spec) {
+  if (const auto* pattern = std::get_if<CapturePattern>(&spec.format)) names_ = pattern->names();
+  if (const auto* regexp = std::get_if<ParseSpec::Regexp>(&spec.format)) {
+    for (const auto& [number, name] : (*regexp)->CapturingGroupNames()) names_.push_back(name);
+  }
+}
+
+bool ParserMap::affects(std::string_view name) const {
+  return names_.empty() || name.starts_with(kLabelPrefix) ||
+         std::ranges::any_of(names_, [name](std::string_view found) {
+           return is_inside(name, found) || names_message(found);
+         });
+}
+
+Result<SelectedRows> ParserMap::apply(RowBlock& block, Selection rows) {
+  pending_ = {};
+  is_counted_.assign(std::size_t{rows.back()} + 1, false);
+  return RecordMap::apply(block, rows);
+}
+
+Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
+  RowText text = message_of(record);
+  if (!stage().input.empty() || !names_message(spec_.source)) {
+    RecordRows single(
+        arena, stage().input.empty() ? RecordRows::Kind::kRecords : RecordRows::Kind::kTable);
+    TRY(single.adopt(record));
+    TRY_ASSIGN(source, sources(single, single.rows()));
+    text = source[0];
+  }
+  if (!text) return {};
+  TRY_ASSIGN(output, parse(*text, arena));
+  count(row, output);
+  return assign(output.fields, record, arena);
+}
+
+Result<ParserMap::Output> ParserMap::parse(std::string_view text, Arena& arena) {
+  constexpr std::size_t kSmallTextBytes = 1024;
+  if (text.size() > kSmallTextBytes) {
+    TRY(arena.reserve(names_.empty() ? storage::parser_bytes(text) : 3 * text.size()));
+  }
+  if (storage::may_have_colors(text)) {
+    TRY_ASSIGN(plain, arena.copy(storage::without_colors(text)));
+    text = plain;
+  }
+  found_.clear();
+  found_bytes_ = 0;
+  if (const auto* pattern = std::get_if<CapturePattern>(&spec_.format)) {
+    if (const CapturePattern::Match match = pattern->search(text); match.complete) {
+      for (const FieldView& capture : match.captures) add(capture);
+    }
+  } else if (const auto* regexp = std::get_if<ParseSpec::Regexp>(&spec_.format)) {
+    TRY(find_groups(**regexp, text, arena));
+  } else {
+    TRY(find_pairs(text, arena));
+  }
+  TRY(check_work(2 * text.size() + found_bytes_));
+  if (found_bytes_ == 0) return Output();
+  TRY_ASSIGN(fields, copy_to(arena, found_));
+  return Output{.fields = fields, .is_truncated = found_bytes_ > kFoundBytesMax};
+}
+
+bool ParserMap::add(FieldView field) {
+  constexpr std::size_t kFieldBytes = 104;
+  found_bytes_ += kFieldBytes + field.name.size() + field.value.size();
+  if (found_bytes_ > kFoundBytesMax) return false;
+  found_.push_back(field);
+  return true;
+}
+
+Result<void> ParserMap::find_pairs(std::string_view text, Arena& arena) {
+  Result<void> status;
+  const auto keep = [&](std::string_view part) {
+    const Result<std::string_view> kept = arena.copy(part);
+    if (!kept) status = std::unexpected(kept.error());
+    return kept.value_or("");
+  };
+  std::string_view last_name;
+  const auto visit = [&](std::string_view name, std::string_view value) {
+    if (!status || !add({.name = name, .value = value})) return;
+    // The elements of an array share their name.
+    if (name != last_name) last_name = keep(name);
+    found_.back() = {.name = last_name, .value = keep(value)};
+  };
+  if (std::holds_alternative<ParseSpec::Logfmt>(spec_.format)) {
+    any_logfmt_pair(text, [&](const LogfmtPair& pair) {
+      visit(pair.name, pair.value);
+      return false;
+    });
+  } else if (const std::size_t begin = text.find('{'); begin != std::string_view::npos) {
+    // Many loggers write a time and a level before the object.
+    each_json_scalar(text.substr(begin), visit);
+  }
+  return status;
+}
+
+Result<void> ParserMap::find_groups(const re2::RE2& pattern, std::string_view text, Arena& arena) {
+  std::string buffer;
+  if (const std::string_view valid = with_valid_utf8(text, buffer); valid.data() != text.data()) {
+    TRY_ASSIGN(kept, arena.copy(valid));
+    text = kept;
+  }
+  // An empty group of a null text would look like one that took no part.
+  if (text.empty()) text = "";
+  std::vector<re2::StringPiece> groups(static_cast<std::size_t>(pattern.NumberOfCapturingGroups()) +
+                                       1);
+  if (!may_capture(pattern, text.size()) ||
+      !pattern.Match({text.data(), text.size()}, 0, text.size(), re2::RE2::UNANCHORED,
+                     groups.data(), static_cast<int>(groups.size()))) {
+    return {};
+  }
+  for (const auto& [number, name] : pattern.CapturingGroupNames()) {
+    const re2::StringPiece& group = groups.at(static_cast<std::size_t>(number));
+    if (group.data() != nullptr) add({.name = name, .value = {group.data(), group.size()}});
+  }
+  return {};
+}
+
+Result<void> ParserMap::assign(std::span<const FieldView> found, ReadRecord& record, Arena& arena) {
+  if (found.empty()) return {};
+  sorted_names_.clear();
+  if (!record.fields.empty()) {
+    std::ranges::transform(found, std::back_inserter(sorted_names_), &FieldView::name);
+    std::ranges::sort(sorted_names_);
+  }
+  TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + found.size()));
+  const auto stays = [this](const FieldView& field) {
+    return !std::ranges::binary_search(sorted_names_, field.name);
+  };
+  auto end = std::ranges::copy_if(record.fields, fields.begin(), stays).out;
+  const bool is_record = stage().input.empty();
+  bool has_message = false;
+  for (const FieldView& field : found) {
+    // In a query these names refer to the record itself first, which would hide a mere field.
+    if (is_record && sets_message(field) && !std::exchange(has_message, true)) {
+      record.value = std::as_bytes(std::span(field.value));
+      record.null_value = false;
+      continue;
+    }
+    if (field.name == "key") record.key.reset();
+    if (field.name == kLevelName) {
+      record.level = level_from_name(field.value);
+      if (is_record && record.level) continue;
+    }
+    *end++ = field;
+  }
+  record.fields = {fields.begin(), end};
+  return check_work(fields.size_bytes());
+}
+
+void ParserMap::count(Row row, const Output& output) {
+  if (is_counted_[row]) return;
+  is_counted_[row] = true;
+  ++pending_.rows;
+  if (!output.fields.empty()) ++pending_.matched;
+  if (output.is_truncated) ++pending_.truncated;
+}
+
+void ParserMap::commit() {
+  total_.rows += pending_.rows;
+  total_.matched += pending_.matched;
+  total_.truncated += pending_.truncated;
+}
+
+void ParserMap::write_state(StateWriter& out) const {
+  RecordMap::write_state(out);
+  for (const std::uint64_t rows : {total_.rows, total_.matched, total_.truncated}) out.count(rows);
+}
+
+void ParserMap::merge_state(StateReader& in) {
+  RecordMap::merge_state(in);
+  pending_ = {.rows = in.count(), .matched = in.count(), .truncated = in.count()};
+  commit();
+}
+
+void ParserMap::add_to_report(PipelineReport& report) const {
+  RecordMap::add_to_report(report);
+  if (total_.truncated > 0) {
+    report.warnings.push_back(
+        fmt::format("truncated: '{}' sets at most {} of fields in a row, which {} rows exceeded",
+                    stage().name, exact_size(kFoundBytesMax), grouped(total_.truncated)));
+  } else if (total_.rows > 0 && total_.matched == 0) {
+    report.hints.push_back(
+        fmt::format("'{}' found nothing in any of {} rows", stage().name, grouped(total_.rows)));
+  }
+}
+
+}  // namespace lignum::query

@@ -1,0 +1,96 @@
+#pragma once
+
+// The stages that set fields from a text: extract, regexp, json and logfmt.
+
+#include <re2/re2.h>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+#include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/mapped_rows.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/row_operator.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/pipeline/stage.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/pipeline/state_codec.h"
+
+namespace lignum::query {
+
+// True if a parser that finds a field of this name replaces the message with it.
+[[nodiscard]] inline bool sets_message(const FieldView& field) {
+  return field.name == "msg" || field.name == "message";
+}
+
+class ParserMap final : public RecordMap {
+ public:
+  // What the parser has found in one text.
+  struct Output {
+    std::span<const FieldView> fields;
+    bool is_truncated = false;
+  };
+
+  ParserMap(const StageSpec& stage, const ParseSpec& spec);
+
+  Result<SelectedRows> apply(RowBlock& block, Selection rows) override;
+  void commit() override;
+  Result<void> change(Row row, ReadRecord& record, Arena& arena) override;
+  [[nodiscard]] bool affects(std::string_view name) const override;
+  void write_state(StateWriter& out) const override;
+  void merge_state(StateReader& in) override;
+  void add_to_report(PipelineReport& report) const override;
+
+  // The steps of change(), for a block of columns.
+  [[nodiscard]] const ParseSpec& spec() const { return spec_; }
+  [[nodiscard]] Result<Vector> sources(RowBlock& block, Selection rows) {
+    return reader().text(block, 0, rows);
+  }
+  // The result points into `text`, the spec and `arena`.
+  [[nodiscard]] Result<Output> parse(std::string_view text, Arena& arena);
+  // Counts a row for the report, unless it was counted since apply().
+  void count(Row row, const Output& output);
+  // Tells the report that there are fields, although no text was parsed.
+  void note_match() { ++pending_.matched; }
+  // Replaces the record's fields of the same names.
+  [[nodiscard]] Result<void> assign(std::span<const FieldView> found, ReadRecord& record,
+                                    Arena& arena);
+
+ private:
+  // Limit for the fields that one stage sets in one row. Nested JSON repeats its names in every
+  // field, so they can be far larger than the text.
+  static constexpr std::size_t kFoundBytesMax = std::size_t{4} << 20;
+
+  struct Tally {
+    std::uint64_t rows = 0;
+    std::uint64_t matched = 0;
+    std::uint64_t truncated = 0;
+  };
+
+  // Defined in parsed_rows.cc.
+  Result<std::unique_ptr<RowBlock>> wrap(RowBlock& block, Selection rows) override;
+  // These fill found_.
+  [[nodiscard]] Result<void> find_pairs(std::string_view text, Arena& arena);
+  [[nodiscard]] Result<void> find_groups(const re2::RE2& pattern, std::string_view text,
+                                         Arena& arena);
+  bool add(FieldView field);
+
+  const ParseSpec& spec_;
+  // The names that the parser can find. Empty if they depend on the text.
+  std::vector<std::string> names_;
+  Tally total_;
+  // These describe the rows since apply().
+  Tally pending_;
+  std::vector<bool> is_counted_;
+  // These describe the last text. The bytes include the fields that did not fit.
+  std::vector<FieldView> found_;
+  std::size_t found_bytes_ = 0;
+  std::vector<std::string_view> sorted_names_;
+};
+
+}  // namespace lignum::query
