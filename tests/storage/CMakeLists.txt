@@ -36,8 +36,9 @@ lignum_test(query_tests SOURCES query/match_cancellation_test.cc query/query_tes
 lignum_test(pipeline_tests
   SOURCES query/exec/sinks_test.cc query/pipeline/approximation_test.cc query/pipeline/patterns_test.cc
     query/pipeline/pushdown_test.cc query/pipeline/random_pipeline_test.cc
+    query/pipeline/random_plan_test.cc
     query/pipeline/stage_parser_test.cc query/pipeline/stages_test.cc
-  LIBRARIES lignum_pipeline lignum_formats LABELS unit)
+  LIBRARIES lignum_pipeline lignum_column_search lignum_formats PkgConfig::RE2 LABELS "unit;stress")
 lignum_test(parse_tests
   SOURCES parse/container_log_parser_test.cc parse/json_record_test.cc parse/line_parser_test.cc
   LIBRARIES lignum_parse LABELS unit)

@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -15,14 +14,12 @@
 #include <string_view>
 #include <utility>
 #include <vector>
-
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/query/count_types.h"
+#include "storage/query/exec/stage_names.h"
 #include "storage/query/pipeline/executor.h"
-#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -64,23 +61,36 @@ inline std::string row_text(const Columns& columns, const ReadRecord& row) {
 struct PipelineResult {
   std::vector<std::string> rows;
   PipelineReport report;
-  // The most memory that one executor reported.
+  // The most memory that the client reported.
   std::size_t bytes = 0;
 };
 
-// How the states of several executors are combined.
-enum class Transfer : std::uint8_t { kMerge, kEncode };
+// Adds the collected rows and the report to `result`.
+inline Result<PipelineResult> finish_pipeline(PipelineExecutor& executor,
+                                              PipelineResult result = {}) {
+  TRY(executor.flush());
+  result.bytes = std::max(result.bytes, executor.bytes());
+  TRY(executor.finish());
+  while (true) {
+    TRY_ASSIGN(row, executor.next());
+    if (!row) break;
+    result.rows.push_back(row_text(executor.pipeline().columns(), *row));
+  }
+  result.report = executor.report();
+  return result;
+}
 
-// Deals the records out to `parts` executors in turn, and merges these.
+// Deals the records out to `parts` executors in turn. The last is the client, which has the budget
+// of `options` and merges the exact states of the others.
 inline Result<PipelineResult> run_pipeline(std::string_view text,
                                            const std::vector<TestRecord>& records,
                                            const PipelineOptions& options = {},
-                                           std::size_t parts = 1,
-                                           Transfer transfer = Transfer::kMerge) {
+                                           std::size_t parts = 1) {
   TRY_ASSIGN(pipeline, Pipeline::parse(text));
   std::deque<PipelineExecutor> executors;
-  for (std::size_t i = 0; i < parts; ++i) executors.emplace_back(pipeline, options);
-  PipelineExecutor& last = executors.back();
+  for (std::size_t i = 1; i < parts; ++i)
+    executors.emplace_back(pipeline, PipelineOptions{.zone = options.zone});
+  PipelineExecutor& last = executors.emplace_back(pipeline, options);
   PipelineResult result;
   std::vector<FieldView> storage;
   for (std::size_t i = 0; i < records.size() && last.needs_input(); ++i) {
@@ -88,22 +98,13 @@ inline Result<PipelineResult> run_pipeline(std::string_view text,
     if (!pipeline.filter().matches(record)) continue;
     TRY_ASSIGN(row, executors[i % parts].add(record));
     if (row) result.rows.push_back(row_text(pipeline.columns(), *row));
-    result.bytes = std::max(result.bytes, executors[i % parts].bytes());
+    result.bytes = std::max(result.bytes, last.bytes());
   }
   for (std::size_t i = 0; i + 1 < parts; ++i) {
-    Counts encoded;
-    if (transfer == Transfer::kEncode) encoded.state = executors[i].encode_state();
-    TRY(transfer == Transfer::kEncode ? last.add_counts(encoded) : last.merge(executors[i]));
+    TRY(executors[i].flush());
+    TRY(last.add_counts(executors[i].state()));
   }
-  result.bytes = std::max(result.bytes, last.bytes());
-  TRY(last.finish());
-  while (true) {
-    TRY_ASSIGN(row, last.next());
-    if (!row) break;
-    result.rows.push_back(row_text(pipeline.columns(), *row));
-  }
-  result.report = last.report();
-  return result;
+  return finish_pipeline(last, std::move(result));
 }
 
 // Returns the rows, or else the error message as the only row.

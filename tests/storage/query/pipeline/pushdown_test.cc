@@ -3,7 +3,6 @@
 #include "storage/query/pipeline/pushdown.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -47,31 +46,33 @@ TEST(Pushdown, SendsOtherCollectingPipelinesAsStages) {
   }
 }
 
-// Returns the fields that a node reads from columns, or "records".
-std::string projection_of(std::string_view text) {
-  const PipelineExecutor executor(Pipeline::parse(text).value(), {});
-  const auto names = executor.projection();
-  return names ? fmt::to_string(fmt::join(*names, " ")) : "records";
-}
-
-TEST(Pushdown, NodeReadsOnlyTheFieldsOfTheStages) {
-  EXPECT_EQ(projection_of("| stats p99(ms), max(_time) by a.b, level"), "a.b ms");
-  EXPECT_EQ(projection_of("| sort -ms"), "ms");
-  EXPECT_EQ(projection_of("| patterns"), "msg");
-  EXPECT_EQ(projection_of(R"(| extract "<a> " | json from b | top a, c)"), "msg b a c");
-  for (const std::string_view text :
-       {"| json | sort a", "| json | top a.b", "| json | top key", "| where a | top a", "| json"}) {
-    EXPECT_EQ(projection_of(text), "records") << text;
-  }
-}
-
-TEST(Pushdown, KeepsStagesThatNeedOrderOrStreamName) {
-  for (const std::string_view text :
-       {"a", "| json", "| limit 5 | top a", "| top _stream", "| stats count_uniq(_stream)",
-        "| sort _stream", "| patterns from _stream", R"(| extract "<a>" from _stream | top a)",
-        "| fields _stream, a | top a"}) {
+TEST(Pushdown, KeepsStagesThatNeedOrder) {
+  for (const std::string_view text : {"a", "| json", "| limit 5 | top a"}) {
     EXPECT_EQ(plan_of(text), "client") << text;
   }
+}
+
+TEST(Pushdown, SendsStagesThatReadStreamName) {
+  for (const std::string_view text : {"| top _stream", "| stats count_uniq(_stream)",
+                                      "| sort _stream", "| fields _stream, a | top a"}) {
+    EXPECT_EQ(plan_of(text), "stages") << text;
+  }
+}
+
+TEST(Pushdown, LeadingWhereBecomesPartOfFilter) {
+  const auto hoisted = [](std::string_view text) {
+    Pipeline pipeline = Pipeline::parse(text).value();
+    pipeline.hoist_filters();
+    EXPECT_EQ(pipeline.stages().size(), Pipeline::parse(pipeline.stage_text())->stages().size());
+    std::string result = pipeline.filter().text() + pipeline.stage_text();
+    std::erase(result, ' ');
+    return result;
+  };
+  EXPECT_EQ(hoisted("a=1 | where a=2 | top a"), "(a=1)AND(a=2)|topa");
+  EXPECT_EQ(hoisted(R"(| where "|" || b | where c | json | where d)"),
+            R"(("|"||b)AND(c)|json|whered)");
+  EXPECT_EQ(hoisted("| where a"), "a|wherea");
+  EXPECT_EQ(hoisted("| limit 1 | where a"), "|limit1|wherea");
 }
 
 TEST(Pushdown, NodeSeesLimitThatWasAdded) {
@@ -99,7 +100,8 @@ std::string example_state(const Pipeline& pipeline) {
                             .level = Level::kInfo};
     EXPECT_TRUE(executor.add(record.view(i, storage)));
   }
-  return executor.encode_state();
+  EXPECT_TRUE(executor.flush());
+  return executor.state().state;
 }
 
 Result<void> use_state(const Pipeline& pipeline, const std::string& state) {
@@ -150,7 +152,7 @@ TEST(Pushdown, StateHasDocumentedEncoding) {
   // 6 records; the field was seen; 2 groups, each with its time, value and count.
   const std::string_view expected("\x0c\2\2\4\0\x08web0\6\0\x08web1\6", 18);
   EXPECT_EQ(example_state(Pipeline::parse("| top host").value()), expected);
-  static_assert(kPipelineStateVersion == 1);
+  static_assert(kPipelineStateVersion == 2);
 }
 
 }  // namespace

@@ -286,13 +286,11 @@ TEST(RandomPipeline, EqualsNaiveReferenceAlsoAfterMerging) {
     ASSERT_TRUE(single->report.warnings.empty());
     if (!Pipeline::parse(model.text())->is_mergeable()) continue;
     ++merged;
-    for (const Transfer transfer : {Transfer::kMerge, Transfer::kEncode}) {
-      const auto parts = run_pipeline(model.text(), model.records(), {}, 2 + seed % 4, transfer);
-      ASSERT_TRUE(parts) << parts.error().message();
-      ASSERT_EQ(parts->rows, single->rows);
-      ASSERT_EQ(parts->report.hints, single->report.hints);
-      ASSERT_EQ(parts->report.missing_fields, single->report.missing_fields);
-    }
+    const auto parts = run_pipeline(model.text(), model.records(), {}, 2 + seed % 4);
+    ASSERT_TRUE(parts) << parts.error().message();
+    ASSERT_EQ(parts->rows, single->rows);
+    ASSERT_EQ(parts->report.hints, single->report.hints);
+    ASSERT_EQ(parts->report.missing_fields, single->report.missing_fields);
   }
   EXPECT_GT(merged, 500);
 }
