@@ -95,7 +95,6 @@ bool push_down_stages(const query::Pipeline& pipeline, const TimeZone& zone, Tai
   if (options.follow || options.start.kind == TailStart::Kind::kLast) return false;
   options.count = query::pushdown_request(pipeline, zone);
   if (options.count) options.results_only = true;
-  if (options.count) options.results_only = true;
   return options.count.has_value();
 }
 

@@ -78,10 +78,13 @@ void VectorUnion::insert(Selection part, const Vector& values) {
   if (values.entries.size() <= 1) return;
   const auto shift = static_cast<std::uint32_t>(entries_.size() - 1);
   entries_.insert(entries_.end(), values.entries.begin() + 1, values.entries.end());
-  auto at = static_cast<std::size_t>(std::ranges::lower_bound(rows_, part.front()) - rows_.begin());
-  for (std::size_t i = 0; i < part.size(); ++i) {
-    while (rows_[at] != part[i]) ++at;
-    if (values.codes[i] != Vector::kAbsent) codes_[at] = values.codes[i] + shift;
+  auto at = rows_.begin();
+  for (std::size_t i = 0; i < part.size(); ++i, ++at) {
+    // Rows ascend, so the position is at most as far away as the number.
+    const auto reach = std::min<std::ptrdiff_t>(part[i] - *at, rows_.end() - at - 1);
+    at = at[reach] == part[i] ? at + reach : std::lower_bound(at, at + reach, part[i]);
+    if (values.codes[i] == Vector::kAbsent) continue;
+    codes_[static_cast<std::size_t>(at - rows_.begin())] = values.codes[i] + shift;
   }
 }
 

@@ -86,7 +86,7 @@ std::vector<std::string> FieldReader::missing() const {
   return names;
 }
 
-ReadRecord TableRowBuilder::build(Cells cells, const ReadRecord& origin) {
+ReadRecord TableRowBuilder::build(Cells cells, TimeMs event_time) {
   CHECK(cells.size() == columns_.size());
   cells_ = std::move(cells);
   fields_.clear();
@@ -98,20 +98,9 @@ ReadRecord TableRowBuilder::build(Cells cells, const ReadRecord& origin) {
     if (columns_[i].name == kLevelName) row.level = level_from_name(*cell);
   }
   row.fields = fields_;
-  row.stream = origin.stream;
-  row.stream_id = origin.stream_id;
-  row.shard = origin.shard;
-  row.offset = origin.offset;
-  row.append_time = origin.append_time;
-  row.event_time = origin.event_time;
+  row.offset = Offset(rows_++);
+  row.event_time = event_time;
   return row;
-}
-
-ReadRecord TableRowBuilder::build(Cells cells, TimeMs event_time) {
-  ReadRecord origin;
-  origin.offset = Offset(rows_++);
-  origin.event_time = event_time;
-  return build(std::move(cells), origin);
 }
 
 }  // namespace lignum::query

@@ -61,10 +61,8 @@ class TableRowBuilder {
   // `columns` must outlive this object.
   explicit TableRowBuilder(const Columns& columns) : columns_(columns) {}
 
-  // Returns a row with one cell for each column, and the position and event time of `origin`. It is
-  // valid until the next call.
-  [[nodiscard]] ReadRecord build(Cells cells, const ReadRecord& origin);
-  // The same for a row that stems from many. Its position is the number of such rows before it.
+  // Returns a row with one cell for each column, which is valid until the next call. Its position
+  // is the number of rows before it.
   [[nodiscard]] ReadRecord build(Cells cells, TimeMs event_time);
 
  private:

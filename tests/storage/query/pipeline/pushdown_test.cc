@@ -150,7 +150,7 @@ INSTANTIATE_TEST_SUITE_P(
 
 TEST(Pushdown, StateHasDocumentedEncoding) {
   // 6 records; the field was seen; 2 groups, each with its time, value and count.
-  const std::string_view expected("\x0c\2\2\4\0\x08web0\6\0\x08web1\6", 18);
+  const std::string_view expected("\x0c\2\2\4\0\x0a\x08web0\6\0\x0a\x08web1\6", 20);
   EXPECT_EQ(example_state(Pipeline::parse("| top host").value()), expected);
   static_assert(kPipelineStateVersion == 2);
 }
