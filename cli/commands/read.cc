@@ -497,6 +497,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
                 "pipes are not supported here; use 'logctl read' to run them");
   }
   TRY_ASSIGN(query, query_of(arguments.filters));
+  if (pipeline) pipeline->hoist_filters(query);
   options.query = std::move(query);
   TRY(resolve_start(arguments, now, options));
   TRY(resolve_end(arguments, now, options));

@@ -183,6 +183,8 @@ Result<RecordSelection> parse_record_selection(const Request& request, WallTime 
   auto pipeline = query::Pipeline::parse(text);
   if (!pipeline) return fail(Errc::kInvalidArgument, "query: " + pipeline.error().message());
   text = pipeline->has_filter() ? pipeline->filter().text() : "";
+  // Both of these count the records before the first stage.
+  if (!request.parameter("summary") && !request.parameter("last")) pipeline->hoist_filters(text);
   if (!pipeline->stages().empty()) selection.pipeline = *std::move(pipeline);
   if (by == TimeOf::kAppend) {
     options.until = until;

@@ -1,5 +1,6 @@
 #include "storage/query/pipeline/pipeline.h"
 
+#include <fmt/format.h>
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -72,16 +73,18 @@ bool Pipeline::is_mergeable() const {
   return first != stages_.end() && first->collects();
 }
 
-void Pipeline::hoist_filters() {
+void Pipeline::hoist_filters(std::string& query) {
   while (!stages_.empty()) {
     const auto* const where = std::get_if<WhereSpec>(&stages_.front().operation);
     if (where == nullptr) return;
     const std::string& condition = where->query.text();
-    auto filter = has_filter() ? Query::parse("(" + filter_.text() + ") AND (" + condition + ")")
-                               : Result<Query>(where->query);
-    // Together they may exceed a limit of one query.
-    if (!filter) return;
-    filter_ = *std::move(filter);
+    // Without the AND, a=1 and a=2 would mean either.
+    std::string both = query.empty() ? fmt::format("({})", condition)
+                                     : fmt::format("({}) AND ({})", query, condition);
+    // The result must be within the limits of one query, even after the caller has added a time
+    // range.
+    if (both.size() > Query::kBytesMax / 2 || !Query::parse(fmt::format("(({}))", both))) return;
+    query = std::move(both);
     if (stages_.size() == 1) return;
     // The next stage begins after the pipes that are part of the condition.
     for (auto pipes = std::ranges::count(condition, '|'); pipes >= 0; --pipes) {

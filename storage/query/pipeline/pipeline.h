@@ -53,10 +53,10 @@ class Pipeline {
   // stage that is not streaming collects.
   [[nodiscard]] bool is_mergeable() const;
 
-  // Moves the `where` stages at the beginning into the filter, with which the nodes skip segments
-  // and batches. The rows stay the same, but the stages receive fewer records. The last stage
-  // remains.
-  void hoist_filters();
+  // Moves the `where` stages at the beginning into `query`, with which the caller selects the
+  // records, so that the nodes can skip segments and batches. The rows stay the same, but the
+  // stages receive fewer records. The last stage is only copied.
+  void hoist_filters(std::string& query);
   // Appends `| limit ROWS`.
   void add_limit(std::uint64_t rows);
 

@@ -62,16 +62,17 @@ TEST(Pushdown, SendsStagesThatReadStreamName) {
 TEST(Pushdown, LeadingWhereBecomesPartOfFilter) {
   const auto hoisted = [](std::string_view text) {
     Pipeline pipeline = Pipeline::parse(text).value();
-    pipeline.hoist_filters();
+    std::string result = pipeline.filter().text();
+    pipeline.hoist_filters(result);
     EXPECT_EQ(pipeline.stages().size(), Pipeline::parse(pipeline.stage_text())->stages().size());
-    std::string result = pipeline.filter().text() + pipeline.stage_text();
+    result += pipeline.stage_text();
     std::erase(result, ' ');
     return result;
   };
   EXPECT_EQ(hoisted("a=1 | where a=2 | top a"), "(a=1)AND(a=2)|topa");
   EXPECT_EQ(hoisted(R"(| where "|" || b | where c | json | where d)"),
-            R"(("|"||b)AND(c)|json|whered)");
-  EXPECT_EQ(hoisted("| where a"), "a|wherea");
+            R"((("|"||b))AND(c)|json|whered)");
+  EXPECT_EQ(hoisted("| where a"), "(a)|wherea");
   EXPECT_EQ(hoisted("| limit 1 | where a"), "|limit1|wherea");
 }
 
