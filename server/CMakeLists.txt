@@ -106,6 +106,7 @@ lignum_library(lignum_search
 # LogQL, for the HTTP front end, for alerts and for the searches of a node.
 lignum_library(lignum_logql
   SOURCES
+    logql/block_stages.cc
     logql/filter.cc
     logql/labels.cc
     logql/lexer.cc
@@ -341,8 +342,8 @@ lignum_library(lignum_alerts FRONT_END
     alerts/state_budget.cc
     alerts/state_log.cc
     alerts/stream_coverage.cc
-  PUBLIC lignum_alert_schema lignum_logql lignum_pipeline lignum_query lignum_state
-  PRIVATE lignum_http_formats lignum_text fmt::fmt)
+  PUBLIC lignum_alert_schema lignum_logql lignum_pipeline lignum_query lignum_search lignum_state
+  PRIVATE lignum_text fmt::fmt)
 
 # Connects it to the cluster, to receivers and to clients.
 lignum_library(lignum_alert_service FRONT_END

@@ -494,6 +494,29 @@ bool LabelFilter::passes(LokiLabels& labels) const {
   return found != nullptr && addresses->is_in(found->value) != excludes();
 }
 
+void LabelFilter::add_labels(std::vector<std::string>& labels) const {
+  if (parts.empty()) labels.push_back(label);
+  if (label == "level") labels.emplace_back(kOtherLevel);
+  for (const LabelFilter& part : parts) part.add_labels(labels);
+}
+
+std::optional<bool> LabelFilter::decide(std::span<const std::string_view>& values) const {
+  if (!parts.empty()) {
+    std::size_t passing = 0;
+    for (const LabelFilter& part : parts) {
+      const std::optional<bool> passes = part.decide(values);
+      if (!passes) return std::nullopt;
+      passing += *passes ? 1 : 0;
+    }
+    return kind == Kind::kAny ? passing > 0 : passing == parts.size();
+  }
+  const std::string_view value = values.front();
+  values = values.subspan(1);
+  if (is_matcher()) return names(*this, value) != excludes();
+  const auto found = kind == Kind::kNumber ? measure(value, unit) : std::nullopt;
+  return found ? std::optional(compares(*found, comparison, number)) : std::nullopt;
+}
+
 Pushdown LabelFilter::pushdown() const {
   if (kind == LabelFilter::Kind::kAddress) return {};
   if (kind == LabelFilter::Kind::kNumber) return number_pushdown(*this);

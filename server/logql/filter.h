@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -99,6 +100,10 @@ struct LabelFilter {
   // A missing label is an empty text, and fails every other comparison. A value that is not a
   // number of the right unit passes a numeric comparison, which then sets __error__.
   [[nodiscard]] bool passes(LokiLabels& labels) const;
+  // Appends the labels that the filter reads, for LokiStage::labels.
+  void add_labels(std::vector<std::string>& labels) const;
+  // Implements LokiStage::decide, and removes the values of those labels from `values`.
+  [[nodiscard]] std::optional<bool> decide(std::span<const std::string_view>& values) const;
   // Returns the filter as a native condition. Valid only if no earlier stage has changed the
   // labels.
   [[nodiscard]] Pushdown pushdown() const;

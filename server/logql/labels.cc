@@ -27,8 +27,9 @@ bool LokiLabels::count(std::string_view name, std::string_view value) {
   return reserve(0).has_value();
 }
 
-LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory)
-    : memory_(&memory), bytes_(record.value.size()) {
+LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const LabelUses* uses)
+    : memory_(&memory), uses_(uses), bytes_(record.value.size()) {
+  if (bytes_ > 0 && !reserve(0)) return;
   add("stream", record.stream, LokiLabel::Origin::kStream);
   if (record.level) add("level", level_name(*record.level), LokiLabel::Origin::kRecord);
   add("detected_level", record.level ? level_name(*record.level) : kUnknownLevel,
@@ -44,6 +45,7 @@ const LokiLabel* LokiLabels::find(std::string_view name) const {
 }
 
 void LokiLabels::add(std::string_view name, std::string_view value, LokiLabel::Origin origin) {
+  if (!wants(name)) return;
   std::string free(name);
   while (find(free) != nullptr) free += kExtractedSuffix;
   if (!count(free, value)) return;
@@ -56,7 +58,7 @@ std::string_view LokiLabels::get(std::string_view name) const {
 }
 
 void LokiLabels::set(std::string_view name, std::string value) {
-  if (!count(name, value)) return;
+  if (!wants(name) || !count(name, value)) return;
   const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
   LokiLabel& label =
       found != labels_.end() ? *found : labels_.emplace_back(LokiLabel{.name = std::string(name)});
@@ -74,10 +76,12 @@ std::string LokiLabels::extracted_name(std::string name) const {
   return name;
 }
 
-void LokiLabels::set_extracted(std::string name, std::string value) {
-  name = extracted_name(std::move(name));
+void LokiLabels::set_extracted(std::string_view found, std::string_view value) {
+  if (!wants(found)) return;
+  const std::string name = extracted_name(std::string(found));
   const LokiLabel* const known = find(name);
-  if (known == nullptr || known->origin != LokiLabel::Origin::kParsed) set(name, std::move(value));
+  if (known == nullptr || known->origin != LokiLabel::Origin::kParsed)
+    set(name, std::string(value));
 }
 
 void LokiLabels::set_error(std::string_view kind, std::string details) {

@@ -6,6 +6,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -45,6 +47,16 @@ struct LokiLabel {
 // Converts a field name to a Loki label name: k8s.pod.name becomes k8s_pod_name.
 [[nodiscard]] std::string label_name(std::string_view field);
 
+// Returns a name without any kExtractedSuffix. Only labels with the same base name can collide, so
+// the others do not affect their names or values.
+[[nodiscard]] inline std::string_view base_name(std::string_view name) {
+  while (name.ends_with(kExtractedSuffix)) name.remove_suffix(kExtractedSuffix.size());
+  return name;
+}
+
+// For each base name that a query reads: the position of the last stage that does.
+using LabelUses = std::map<std::string, std::size_t, std::less<>>;
+
 // The labels of a record: `stream`, `level` if the record has one, `detected_level`, and the
 // fields. A name that is already in use gets the suffix "_extracted".
 //
@@ -54,10 +66,18 @@ struct LokiLabel {
 class LokiLabels {
  public:
   LokiLabels() = default;
-  // `memory` outlives the labels and their copies.
+  // If `uses` is not null, other labels are never set. It and `memory` outlive the labels and their
+  // copies.
   explicit LokiLabels(const ReadRecord& record,
-                      net::MemoryMeter& memory = net::MemoryMeter::unlimited());
+                      net::MemoryMeter& memory = net::MemoryMeter::unlimited(),
+                      const LabelUses* uses = nullptr);
 
+  // False if setting this label would have no effect.
+  [[nodiscard]] bool wants(std::string_view name) const {
+    return uses_ == nullptr || uses_->contains(base_name(name));
+  }
+  // The size of the line and of all labels that were ever set.
+  [[nodiscard]] std::size_t bytes() const { return bytes_; }
   [[nodiscard]] const std::vector<LokiLabel>& all() const { return labels_; }
   // Null if there is no such label. The results of find() and get() are valid until a label
   // changes.
@@ -71,7 +91,7 @@ class LokiLabels {
   // fields take precedence because they include the labels that a Loki client sent.
   [[nodiscard]] std::string extracted_name(std::string name) const;
   // Sets a label under its extracted_name(), unless a stage has set it before.
-  void set_extracted(std::string name, std::string value);
+  void set_extracted(std::string_view found, std::string_view value);
   // Sets kErrorLabel and kErrorDetailsLabel.
   void set_error(std::string_view kind, std::string details);
   void erase(std::string_view name);
@@ -86,7 +106,7 @@ class LokiLabels {
 
   std::vector<LokiLabel> labels_;
   net::MemoryMeter* memory_ = &net::MemoryMeter::unlimited();
-  // The size of the line and of all labels that were ever set.
+  const LabelUses* uses_ = nullptr;
   std::size_t bytes_ = 0;
 };
 

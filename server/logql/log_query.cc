@@ -9,6 +9,7 @@
 #include <cmath>
 #include <cstddef>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -166,8 +167,10 @@ Result<void> LogQueryParser::read_line_filter(std::string_view symbol) {
   if (!found_.unwrap.empty()) return in_.refuse("only label filters may follow 'unwrap'");
   TRY_ASSIGN(filter, LineFilter::read(in_, symbol));
   if (!line_changed_ && push_down(filter.pushdown())) return {};
-  found_.lines.stages.emplace_back(
-      [filter = std::move(filter)](const LokiRow& row) { return filter.passes(row.line); });
+  const auto run = [filter = std::move(filter)](const LokiRow& row) {
+    return filter.passes(row.line);
+  };
+  found_.lines.stages.push_back({.run = run, .kind = LokiStage::Kind::kFilter, .reads_line = true});
   return {};
 }
 
@@ -186,7 +189,7 @@ Result<void> LogQueryParser::read_pipe() {
   if (stage.only_drops_errors && found_.lines.stages.empty()) return {};
   labels_changed_ = true;
   line_changed_ = line_changed_ || stage.changes_line;
-  found_.lines.stages.push_back(std::move(stage.run));
+  found_.lines.stages.push_back(std::move(stage));
   return {};
 }
 
@@ -205,14 +208,21 @@ Result<void> LogQueryParser::read_unwrap() {
   }
   if (!name) return in_.refuse("expected a label, as in '| unwrap took'");
   found_.unwrap = *name;
-  found_.lines.stages.emplace_back([unwrap = *name, unit](LokiRow& row) {
+  const auto run = [unwrap = *name, unit](LokiRow& row) {
     const LokiLabel* const label = row.labels.find(unwrap);
     if (label == nullptr || label->value.empty()) return false;
     const auto number = measure(label->value, unit);
     row.number = number.value_or(0);
     if (!number) row.labels.set_error(kUnwrapError, not_measurable(*label, unit));
     return true;
-  });
+  };
+  const auto decide = [unit](std::span<const std::string_view> values, double& number) {
+    const auto found = measure(values.front(), unit);
+    number = found.value_or(0);
+    return found ? std::optional(true) : std::nullopt;
+  };
+  found_.lines.stages.push_back(
+      {.run = run, .kind = LokiStage::Kind::kUnwrap, .labels = {*name}, .decide = decide});
   return {};
 }
 
@@ -227,8 +237,14 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
       is_error_label(filter.label) && found_.lines.stages.empty() && filter.passes(none)) {
     return {};
   }
-  found_.lines.stages.emplace_back(
-      [filter = std::move(filter)](LokiRow& row) { return filter.passes(row.labels); });
+  const auto shared = std::make_shared<const LabelFilter>(std::move(filter));
+  LokiStage& stage = found_.lines.stages.emplace_back();
+  stage.kind = LokiStage::Kind::kFilter;
+  stage.run = [shared](LokiRow& row) { return shared->passes(row.labels); };
+  stage.decide = [shared](std::span<const std::string_view> values, double& /*number*/) {
+    return shared->decide(values);
+  };
+  shared->add_labels(stage.labels);
   return {};
 }
 
@@ -250,17 +266,23 @@ bool LokiQuery::selects(std::string_view stream) const {
 void LokiQuery::fall_back_to_fields(std::span<const std::string> existing) {
   std::erase_if(stream_conditions, [&](const StreamCondition& condition) {
     // Every record has a stream, so {stream!=""} is true.
-    const bool names_one =
-        condition.names("") ||
-        std::ranges::any_of(existing, [&](const auto& name) { return condition.names(name); });
-    if (names_one) return false;
+    if (condition.names("")) return false;
+    const auto named =
+        std::ranges::find_if(existing, [&](const auto& name) { return condition.names(name); });
+    if (named != existing.end()) {
+      named_streams.push_back(*named);
+      return false;
+    }
     if (!condition.excludes) streams.clear();
     // The name still counts: the stream may be created while its records are followed.
-    stages.insert(stages.begin(), [condition](const LokiRow& row) {
+    const auto run = [condition](const LokiRow& row) {
       const bool found = condition.names(row.labels.get("stream")) ||
                          condition.names(row.labels.get("stream_extracted"));
       return found != condition.excludes;
-    });
+    };
+    stages.insert(
+        stages.begin(),
+        {.run = run, .kind = LokiStage::Kind::kFilter, .labels = {"stream", "stream_extracted"}});
     return true;
   });
 }

@@ -18,7 +18,7 @@ namespace lignum::server::logql {
 // Reads one log query, and decides where each filter runs. A filter that sees the unmodified record
 // is pushed down: it is translated into Lignum's own query language, and the nodes that store the
 // records apply it. Any other filter joins the pipeline, the stages that then run on each
-// matching line: in the HTTP handler for a log query, and on the nodes for a metric query.
+// matching line (range_pushdown.h).
 class LogQueryParser {
  public:
   // `in` and `found` must outlive this object.

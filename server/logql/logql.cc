@@ -23,8 +23,6 @@
 #include "server/logql/lexer.h"
 #include "server/logql/log_query.h"
 #include "server/logql/metric_expr.h"
-#include "server/logql/stages.h"
-#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::logql {
@@ -414,13 +412,6 @@ double BinaryOperation::apply(double left, double right) const {
   return kNan;
 }
 
-bool LokiQuery::run_stages(LokiRow& row) const {
-  return std::ranges::all_of(stages, [&row](const auto& stage) {
-    // The result of a stage that was interrupted is arbitrary.
-    return stage(row) && query::may_continue(row.line.size());
-  });
-}
-
 Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {
   if (text.size() > query::Query::kBytesMax) {
     return fail(Errc::kInvalidArgument,
@@ -434,6 +425,7 @@ Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {
   TRY(memory.check());
   // It comes first, because it may be the cause of another error.
   TRY(in.check_escapes());
+  if (query) query->text = text;
   return query;
 }
 

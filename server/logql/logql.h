@@ -8,7 +8,6 @@
 // (docs/query.md) and pushed down to the nodes that store the records. A metric query is a tree
 // (metric_expr.h) with log queries at its leaves.
 
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -48,9 +47,13 @@ struct LokiQuery {
   // stages may reject more records.
   std::string query;
   // The pipeline stages to run on each matching line.
-  std::vector<std::function<bool(LokiRow&)>> stages;
-  // Set for a metric query. The other members are then empty.
+  std::vector<LokiStage> stages;
+  // Set for a metric query. The members above are then empty.
   std::shared_ptr<const MetricExpression> metric;
+  // The argument of read_logql().
+  std::string text = {};
+  // A part of the argument of fall_back_to_fields() that has the same effect as all of it.
+  std::vector<std::string> named_streams = {};
 
   // True if the stream satisfies all `stream_conditions`.
   [[nodiscard]] bool selects(std::string_view stream) const;
@@ -59,7 +62,7 @@ struct LokiQuery {
   // too. `existing` lists the names of the existing streams.
   void fall_back_to_fields(std::span<const std::string> existing);
   // Returns false if the line does not belong to the result.
-  [[nodiscard]] bool run_stages(LokiRow& row) const;
+  [[nodiscard]] bool run_stages(LokiRow& row) const { return logql::run_stages(stages, row); }
 };
 
 // Parses a query. Fails with kInvalidArgument, naming the position, on invalid or unsupported

@@ -1,6 +1,6 @@
 #pragma once
 
-// The syntax tree of a LogQL metric query. read_logql() builds it and evaluation.h computes
+// The syntax tree of a LogQL metric query. read_logql() builds it and metric_evaluation.h computes
 // it. https://grafana.com/docs/loki/latest/query/metric_queries/
 
 #include <cstddef>

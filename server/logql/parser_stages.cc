@@ -8,7 +8,6 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <ranges>
 #include <string>
@@ -19,6 +18,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
@@ -80,22 +80,7 @@ std::optional<std::uint32_t> take_code_point(std::string_view& text) {
 
 // The characters of a whole string in quotes. Nothing if it has an invalid escape.
 std::optional<std::string> unquoted(std::string_view text) {
-  constexpr std::string_view kLetters = "bfnrt\"\\/'";
-  constexpr std::string_view kMeanings = "\b\f\n\r\t\"\\/'";
-  text = text.substr(1, text.size() - 2);
-  std::string out;
-  while (true) {
-    out += take_front(text, text.find('\\'));
-    if (text.empty()) return out;
-    const char escape = take_front(text, 2).back();
-    if (const std::size_t letter = kLetters.find(escape); letter != kNone) {
-      out += kMeanings[letter];
-      continue;
-    }
-    const auto code = escape == 'u' ? take_code_point(text) : std::nullopt;
-    if (!code) return std::nullopt;
-    query::append_character(static_cast<std::int32_t>(*code), out);
-  }
+  return unescaped(text.substr(1, text.size() - 2));
 }
 
 // ---------------------------------------------------------------- JSON
@@ -142,8 +127,8 @@ std::string value_text(std::string_view written) {
 
 // Visits the members of the object at the front of `text` until `visit` returns false. Returns true
 // if it reached the end of a well-formed object.
-using MemberVisitor = std::function<bool(std::string_view name, std::string_view written)>;
-bool visit_members(std::string_view text, const MemberVisitor& visit) {
+using MemberVisitor = FunctionRef<bool(std::string_view name, std::string_view written)>;
+bool visit_members(std::string_view text, MemberVisitor visit) {
   if (!skip(text, '{')) return false;
   while (!skip(text, '}')) {
     const std::string_view quoted = take_value(text);
@@ -175,7 +160,8 @@ bool add_members(std::string_view object, const std::string& outer, std::size_t 
     if (!labels.reserve((depth + 2) * path.size())) return false;
     if (written.starts_with('{')) return add_members(written, path, depth + 1, labels);
     if (!path.empty() && !written.starts_with('[') && written != "null") {
-      labels.set_extracted(label_name(path), value_text(written));
+      const std::string name = label_name(path);
+      if (labels.wants(name)) labels.set_extracted(name, value_text(written));
     }
     return true;
   });
@@ -240,15 +226,6 @@ std::string_view value_at(std::string_view text, const Step& step) {
   return found;
 }
 
-// Sets a label that the query names, or makes it empty if the line has no value for it.
-void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels) {
-  if (value) {
-    labels.set(labels.extracted_name(label), *std::move(value));
-  } else if (labels.find(label) == nullptr) {
-    labels.set(label, "");
-  }
-}
-
 using Paths = std::vector<std::pair<std::string, std::vector<Step>>>;
 
 void add_paths(const Paths& paths, LokiRow& row) {
@@ -309,19 +286,46 @@ void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
                                   fmt::format("malformed logfmt pair at byte {}", position));
     }
     if (!pair) continue;
-    std::string name = label_name(pair->name);
+    const std::string name = label_name(pair->name);
     for (const auto& [label, source] : wanted) {
       if (source == name) set_wanted(label, pair->value, row.labels);
     }
     if (wanted.empty() && (rules.keep_empty || !pair->value.empty())) {
-      row.labels.set_extracted(std::move(name), std::move(pair->value));
+      row.labels.set_extracted(name, pair->value);
     }
   }
 }
 
 }  // namespace
 
+std::optional<std::string> unescaped(std::string_view text) {
+  constexpr std::string_view kLetters = "bfnrt\"\\/'";
+  constexpr std::string_view kMeanings = "\b\f\n\r\t\"\\/'";
+  std::string out;
+  while (true) {
+    out += take_front(text, text.find('\\'));
+    if (text.empty()) return out;
+    const char escape = take_front(text, 2).back();
+    if (const std::size_t letter = kLetters.find(escape); letter != kNone) {
+      out += kMeanings[letter];
+      continue;
+    }
+    const auto code = escape == 'u' ? take_code_point(text) : std::nullopt;
+    if (!code) return std::nullopt;
+    query::append_character(static_cast<std::int32_t>(*code), out);
+  }
+}
+
+void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels) {
+  if (value) {
+    labels.set(labels.extracted_name(label), *std::move(value));
+  } else if (labels.find(label) == nullptr) {
+    labels.set(label, "");
+  }
+}
+
 Result<LokiStage> json_stage(const Wanted& wanted) {
+  LokiStage stage{.kind = LokiStage::Kind::kJson, .reads_line = true};
   Paths paths;
   for (const auto& [label, text] : wanted) {
     auto path = read_path(text);
@@ -329,42 +333,52 @@ Result<LokiStage> json_stage(const Wanted& wanted) {
       return fail(Errc::kInvalidArgument,
                   fmt::format("'{}' is not a path such as user.ids[0]", text));
     }
+    std::string joined;
+    for (const Step& step : *path) {
+      // An element of an array has no name.
+      if (step.member.empty() || step.member.contains('.')) stage.kind = LokiStage::Kind::kOther;
+      joined += (joined.empty() ? "" : ".") + step.member;
+    }
+    stage.paths.emplace_back(label, std::move(joined));
     paths.emplace_back(label, *std::move(path));
   }
-  return LokiStage{.run = [paths = std::move(paths)](LokiRow& row) {
+  stage.run = [paths = std::move(paths)](LokiRow& row) {
     if (!paths.empty()) {
       add_paths(paths, row);
     } else if (!add_members(row.line, "", 0, row.labels)) {
       set_json_error(row.labels);
     }
     return true;
-  }};
+  };
+  return stage;
 }
 
 LokiStage logfmt_stage(Wanted wanted, LogfmtRules rules) {
   for (auto& [label, source] : wanted) source = label_name(source);
-  return {.run = [wanted = std::move(wanted), rules](LokiRow& row) {
+  const auto run = [wanted = std::move(wanted), rules](LokiRow& row) {
     add_pairs(wanted, rules, row);
     return true;
-  }};
+  };
+  return {.run = run, .reads_line = true};
 }
 
 Result<LokiStage> pattern_stage(std::string_view pattern) {
   TRY_ASSIGN(parsed, query::CapturePattern::parse(pattern));
-  return LokiStage{.run = [parsed = std::move(parsed)](LokiRow& row) {
+  const auto run = [parsed = std::move(parsed)](LokiRow& row) {
     if (row.line.empty()) return true;
     // A line that ends early has fewer labels.
     for (const FieldView& capture : parsed.match_prefix(row.line).captures) {
-      row.labels.set_extracted(std::string(capture.name), std::string(capture.value));
+      row.labels.set_extracted(capture.name, capture.value);
     }
     return true;
-  }};
+  };
+  return LokiStage{.run = run, .reads_line = true};
 }
 
 Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory) {
   TRY_ASSIGN(pattern, compile_regex(query::with_portable_groups(expression), memory));
   TRY(query::check_group_names(*pattern));
-  return LokiStage{.run = [pattern](LokiRow& row) {
+  const auto run = [pattern](LokiRow& row) {
     std::vector<re2::StringPiece> groups(
         static_cast<std::size_t>(pattern->NumberOfCapturingGroups()) + 1);
     if (!query::may_capture(*pattern, row.line.size())) return false;
@@ -374,10 +388,11 @@ Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& me
     }
     for (const auto& [number, name] : pattern->CapturingGroupNames()) {
       const re2::StringPiece& group = groups.at(static_cast<std::size_t>(number));
-      row.labels.set_extracted(label_name(name), std::string(group.begin(), group.end()));
+      row.labels.set_extracted(label_name(name), {group.data(), group.size()});
     }
     return true;
-  }};
+  };
+  return LokiStage{.run = run, .reads_line = true};
 }
 
 LokiStage unpack_stage() {
@@ -396,11 +411,11 @@ LokiStage unpack_stage() {
     if (!valid && !row.line.empty()) set_json_error(row.labels);
     // Another JSON object was not packed, and stays as it is.
     if (!valid || !entry) return true;
-    for (auto& [name, value] : found) row.labels.set_extracted(std::move(name), std::move(value));
+    for (const auto& [name, value] : found) row.labels.set_extracted(name, value);
     row.line = *std::move(entry);
     return true;
   };
-  return {.run = unpack, .changes_line = true};
+  return {.run = unpack, .reads_line = true, .changes_line = true};
 }
 
 std::string not_measurable(const LokiLabel& label, LogqlUnit unit) {

@@ -6,10 +6,9 @@
 // A stage is one step of a query's pipeline, such as `| json`. read_stage() in stages.h calls these
 // functions to build the stages.
 
+#include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -18,10 +17,6 @@
 #include "server/logql/stages.h"
 
 namespace lignum::server::logql {
-
-// Pairs of a label and the path or name of its value in the line. A label is empty if the line has
-// no such value.
-using Wanted = std::vector<std::pair<std::string, std::string>>;
 
 // Extracts all members, or only the wanted ones. Nested members are named a_b; arrays are skipped.
 // A line that is not a JSON object gets the label __error__, and keeps the labels extracted before
@@ -45,6 +40,11 @@ struct LogfmtRules {
 [[nodiscard]] Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory);
 // Extracts the labels and the line from the JSON object made by Promtail's `pack` stage.
 [[nodiscard]] LokiStage unpack_stage();
+
+// Decodes the text between the quotes of a JSON string. Returns nothing for an invalid escape.
+[[nodiscard]] std::optional<std::string> unescaped(std::string_view text);
+// Sets a label that the query names, or makes it empty if the line has no value for it.
+void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels);
 
 // Returns the text of __error_details__ for a label whose value is not a number in `unit`.
 [[nodiscard]] std::string not_measurable(const LokiLabel& label, LogqlUnit unit);

@@ -6,8 +6,11 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <iterator>
 #include <limits>
+#include <numeric>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -19,12 +22,19 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/logql/block_stages.h"
+#include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/stages.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/count_types.h"
+#include "storage/query/exec/key_table.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/state_codec.h"
 
@@ -46,12 +56,56 @@ bool chooses_one(Function function) {
   return function == Function::kFirst || function == Function::kLast;
 }
 
-bool needs_fields(const RangeAggregation& aggregation) {
-  const auto is_field = [](std::string_view label) {
-    return label != "stream" && !is_level_label(label);
-  };
-  return !aggregation.by || aggregation.by->without ||
-         std::ranges::any_of(aggregation.by->labels, is_field);
+bool is_ordered(Function function) {
+  return chooses_one(function) || function == Function::kRateCounter;
+}
+
+bool measures_bytes(Function function) {
+  return function == Function::kBytes || function == Function::kBytesRate;
+}
+
+WallTime line_time(TimeMs time) {
+  // Far outside of all ranges, and of overflow.
+  constexpr TimeMs kTimeMax = TimeMs{1} << 51;
+  return WallTime(std::clamp(time, -kTimeMax, kTimeMax) * kMillisecond);
+}
+
+// Returns the fields that the series of an aggregation without stages depend on, if the names of
+// its labels tell.
+std::optional<std::vector<std::string>> grouped_fields(const RangeAggregation& aggregation) {
+  if (!aggregation.by || aggregation.by->without) return std::nullopt;
+  std::vector<std::string> fields;
+  for (const std::string& label : aggregation.by->labels) {
+    if (label == "stream" || is_level_label(label)) continue;
+    auto field = field_of_label(label);
+    if (!field || measures_bytes(aggregation.function)) return std::nullopt;
+    if (std::ranges::count(fields, *field) == 0) fields.push_back(*std::move(field));
+  }
+  return fields;
+}
+
+BlockStages::Output output_of(const RangeAggregation& aggregation, const LokiQuery& lines) {
+  LokiGrouping by = aggregation.by.value_or(LokiGrouping{.labels = {}, .without = true});
+  if (by.without) {
+    by.labels.push_back(aggregation.source.unwrap);
+    by.labels.emplace_back(kPositionField);
+  }
+  return {.labels = std::move(by.labels),
+          .without = by.without,
+          .measures_bytes = measures_bytes(aggregation.function),
+          .fields = lines.stages.empty() ? grouped_fields(aggregation) : std::nullopt};
+}
+
+// Decodes a key of RangeSamples::series_, which may be from another node.
+Result<SeriesLabels> decode_series(std::string_view key) {
+  SeriesLabels labels;
+  for (query::StateReader in(key); !in.at_end();) {
+    const std::string_view name = in.text().value_or("");
+    labels.emplace_back(name, in.text().value_or(""));
+    TRY(in.check());
+  }
+  labels.shrink_to_fit();
+  return labels;
 }
 
 // Interpolates linearly between the two nearest ranks, as Prometheus does. `window` is not empty.
@@ -82,14 +136,13 @@ Result<const SeriesLabels*> MetricArena::intern(SeriesLabels labels) {
   return &*known;
 }
 
-Result<void> MetricArena::charge_memory(std::size_t bytes) {
-  bytes_ += bytes;
+Result<void> MetricArena::charge_memory(std::size_t bytes, std::size_t series) {
   const auto added = memory().add(bytes);
   if (added) return {};
   return fail(added.error().code(),
               fmt::format("{}. The query has {} series so far; group by fewer labels, as in sum by "
                           "(level) (...), or use a longer step or a shorter time range",
-                          added.error().message(), labels_.size()));
+                          added.error().message(), labels_.size() + series));
 }
 
 Result<void> MetricArena::charge_visits(std::size_t samples) {
@@ -123,15 +176,17 @@ void NumberSummary::merge(const NumberSummary& other) {
   most = std::fmax(most, other.most);
 }
 
-RangeSamples::RangeSamples(const RangeAggregation& aggregation, const MetricSteps& steps,
-                           MetricArena& arena)
+RangeSamples::RangeSamples(const RangeAggregation& aggregation,
+                           const std::optional<MetricSteps>& steps, MetricArena& arena)
     : aggregation_(aggregation),
-      steps_(steps),
+      steps_(steps.value_or(MetricSteps())),
       arena_(arena),
       divisor_(is_rate(aggregation.function) ? to_seconds(aggregation.source.range) : 1),
-      needs_fields_(needs_fields(aggregation)) {}
+      by_append_time_(!steps),
+      fields_(grouped_fields(aggregation)) {}
 
-RangeSamples::Slice RangeSamples::slice_at(WallTime time) const {
+RangeSamples::Points RangeSamples::points_at(TimeMs time) const {
+  if (by_append_time_) return {.begin = 0, .end = 1};
   // The first point that is not before `moment`.
   const auto point_from = [this](WallTime moment) {
     const Duration distance = moment + aggregation_.source.offset - steps_.start;
@@ -139,20 +194,26 @@ RangeSamples::Slice RangeSamples::slice_at(WallTime time) const {
         distance <= Duration::zero() ? 0 : (distance - Duration(1)) / steps_.step + 1;
     return std::min(static_cast<std::size_t>(point), steps_.points());
   };
-  return {.begin = point_from(time), .end = point_from(time + aggregation_.source.range)};
+  return {.begin = point_from(line_time(time)),
+          .end = point_from(line_time(time) + aggregation_.source.range)};
 }
 
-SeriesLabels RangeSamples::labels_of(const LokiLabels& labels) const {
+std::uint32_t RangeSamples::series_of(const LokiLabels& labels) {
   const auto& by = aggregation_.by;
-  SeriesLabels retained;
+  retained_.clear();
   for (const LokiLabel& label : labels.all()) {
     if (label.value.empty() || (by && !by->keeps(label.name))) continue;
     // These differ in most lines, so they distinguish series only if `by` names them.
     const bool varies = label.name == aggregation_.source.unwrap || label.name == kPositionField;
-    if (!varies || (by && !by->without)) retained.emplace_back(label.name, label.value);
+    if (!varies || (by && !by->without)) retained_.push_back(&label);
   }
-  std::ranges::sort(retained);
-  return retained;
+  std::ranges::sort(retained_, {}, &LokiLabel::name);
+  encoded_.clear();
+  for (const LokiLabel* const label : retained_) {
+    encoded_.text(label->name);
+    encoded_.text(label->value);
+  }
+  return series_.insert({.cells = encoded_.result()});
 }
 
 Result<void> RangeSamples::check_error(const LokiLabels& labels) const {
@@ -172,148 +233,179 @@ Result<void> RangeSamples::check_error(const LokiLabels& labels) const {
                           error, labels.get("stream"), labels.get(kErrorDetailsLabel)));
 }
 
-Result<void> RangeSamples::insert(const LokiLabels& labels, Slice slice) {
-  TRY_ASSIGN(key, arena_.intern(labels_of(labels)));
-  return insert(series_[key], std::move(slice));
+std::size_t RangeSamples::bytes() const {
+  const std::size_t chosen = chooses_one(aggregation_.function) ? 2 * sizeof(TimedNumber) : 0;
+  return series_.bytes() + slice_keys_.bytes() + slice_keys_.size() * (sizeof(Slice) + chosen) +
+         lines_ * line_bytes();
 }
 
-Result<void> RangeSamples::insert(Series& series, Slice slice) {
+std::size_t RangeSamples::line_bytes() const {
   // A vector's capacity is up to twice its size.
-  const std::size_t bytes =
-      2 * (slice.values.size() * sizeof(double) + slice.numbers.size() * sizeof(TimedNumber));
-  const auto [at, is_new] = series.try_emplace(slice.begin + slice.end);
-  Slice& known = at->second;
-  if (is_new) {
-    known = std::move(slice);
-    return arena_.charge_memory(kNodeBytes + sizeof(Slice) + bytes);
-  }
-  known.summary.merge(slice.summary);
-  if (chooses_one(aggregation_.function)) {
-    const bool is_earlier = slice.numbers.front().order() < known.numbers.front().order();
-    if (is_earlier == (aggregation_.function == Function::kFirst)) known.numbers = slice.numbers;
-    return {};
-  }
-  if (bytes > 0) TRY(arena_.charge_memory(bytes));
-  known.values.insert(known.values.end(), slice.values.begin(), slice.values.end());
-  known.numbers.insert(known.numbers.end(), slice.numbers.begin(), slice.numbers.end());
-  return {};
+  if (aggregation_.function == Function::kQuantile) return 2 * sizeof(double);
+  return aggregation_.function == Function::kRateCounter ? 2 * sizeof(TimedNumber) : 0;
 }
 
-Result<void> RangeSamples::add(WallTime time, const LokiLabels& labels, std::uint64_t lines) {
-  Slice slice = slice_at(time);
-  if (slice.begin == slice.end || lines == 0) return {};
-  slice.summary.count = slice.summary.sum = static_cast<double>(lines);
-  return insert(labels, std::move(slice));
+Result<void> RangeSamples::charge() {
+  // The buffer of the labels grows by doubling.
+  const std::size_t before = std::exchange(charged_, bytes() + series_.bytes());
+  if (charged_ == before) return {};
+  return arena_.charge_memory(charged_ - before, series_.size());
 }
 
-Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record,
-                               net::MemoryMeter& scratch) {
-  // Far outside of all ranges, and of overflow.
-  constexpr TimeMs kTimeMax = TimeMs{1} << 51;
-  const WallTime time(std::clamp(record.event_time, -kTimeMax, kTimeMax) * kMillisecond);
-  Slice slice = slice_at(time);
-  if (slice.begin == slice.end) return {};
-  const bool has_stages = !lines.stages.empty();
-  ReadRecord wanted = record;
-  if (!needs_fields_ && !has_stages) wanted.fields = {};
-  LokiRow row{.line = {}, .labels = LokiLabels(wanted, scratch), .number = 1};
-  if (has_stages)
-    row.line.assign(reinterpret_cast<const char*>(record.value.data()), record.value.size());
-  const bool matches = lines.run_stages(row);
-  TRY(scratch.check());
-  if (!matches) return {};
-  if (has_stages) TRY(check_error(row.labels));
-  if (aggregation_.function == Function::kBytes || aggregation_.function == Function::kBytesRate) {
-    row.number = static_cast<double>(has_stages ? row.line.size() : record.value.size());
-  }
-  slice.summary = NumberSummary::of(row.number);
-  if (aggregation_.function == Function::kQuantile) slice.values = {row.number};
-  if (aggregation_.function == Function::kRateCounter || chooses_one(aggregation_.function)) {
-    slice.numbers.push_back({.time = time,
-                             .nanos = record.event_nanos.value_or(0),
-                             .shard = record.shard,
-                             .append_time = record.append_time,
-                             .stream = record.stream_id,
-                             .offset = record.offset,
-                             .value = row.number});
-  }
-  return insert(row.labels, std::move(slice));
-}
-
-void RangeSamples::write_state(query::StateWriter& out) const {
-  out.count(series_.size());
-  for (const auto& [labels, series] : series_) {
-    out.count(labels->size());
-    for (const auto& [name, value] : *labels) {
-      out.text(name);
-      out.text(value);
-    }
-    out.count(series.size());
-    for (const auto& [order, slice] : series) {
-      out.count(slice.begin);
-      out.count(slice.end);
-      const NumberSummary& all = slice.summary;
-      for (const double number : {all.count, all.sum, all.least, all.most, all.squares})
-        out.real(number);
-      out.count(slice.values.size());
-      for (const double value : slice.values) out.real(value);
-      out.count(slice.numbers.size());
-      for (const TimedNumber& number : slice.numbers) {
-        out.integer(to_micros(number.time));
-        out.count(number.nanos);
-        out.integer(to_micros(number.append_time));
-        out.count(number.offset.value());
-        out.real(number.value);
-      }
-    }
-  }
-}
-
-Result<RangeSamples::Slice> RangeSamples::read_slice(query::StateReader& in,
-                                                     const Counts& origin) const {
-  Slice slice{.begin = in.count(),
-              .end = in.count(),
-              .summary = {.count = in.real(),
-                          .sum = in.real(),
-                          .least = in.real(),
-                          .most = in.real(),
-                          .squares = in.real()}};
-  slice.values.resize(in.length());
-  for (double& value : slice.values) value = in.real();
-  for (std::size_t left = in.length(); left > 0 && in.check(); --left) {
-    slice.numbers.push_back({.time = wall_time(in.integer()),
-                             .nanos = static_cast<std::uint32_t>(in.count()),
-                             .shard = origin.shard,
-                             .append_time = wall_time(in.integer()),
-                             .stream = origin.stream_id,
-                             .offset = Offset(in.count()),
-                             .value = in.real()});
-  }
-  const Function function = aggregation_.function;
-  const double lines = slice.summary.count;
-  in.require(slice.begin < slice.end && slice.end <= steps_.points() && lines >= 1);
-  in.require(function != Function::kQuantile || static_cast<double>(slice.values.size()) == lines);
-  in.require(function != Function::kRateCounter ||
-             static_cast<double>(slice.numbers.size()) == lines);
-  in.require(!chooses_one(function) || slice.numbers.size() == 1);
-  TRY(in.check());
+RangeSamples::Slice& RangeSamples::slice_at(std::uint32_t number, Points points) {
+  if (number >= slices_.size()) slices_.resize(slice_keys_.size());
+  Slice& slice = slices_[number];
+  slice.begin = points.begin;
+  slice.end = points.end;
   return slice;
 }
 
-Result<void> RangeSamples::merge_state(query::StateReader& in, const Counts& origin) {
-  for (std::size_t left = in.length(); left > 0; --left) {
-    SeriesLabels labels(in.length());
-    for (auto& [name, value] : labels) {
-      name = in.text().value_or("");
-      value = in.text().value_or("");
+void RangeSamples::add_number(Slice& slice, double number) const {
+  if (aggregation_.function == Function::kQuantile) slice.values.push_back(number);
+  if (aggregation_.function > Function::kAverage && aggregation_.function < Function::kQuantile) {
+    slice.summary.merge(NumberSummary::of(number));
+    return;
+  }
+  // The other functions need no extremes and no variance, which takes three divisions.
+  slice.summary.sum = slice.summary.count == 0 ? number : slice.summary.sum + number;
+  ++slice.summary.count;
+}
+
+void RangeSamples::add_timed(Slice& slice, const TimedNumber& number) const {
+  const Function function = aggregation_.function;
+  if (!chooses_one(function) || slice.numbers.empty()) {
+    slice.numbers.push_back(number);
+  } else if ((number.order() < slice.numbers.front().order()) == (function == Function::kFirst)) {
+    slice.numbers.front() = number;
+  }
+}
+
+RangeSamples::TimedNumber RangeSamples::timed(TimeMs event_time, std::uint32_t nanos,
+                                              const query::RowPosition& position,
+                                              double value) const {
+  return {.time = line_time(by_append_time_ ? to_millis(position.append_time) : event_time),
+          .nanos = nanos,
+          .shard = position.shard,
+          .append_time = position.append_time,
+          .stream = position.stream_id,
+          .offset = position.offset,
+          .value = value};
+}
+
+Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record) {
+  const Points points = points_at(record.event_time);
+  if (points.begin == points.end) return {};
+  const bool has_stages = !lines.stages.empty();
+  ReadRecord wanted = record;
+  std::vector<FieldView> fields;
+  if (fields_ && !has_stages) {
+    for (const std::string_view name : *fields_) {
+      const auto found = std::ranges::find_if(record.fields, [name](const FieldView& field) {
+        return label_name(field.name) == name.substr(query::kLabelPrefix.size());
+      });
+      if (found != record.fields.end()) fields.push_back(*found);
     }
-    TRY(in.check());
-    TRY_ASSIGN(key, arena_.intern(std::move(labels)));
-    for (std::size_t slices = in.length(); slices > 0; --slices) {
-      TRY_ASSIGN(slice, read_slice(in, origin));
-      TRY(insert(series_[key], std::move(slice)));
+    wanted.fields = fields;
+  }
+  LokiRow row{.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
+              .labels = LokiLabels(wanted, arena_.memory()),
+              .number = 1};
+  const bool matches = lines.run_stages(row);
+  TRY(arena_.memory().check());
+  if (!matches) return {};
+  if (has_stages) TRY(check_error(row.labels));
+  if (measures_bytes(aggregation_.function)) row.number = static_cast<double>(row.line.size());
+  Slice& slice = slice_at(slice_keys_.insert({.tag = points.key(series_of(row.labels))}), points);
+  ++lines_;
+  TRY(charge());
+  add_number(slice, row.number);
+  if (!is_ordered(aggregation_.function)) return {};
+  const query::RowPosition position{.append_time = record.append_time,
+                                    .stream_id = record.stream_id,
+                                    .shard = record.shard,
+                                    .offset = record.offset};
+  add_timed(slice, timed(record.event_time, record.event_nanos.value_or(0), position, row.number));
+  return {};
+}
+
+std::string RangeSamples::state() const {
+  if (slices_.empty()) return {};
+  query::StateWriter out;
+  out.count(series_.size());
+  for (std::size_t i = 0; i < series_.size(); ++i) out.text(series_[i].cells);
+  out.count(slices_.size());
+  for (std::size_t i = 0; i < slices_.size(); ++i) {
+    const Slice& slice = slices_[i];
+    out.count(series_of_slice(i));
+    out.count(slice.begin);
+    out.count(slice.end);
+    const NumberSummary& all = slice.summary;
+    for (const double number : {all.count, all.sum, all.least, all.most, all.squares})
+      out.real(number);
+    out.count(slice.values.size());
+    for (const double value : slice.values) out.real(value);
+    out.count(slice.numbers.size());
+    for (const TimedNumber& number : slice.numbers) {
+      out.integer(to_micros(number.time));
+      out.count(number.nanos);
+      out.count(number.shard.value());
+      out.integer(to_micros(number.append_time));
+      out.count(number.stream.value());
+      out.count(number.offset.value());
+      out.real(number.value);
     }
   }
+  return std::string(out.result());
+}
+
+Result<void> RangeSamples::merge_slice(query::StateReader& in,
+                                       std::span<const std::uint32_t> series) {
+  const Function function = aggregation_.function;
+  const std::uint64_t index = in.count();
+  in.require(index < series.size());
+  const Points points{.begin = in.count(), .end = in.count()};
+  const NumberSummary summary{.count = in.real(),
+                              .sum = in.real(),
+                              .least = in.real(),
+                              .most = in.real(),
+                              .squares = in.real()};
+  const std::size_t values = in.length();
+  in.require(points.begin < points.end && points.end <= steps_.points() && summary.count >= 1);
+  in.require(static_cast<double>(values) == (function == Function::kQuantile ? summary.count : 0));
+  TRY(in.check());
+  Slice& slice = slice_at(slice_keys_.insert({.tag = points.key(series[index])}), points);
+  slice.summary.merge(summary);
+  lines_ += values;
+  TRY(charge());
+  for (std::size_t i = 0; i < values; ++i) slice.values.push_back(in.real());
+  const std::size_t numbers = in.length();
+  const double chosen = chooses_one(function) ? 1 : 0;
+  in.require(static_cast<double>(numbers) ==
+             (function == Function::kRateCounter ? summary.count : chosen));
+  lines_ += numbers;
+  TRY(charge());
+  for (std::size_t i = 0; i < numbers && in.check(); ++i) {
+    add_timed(slice, {.time = wall_time(in.integer()),
+                      .nanos = static_cast<std::uint32_t>(in.count()),
+                      .shard = ShardNumber(static_cast<std::uint32_t>(in.count())),
+                      .append_time = wall_time(in.integer()),
+                      .stream = StreamId(in.count()),
+                      .offset = Offset(in.count()),
+                      .value = in.real()});
+  }
+  return in.check();
+}
+
+Result<void> RangeSamples::merge_state(std::string_view state) {
+  if (state.empty()) return {};
+  query::StateReader in(state);
+  std::vector<std::uint32_t> series(in.length());
+  for (std::uint32_t& number : series) {
+    number = series_.insert({.cells = in.text().value_or("")});
+    TRY(charge());
+  }
+  for (std::size_t left = in.length(); left > 0; --left) TRY(merge_slice(in, series));
+  in.require(in.at_end());
   return in.check();
 }
 
@@ -353,9 +445,9 @@ double RangeSamples::increase_of(std::span<const TimedNumber> window, std::size_
   return increase * (before + covered + extension(end - last.time)) / covered;
 }
 
-// Slides a window over the slices of one series.
-Result<void> RangeSamples::add_points(const SeriesLabels* labels, Series series,
-                                      MetricMatrix& matrix) {
+// Slides a window over the slices of one series, whose numbers are given in time order.
+Result<void> RangeSamples::add_points(const SeriesLabels* labels,
+                                      std::span<const std::uint32_t> series, MetricMatrix& matrix) {
   const Function function = aggregation_.function;
   std::vector<Slice> slices;
   // The numbers of all slices, which move here.
@@ -363,7 +455,8 @@ Result<void> RangeSamples::add_points(const SeriesLabels* labels, Series series,
   std::vector<TimedNumber> numbers;
   // Before each slice, and after the last one. Sums of lines and bytes are exact.
   std::vector<NumberSummary> before(1);
-  for (auto& [order, slice] : series) {
+  for (const std::uint32_t number : series) {
+    Slice& slice = slices_[number];
     std::ranges::copy(std::exchange(slice.values, {}), std::back_inserter(values));
     if (function == Function::kRateCounter) {
       std::ranges::sort(slice.numbers, {}, &TimedNumber::order);
@@ -399,22 +492,164 @@ Result<void> RangeSamples::add_points(const SeriesLabels* labels, Series series,
 }
 
 Result<MetricMatrix> RangeSamples::finish() {
+  std::vector<std::uint32_t> numbers(slices_.size());
+  std::iota(numbers.begin(), numbers.end(), 0);
+  std::ranges::sort(numbers, {}, [this](std::uint32_t number) { return slice_keys_[number].tag; });
+  std::vector<std::pair<const SeriesLabels*, std::span<const std::uint32_t>>> order;
+  for (auto begin = numbers.begin(); begin != numbers.end();) {
+    const std::uint32_t series = series_of_slice(*begin);
+    const auto end = std::find_if(begin, numbers.end(), [&](std::uint32_t number) {
+      return series_of_slice(number) != series;
+    });
+    TRY_ASSIGN(decoded, decode_series(series_[series].cells));
+    TRY_ASSIGN(labels, arena_.intern(std::move(decoded)));
+    order.emplace_back(labels, std::span(std::exchange(begin, end), end));
+  }
+  // The arena has the labels now. This frees the second copy, whose charge the result can use.
+  arena_.memory().remove(2 * std::exchange(series_, {}).bytes());
   // In the order of their labels, because the last digit of a sum depends on the order.
-  std::vector<const SeriesLabels*> order;
-  order.reserve(series_.size());
-  for (const auto& [labels, series] : series_) order.push_back(labels);
-  std::ranges::sort(order, [](const auto* left, const auto* right) { return *left < *right; });
+  std::ranges::sort(order,
+                    [](const auto& left, const auto& right) { return *left.first < *right.first; });
   TRY(arena_.charge_memory(steps_.points() * (sizeof(MetricVector) + kNodeBytes)));
   MetricMatrix matrix(steps_.points());
-  for (const SeriesLabels* const labels : order) {
-    TRY(add_points(labels, std::move(series_[labels]), matrix));
-  }
+  for (const auto& [labels, series] : order) TRY(add_points(labels, series, matrix));
   if (aggregation_.function != Function::kAbsent) return matrix;
   TRY_ASSIGN(labels, arena_.intern(aggregation_.source.selector_labels));
   for (MetricVector& vector : matrix) {
     vector = vector.empty() ? MetricVector{{.labels = labels, .value = 1}} : MetricVector();
   }
   return matrix;
+}
+
+// Everything about the rows of a block, which is collected before any sample is added.
+struct RangeSink::Batch {
+  // Indexed by row.
+  std::vector<BlockStages::Line> lines;
+  // The rows that are in the range of a point. The other members are parallel to it, or empty.
+  std::vector<query::Row> rows;
+  std::vector<RangeSamples::Points> points;
+  std::span<const std::uint32_t> slices;
+  std::span<const std::uint64_t> weights;
+  std::vector<RangeSamples::TimedNumber> numbers;
+};
+
+RangeSink::RangeSink(const RangeAggregation& aggregation, const LokiQuery& lines,
+                     const std::optional<MetricSteps>& steps, net::MemoryMeter& scratch)
+    : samples_(aggregation, steps, arena_),
+      has_stages_(!lines.stages.empty()),
+      stages_(lines.stages, output_of(aggregation, lines), scratch) {}
+
+Result<RangeSink::Batch> RangeSink::select(query::RowBlock& block, query::Selection rows) const {
+  TRY_ASSIGN(times, block.times(rows));
+  const auto [earliest, latest] = std::ranges::minmax(times);
+  const RangeSamples::Points first = samples_.points_at(earliest);
+  const bool is_one_slice = samples_.points_at(latest) == first;
+  Batch batch;
+  batch.rows.reserve(rows.size());
+  batch.points.reserve(rows.size());
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const RangeSamples::Points points = is_one_slice ? first : samples_.points_at(times[i]);
+    // An error in such a line must not fail the query, so the stages do not see it.
+    if (points.begin == points.end) continue;
+    batch.rows.push_back(rows[i]);
+    batch.points.push_back(points);
+  }
+  return batch;
+}
+
+Result<void> RangeSink::read_details(query::RowBlock& block, Batch& batch) const {
+  TRY_ASSIGN(weights, block.weights(batch.rows));
+  batch.weights = weights;
+  if (!is_ordered(samples_.aggregation_.function)) return {};
+  TRY_ASSIGN(times, block.times(batch.rows));
+  TRY_ASSIGN(nanos, block.nanos(batch.rows));
+  TRY_ASSIGN(positions, block.positions(batch.rows));
+  batch.numbers.reserve(batch.rows.size());
+  for (std::size_t i = 0; i < batch.rows.size(); ++i) {
+    batch.numbers.push_back(
+        samples_.timed(times[i], nanos[i], positions[i], batch.lines[batch.rows[i]].number));
+  }
+  return {};
+}
+
+// Inserts the keys of the series and slices, which add() can undo.
+Result<RangeSink::Batch> RangeSink::prepare(query::RowBlock& block, query::Selection rows,
+                                            std::size_t bytes_max) {
+  constexpr std::size_t kBatchBytesPerRow = 96;
+  const auto admit = [&, before = bytes()](std::size_t more) -> Result<void> {
+    if (bytes() + more > bytes_max)
+      return fail(Errc::kTooLarge, "the series do not fit into a reply");
+    return block.arena().reserve(rows.size() * kBatchBytesPerRow + bytes() - before + more);
+  };
+  const auto visit = [&](const LokiLabels& labels) -> Result<std::uint32_t> {
+    if (has_stages_) TRY(samples_.check_error(labels));
+    TRY(admit(0));
+    return samples_.series_of(labels);
+  };
+  TRY(admit(0));
+  TRY_ASSIGN(batch, select(block, rows));
+  if (batch.rows.empty()) return batch;
+  TRY_ASSIGN(lines, stages_.run(block, batch.rows, visit));
+  batch.lines = std::move(lines);
+  TRY(read_details(block, batch));
+  std::vector<std::int64_t> keys(batch.rows.size(), query::KeyTable::kSkip);
+  std::size_t passing = 0;
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    const std::uint32_t series = batch.lines[batch.rows[i]].series;
+    if (series == BlockStages::Line::kRejected) continue;
+    keys[i] = batch.points[i].key(series);
+    ++passing;
+  }
+  TRY_ASSIGN(slices, samples_.slice_keys_.insert(block.arena(),
+                                                 {.count = keys.size(), .tags = keys}, admit));
+  batch.slices = slices;
+  TRY(admit(passing * samples_.line_bytes()));
+  if (!query::may_continue(0)) return fail(Errc::kCancelled, "the query was cancelled");
+  return batch;
+}
+
+void RangeSink::commit(const Batch& batch) {
+  for (std::size_t i = 0; i < batch.rows.size(); ++i) {
+    if (batch.slices[i] == query::KeyTable::kNone) continue;
+    RangeSamples::Slice& slice = samples_.slice_at(batch.slices[i], batch.points[i]);
+    // There are weights only if lines are counted, and that count is the sum of the numbers.
+    samples_.add_number(slice, batch.weights.empty() ? batch.lines[batch.rows[i]].number
+                                                     : static_cast<double>(batch.weights[i]));
+    if (!batch.numbers.empty()) samples_.add_timed(slice, batch.numbers[i]);
+    ++samples_.lines_;
+  }
+}
+
+Result<void> RangeSink::add(query::RowBlock& block, query::Selection rows, std::size_t bytes_max) {
+  if (rows.empty()) return {};
+  const std::size_t series = samples_.series_.size();
+  const Result<Batch> batch = prepare(block, rows, bytes_max);
+  if (!batch) {
+    samples_.series_.truncate(series);
+    samples_.slice_keys_.truncate(samples_.slices_.size());
+    return std::unexpected(batch.error());
+  }
+  commit(*batch);
+  return {};
+}
+
+std::optional<query::CountedRows> RangeSink::counted_rows(TimeMs earliest, TimeMs latest) const {
+  const auto& fields = samples_.fields_;
+  const auto& by = samples_.aggregation_.by;
+  if (has_stages_ || !by || !fields || fields->size() > 1 ||
+      measures_bytes(samples_.aggregation_.function) ||
+      samples_.points_at(earliest) != samples_.points_at(latest)) {
+    return std::nullopt;
+  }
+  return query::CountedRows{
+      .level = std::ranges::any_of(by->labels, is_level_label),
+      .field = fields->empty() ? std::nullopt : std::optional(fields->front())};
+}
+
+Counts RangeSink::state() const {
+  Counts counts;
+  counts.state = samples_.state();
+  return counts;
 }
 
 }  // namespace lignum::server::logql

@@ -4,16 +4,19 @@
 // from lines in any order.
 //
 // The nodes summarize their lines (range_pushdown.h), the query's handler (loki/metric_query.h)
-// merges these summaries, and evaluation.h combines the results. A point is one of the times at
-// which the query is evaluated; a series is the sequence of values for one set of labels. The range
-// of a point is the time window that ends at it
+// merges these summaries, and metric_evaluation.h combines the results. A point is one of the times
+// at which the query is evaluated; a series is the sequence of values for one set of labels. The
+// range of a point is the time window that ends at it
 // ([5m] above). A sample is the number that one log line contributes.
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
+#include <deque>
+#include <optional>
 #include <set>
 #include <span>
+#include <string>
+#include <string_view>
 #include <tuple>
 #include <vector>
 
@@ -22,15 +25,20 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/logql/block_stages.h"
 #include "server/logql/labels.h"
 #include "server/logql/metric_expr.h"
 #include "storage/query/count_types.h"
+#include "storage/query/exec/key_table.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::server::logql {
 
 // The times at which a metric query is evaluated: start, start + step, and so on up to and
-// including end. start <= end and step > 0.
+// including end. start <= end and step > 0, and there are fewer than 2^31 points.
 struct MetricSteps {
   WallTime start{};
   WallTime end{};
@@ -77,17 +85,15 @@ class MetricArena {
   // Returns the only copy of these labels, which lives as long as the arena.
   [[nodiscard]] Result<const SeriesLabels*> intern(SeriesLabels labels);
   // charge_memory() counts `bytes` towards MetricLimits::memory, and charge_visits() counts
-  // `samples` visits towards MetricLimits::visits_max.
-  [[nodiscard]] Result<void> charge_memory(std::size_t bytes);
+  // `samples` visits towards MetricLimits::visits_max. An error message includes the
+  // caller's `series` that are not interned yet.
+  [[nodiscard]] Result<void> charge_memory(std::size_t bytes, std::size_t series = 0);
   [[nodiscard]] Result<void> charge_visits(std::size_t samples);
   [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
-  // The total of charge_memory().
-  [[nodiscard]] std::size_t bytes() const { return bytes_; }
 
  private:
   const MetricLimits limits_;
   std::set<SeriesLabels> labels_;
-  std::size_t bytes_ = 0;
   std::uint64_t visits_ = 0;
 };
 
@@ -115,33 +121,31 @@ struct NumberSummary {
 // lines. Only quantile_over_time and rate_counter keep every number.
 class RangeSamples {
  public:
-  // `aggregation` and `arena` outlive this object.
-  RangeSamples(const RangeAggregation& aggregation, const MetricSteps& steps, MetricArena& arena);
+  // Without `steps`, there is one point, all lines are in its range, and their timestamps are their
+  // append times. Alerts use that, because they choose the lines themselves. `aggregation` and
+  // `arena` outlive this object.
+  RangeSamples(const RangeAggregation& aggregation, const std::optional<MetricSteps>& steps,
+               MetricArena& arena);
 
   // Runs the pipeline stages of the log query `lines` (such as `| json`) on one record, and adds
   // the resulting sample. The record must already match LokiQuery::query, the part of the query
   // that the storage nodes evaluate. Fails with kInvalidArgument if the line ends up with an
   // __error__ label that the query does not handle, or if a limit is exceeded.
-  [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record) {
-    return add(lines, record, arena_.memory());
-  }
-  // The same, but charges the line's temporary memory to `scratch`.
-  [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record,
-                                 net::MemoryMeter& scratch);
-  // Adds `lines` lines that have this timestamp and these labels, without their text. Only for
-  // functions that count lines.
-  [[nodiscard]] Result<void> add(WallTime time, const LokiLabels& labels, std::uint64_t lines);
-  // Encodes the samples, as docs/wire_protocol.md describes. The result is smaller than their
-  // charge.
-  void write_state(query::StateWriter& out) const;
-  // Adds the encoded samples of the same aggregation and steps, whose lines are from the shard that
-  // `origin` names. Fails with kProtocol if they are malformed, or if a limit is exceeded.
-  [[nodiscard]] Result<void> merge_state(query::StateReader& in, const Counts& origin);
+  [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record);
+  // Encodes the samples, as docs/wire_protocol.md describes. The result is smaller than
+  // bytes(), and empty if there are none.
+  [[nodiscard]] std::string state() const;
+  // Adds the state() of the same aggregation and steps. Fails with kProtocol if it is malformed, or
+  // if a limit is exceeded.
+  [[nodiscard]] Result<void> merge_state(std::string_view state);
+  [[nodiscard]] std::size_t bytes() const;
   // Computes all points. A series has no value at a point whose range has none of its lines. Call
   // it once.
   [[nodiscard]] Result<MetricMatrix> finish();
 
  private:
+  friend class RangeSink;
+
   struct TimedNumber {
     WallTime time{};
     // Lines of the same millisecond are ordered by nanoseconds, and then as in a tail.
@@ -156,26 +160,46 @@ class RangeSamples {
       return std::tuple(time, nanos, append_time, stream, shard, offset);
     }
   };
-  struct Slice {
-    // Its lines belong to the points [begin, end).
+  // The points [begin, end), to which a line belongs.
+  struct Points {
     std::size_t begin = 0;
     std::size_t end = 0;
+
+    // Returns the key in slice_keys_. Keys are ordered by series, and then by time.
+    [[nodiscard]] std::int64_t key(std::uint32_t series) const {
+      return static_cast<std::int64_t>((std::size_t{series} << 32U) + begin + end);
+    }
+    friend bool operator==(const Points&, const Points&) = default;
+  };
+  struct Slice : Points {
     NumberSummary summary = {};
     // All numbers, for quantile_over_time.
     std::vector<double> values = {};
     // All numbers for rate_counter, and the chosen one for first_over_time and last_over_time.
     std::vector<TimedNumber> numbers = {};
   };
-  // Keyed by Slice::begin + Slice::end, which grows with time.
-  using Series = std::map<std::size_t, Slice>;
 
-  [[nodiscard]] Slice slice_at(WallTime time) const;
-  [[nodiscard]] SeriesLabels labels_of(const LokiLabels& labels) const;
+  [[nodiscard]] Points points_at(TimeMs time) const;
+  // These two find or create their result.
+  [[nodiscard]] std::uint32_t series_of(const LokiLabels& labels);
+  [[nodiscard]] Slice& slice_at(std::uint32_t number, Points points);
+  [[nodiscard]] std::uint32_t series_of_slice(std::size_t number) const {
+    return static_cast<std::uint32_t>(static_cast<std::uint64_t>(slice_keys_[number].tag) >> 32U);
+  }
   [[nodiscard]] Result<void> check_error(const LokiLabels& labels) const;
-  [[nodiscard]] Result<void> insert(const LokiLabels& labels, Slice slice);
-  [[nodiscard]] Result<void> insert(Series& series, Slice slice);
-  [[nodiscard]] Result<Slice> read_slice(query::StateReader& in, const Counts& origin) const;
-  [[nodiscard]] Result<void> add_points(const SeriesLabels* labels, Series series,
+  // The memory that each line adds to its slice.
+  [[nodiscard]] std::size_t line_bytes() const;
+  // Charges the growth of bytes() to the arena.
+  [[nodiscard]] Result<void> charge();
+  // For functions that depend on the order of lines, the caller must call both.
+  void add_number(Slice& slice, double number) const;
+  void add_timed(Slice& slice, const TimedNumber& number) const;
+  [[nodiscard]] TimedNumber timed(TimeMs event_time, std::uint32_t nanos,
+                                  const query::RowPosition& position, double value) const;
+  [[nodiscard]] Result<void> merge_slice(query::StateReader& in,
+                                         std::span<const std::uint32_t> series);
+  [[nodiscard]] Result<void> add_points(const SeriesLabels* labels,
+                                        std::span<const std::uint32_t> series,
                                         MetricMatrix& matrix);
   [[nodiscard]] double value_of(std::span<const Slice> window) const;
   [[nodiscard]] double increase_of(std::span<const TimedNumber> window, std::size_t point) const;
@@ -185,8 +209,52 @@ class RangeSamples {
   MetricArena& arena_;
   // The range in seconds for the rates, else 1.
   const double divisor_;
-  const bool needs_fields_;
-  std::map<const SeriesLabels*, Series> series_;
+  const bool by_append_time_;
+  // BlockStages::Output::fields, if the query has no stages.
+  const std::optional<std::vector<std::string>> fields_;
+  // The encoded labels of each series. A slice refers to them by number, because they can be long.
+  query::KeyTable series_;
+  query::KeyTable slice_keys_;
+  std::deque<Slice> slices_;
+  // The number of lines, if line_bytes() is not 0.
+  std::size_t lines_ = 0;
+  std::size_t charged_ = 0;
+  // Buffers of series_of().
+  std::vector<const LokiLabel*> retained_;
+  query::StateWriter encoded_;
+};
+
+// Computes the samples from blocks of rows. add() also fails like RangeSamples::add(), but only
+// that method can tell which line has an error.
+class RangeSink final : public query::Sink {
+ public:
+  // `lines` replaces the log query of `aggregation`, and `scratch` is charged for one line at a
+  // time. These three must outlive the sink.
+  RangeSink(const RangeAggregation& aggregation, const LokiQuery& lines,
+            const std::optional<MetricSteps>& steps, net::MemoryMeter& scratch);
+
+  Result<void> add(query::RowBlock& block, query::Selection rows, std::size_t bytes_max) override;
+  [[nodiscard]] std::optional<query::CountedRows> counted_rows(TimeMs earliest,
+                                                               TimeMs latest) const override;
+  [[nodiscard]] std::size_t bytes() const override { return samples_.bytes(); }
+  [[nodiscard]] Counts state() const override;
+
+  [[nodiscard]] RangeSamples& samples() { return samples_; }
+
+ private:
+  struct Batch;
+
+  [[nodiscard]] Result<Batch> select(query::RowBlock& block, query::Selection rows) const;
+  [[nodiscard]] Result<void> read_details(query::RowBlock& block, Batch& batch) const;
+  [[nodiscard]] Result<Batch> prepare(query::RowBlock& block, query::Selection rows,
+                                      std::size_t bytes_max);
+  void commit(const Batch& batch);
+
+  // It has no memory limit, because the caller limits bytes().
+  MetricArena arena_{MetricLimits()};
+  RangeSamples samples_;
+  const bool has_stages_;
+  const BlockStages stages_;
 };
 
 }  // namespace lignum::server::logql

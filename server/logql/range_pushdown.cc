@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -16,14 +15,16 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/logql/block_stages.h"
+#include "server/logql/labels.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
-#include "storage/format/decoded_record.h"
+#include "server/logql/stages.h"
 #include "storage/query/count_types.h"
-#include "storage/query/pipeline/pipeline.h"
-#include "storage/query/pipeline/stage.h"
-#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::server::logql {
@@ -33,108 +34,110 @@ namespace {
 // The stages of an ordinary pipeline begin with '|'.
 constexpr std::string_view kRangeRequestPrefix = "logql ";
 
-struct RangeRequest {
-  RangeAggregation aggregation;
-  MetricSteps steps;
-  std::string stream;
+constexpr std::size_t kRequestBytesMax = std::size_t{64} << 10;
+
+void write_query(std::string_view text, std::span<const std::string> named_streams,
+                 query::StateWriter& out) {
+  out.text(text);
+  out.count(named_streams.size());
+  for (const std::string& name : named_streams) out.text(name);
+}
+
+struct PushedQuery {
+  LokiQuery parsed;
+  std::vector<std::string> named_streams;
 };
 
-// Only the state of this stage is used. It returns no rows.
-class RangeStage final : public query::Collector {
- public:
-  // Both arguments must outlive this object.
-  RangeStage(const RangeRequest& request, net::MemoryMeter& scratch)
-      : request_(request),
-        scratch_(scratch),
-        samples_(request.aggregation, request.steps, arena_) {}
+// Reads the output of write_query(), which ends the request.
+Result<PushedQuery> read_pushed_query(query::StateReader& in, net::MemoryMeter& memory) {
+  const std::string_view text = in.text().value_or("");
+  std::vector<std::string> names(in.length());
+  for (std::string& name : names) name = in.text().value_or("");
+  in.require(in.at_end());
+  TRY(in.check());
+  TRY_ASSIGN(parsed, read_logql(text, memory));
+  return PushedQuery{.parsed = std::move(parsed), .named_streams = std::move(names)};
+}
 
-  Result<void> add(const ReadRecord& row) override {
-    ReadRecord record = row;
-    record.stream = request_.stream;
-    return samples_.add(request_.aggregation.source.lines, record, scratch_);
-  }
-  Result<void> merge(Collector& other) override {
-    query::StateWriter out;
-    other.write_state(out);
-    const std::string state(out.result());
-    query::StateReader in(state);
-    return merge_state(in, {});
-  }
-  void write_state(query::StateWriter& out) const override { samples_.write_state(out); }
-  Result<void> merge_state(query::StateReader& in, const Counts& origin) override {
-    return samples_.merge_state(in, origin);
-  }
-  [[nodiscard]] std::size_t bytes() const override { return arena_.bytes(); }
+MetricSteps read_steps(query::StateReader& in) {
+  // Sums of such times cannot overflow.
+  constexpr Duration kTimeMax(std::int64_t{1} << 60);
+  constexpr std::size_t kPointsMax = std::size_t{1} << 30;
+  const MetricSteps steps{.start = wall_time(in.integer()),
+                          .end = wall_time(in.integer()),
+                          .step = Duration(in.integer())};
+  in.require(steps.step > Duration::zero() && WallTime(-kTimeMax) < steps.start &&
+             steps.start <= steps.end && steps.end < WallTime(kTimeMax) &&
+             steps.points() <= kPointsMax);
+  return steps;
+}
 
-  void finish() override {}
-  std::optional<ReadRecord> next() override { return std::nullopt; }
-  void release() override {}
-
- private:
-  const RangeRequest& request_;
-  net::MemoryMeter& scratch_;
-  // It has no memory limit, because the node limits bytes().
-  MetricArena arena_{MetricLimits()};
-  RangeSamples samples_;
-};
+// Returns the stages up to the last one that can reject a line.
+std::span<const LokiStage> rejecting_stages(std::span<const LokiStage> stages) {
+  while (!stages.empty() && (!stages.back().filters() || stages.back().only_drops_errors)) {
+    stages = stages.first(stages.size() - 1);
+  }
+  return stages;
+}
 
 }  // namespace
 
-CountBy range_request(const RangeAggregation& aggregation, const MetricSteps& steps,
-                      std::span<const std::string> existing) {
-  // One name for each condition has the same effect as the whole list.
-  std::set<std::string_view> named;
-  for (const StreamCondition& condition : aggregation.source.lines.stream_conditions) {
-    const auto name = std::ranges::find_if(
-        existing, [&](const std::string& each) { return condition.names(each); });
-    if (name != existing.end()) named.insert(*name);
-  }
+CountBy range_request(const RangeAggregation& aggregation, const std::optional<MetricSteps>& steps,
+                      std::span<const std::string> named_streams) {
   query::StateWriter out;
-  out.text(aggregation.text);
-  out.integer(to_micros(steps.start));
-  out.integer(to_micros(steps.end));
-  out.integer(to_micros(steps.step));
-  out.count(named.size());
-  for (const std::string_view name : named) out.text(name);
+  out.flag(steps.has_value());
+  if (steps) {
+    out.integer(to_micros(steps->start));
+    out.integer(to_micros(steps->end));
+    out.integer(to_micros(steps->step));
+  }
+  write_query(aggregation.text, named_streams, out);
   return {.stages = std::string(kRangeRequestPrefix) + std::string(out.result())};
-}
-
-Result<void> add_range_state(const Counts& counts, RangeSamples& samples) {
-  query::StateReader in(counts.state);
-  // The state of every pipeline begins with its number of records.
-  in.count();
-  TRY(samples.merge_state(in, counts));
-  in.require(in.at_end());
-  return in.check();
 }
 
 bool is_range_request(std::string_view stages) { return stages.starts_with(kRangeRequestPrefix); }
 
-std::optional<query::Pipeline> range_pipeline(std::string_view stages, std::string stream,
-                                              net::MemoryMeter& memory) {
-  constexpr std::size_t kRequestBytesMax = std::size_t{64} << 10;
-  // Sums of such times cannot overflow.
-  constexpr Duration kTimeMax(std::int64_t{1} << 60);
-  if (!is_range_request(stages) || stages.size() > kRequestBytesMax) return std::nullopt;
+query::SinkFactory range_sinks(std::string_view stages, net::MemoryMeter& memory) {
+  if (!is_range_request(stages) || stages.size() > kRequestBytesMax) return nullptr;
   query::StateReader in(stages.substr(kRangeRequestPrefix.size()));
-  const std::string_view text = in.text().value_or("");
-  const MetricSteps steps{.start = wall_time(in.integer()),
-                          .end = wall_time(in.integer()),
-                          .step = Duration(in.integer())};
-  std::vector<std::string> existing(in.length());
-  for (std::string& name : existing) name = in.text().value_or("");
-  in.require(in.at_end() && steps.step > Duration::zero() && WallTime(-kTimeMax) < steps.start &&
-             steps.start <= steps.end && steps.end < WallTime(kTimeMax));
-  if (!in.check()) return std::nullopt;
-  const auto parsed = read_logql(text, memory);
-  const auto* const aggregation =
-      parsed && parsed->metric ? std::get_if<RangeAggregation>(&parsed->metric->node) : nullptr;
-  if (aggregation == nullptr) return std::nullopt;
-  const auto request = std::make_shared<RangeRequest>(
-      RangeRequest{.aggregation = *aggregation, .steps = steps, .stream = std::move(stream)});
-  request->aggregation.source.lines.fall_back_to_fields(existing);
-  return query::Pipeline::of(query::ExternalSpec{
-      .make = [request, &memory] { return std::make_unique<RangeStage>(*request, memory); }});
+  const auto steps = in.flag() ? std::optional(read_steps(in)) : std::nullopt;
+  const auto pushed = read_pushed_query(in, memory);
+  if (!pushed || !pushed->parsed.metric) return nullptr;
+  const auto* const parsed = std::get_if<RangeAggregation>(&pushed->parsed.metric->node);
+  if (parsed == nullptr) return nullptr;
+  const auto aggregation = std::make_shared<RangeAggregation>(*parsed);
+  aggregation->source.lines.fall_back_to_fields(pushed->named_streams);
+  return [aggregation, steps, &memory] {
+    return std::make_unique<RangeSink>(*aggregation, aggregation->source.lines, steps, memory);
+  };
+}
+
+std::string line_request(const LokiQuery& lines) {
+  if (rejecting_stages(lines.stages).empty()) return {};
+  query::StateWriter out;
+  // A node whose stages compute something else could omit lines that the handler wants.
+  out.count(kPipelineStateVersion);
+  write_query(lines.text, lines.named_streams, out);
+  return std::string(out.result());
+}
+
+RowFilter make_line_filter(std::string_view request, net::MemoryMeter& memory) {
+  query::StateReader in(request);
+  if (request.size() > kRequestBytesMax || in.count() != kPipelineStateVersion) return nullptr;
+  auto pushed = read_pushed_query(in, memory);
+  if (!pushed) return nullptr;
+  const auto lines = std::make_shared<LokiQuery>(std::move(pushed->parsed));
+  lines->fall_back_to_fields(pushed->named_streams);
+  return [lines, stages = BlockStages(rejecting_stages(lines->stages), {}, memory)](
+             query::RowBlock& block, query::Selection rows) -> Result<query::Selection> {
+    TRY_ASSIGN(found, stages.run(block, rows, [](const LokiLabels&) { return 0U; }));
+    TRY_ASSIGN(passing, block.arena().allocate<query::Row>(rows.size()));
+    const auto passes = [&](query::Row row) {
+      return found[row].series != BlockStages::Line::kRejected;
+    };
+    return query::Selection(passing.begin(),
+                            std::ranges::copy_if(rows, passing.begin(), passes).out);
+  };
 }
 
 }  // namespace lignum::server::logql

@@ -10,7 +10,7 @@
 // runs the stages again on the others.
 
 #include <functional>
-#include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -27,25 +27,23 @@
 
 namespace lignum::server::logql {
 
-// Returns the request for the nodes. `existing` is the argument of
-// LokiQuery::fall_back_to_fields().
-[[nodiscard]] CountBy range_request(const RangeAggregation& aggregation, const MetricSteps& steps,
-                                    std::span<const std::string> existing);
-// Adds a node's answer to that request. Fails like RangeSamples::merge_state().
-[[nodiscard]] Result<void> add_range_state(const Counts& counts, RangeSamples& samples);
+// Returns the request for the nodes, whose answers RangeSamples::merge_state() accepts. `steps` are
+// as for RangeSamples, and `named_streams` are those of the resolved LokiQuery.
+[[nodiscard]] CountBy range_request(const RangeAggregation& aggregation,
+                                    const std::optional<MetricSteps>& steps,
+                                    std::span<const std::string> named_streams);
 
 // True if CountBy::stages is from range_request().
 [[nodiscard]] bool is_range_request(std::string_view stages);
-// Returns the sink of a node, for records of any streams. Returns null if the request is malformed,
-// or if `memory` refuses a charge. The meter must outlive the sink.
-[[nodiscard]] std::unique_ptr<query::Sink> make_range_sink(std::string_view stages,
-                                                           net::MemoryMeter& memory);
+// Returns a function that creates sinks for a node, or an empty one if the request is malformed or
+// `memory` refuses a charge. The meter and the function must outlive the sinks.
+[[nodiscard]] query::SinkFactory range_sinks(std::string_view stages, net::MemoryMeter& memory);
 
 // Returns TailOptions::logql for a log query, which is empty if no stage can reject a line.
 [[nodiscard]] std::string line_request(const LokiQuery& lines);
 // Returns the rows that pass the stages. Fails like the methods of the block.
 using RowFilter = std::function<Result<query::Selection>(query::RowBlock&, query::Selection)>;
-// Like make_range_sink(), for the result of line_request().
+// Like range_sinks(), for the result of line_request().
 [[nodiscard]] RowFilter make_line_filter(std::string_view request, net::MemoryMeter& memory);
 
 }  // namespace lignum::server::logql

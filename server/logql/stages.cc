@@ -19,6 +19,7 @@
 #include "server/logql/lexer.h"
 #include "server/logql/parser_stages.h"
 #include "server/logql/template.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum::server::logql {
 
@@ -97,7 +98,9 @@ Result<LokiStage> read_line_format(LogqlLexer& in) {
     }
     return true;
   };
-  return LokiStage{.run = run, .changes_line = true};
+  LokiStage stage{.run = run, .changes_line = true};
+  format.add_inputs(stage);
+  return stage;
 }
 
 // Sets a label from a template, or renames `source` to it.
@@ -130,6 +133,7 @@ void change_labels(std::span<const LabelChange> changes, LokiRow& row) {
 
 // code=status, where="{{.method}} {{.path}}"
 Result<LokiStage> read_label_format(LogqlLexer& in) {
+  LokiStage stage;
   std::vector<LabelChange> changes;
   do {
     const auto label = in.take_label();
@@ -140,15 +144,18 @@ Result<LokiStage> read_label_format(LogqlLexer& in) {
     }
     if (const auto source = in.take_label()) {
       changes.push_back({.label = *label, .source = *source});
+      stage.labels.push_back(*source);
     } else {
       TRY_ASSIGN(format, read_template(in));
+      format.add_inputs(stage);
       changes.push_back({.label = *label, .format = std::move(format)});
     }
   } while (in.take(","));
-  return LokiStage{.run = [changes = std::move(changes)](LokiRow& row) {
+  stage.run = [changes = std::move(changes)](LokiRow& row) {
     change_labels(changes, row);
     return true;
-  }};
+  };
+  return stage;
 }
 
 // ---------------------------------------------------------------- drop and keep
@@ -181,14 +188,21 @@ Result<LokiStage> read_drop(LogqlLexer& in) {
     if (row.labels.find(kErrorLabel) == nullptr) row.labels.erase(kErrorDetailsLabel);
     return true;
   };
-  return LokiStage{
+  LokiStage stage{
       .run = run,
       .only_drops_errors = std::ranges::all_of(chosen, is_error_label, &LabelFilter::label)};
+  if (stage.only_drops_errors) stage.kind = LokiStage::Kind::kFilter;
+  for (const LabelFilter& filter : chosen) {
+    if (filter.is_matcher()) filter.add_labels(stage.labels);
+  }
+  return stage;
 }
 
 Result<LokiStage> read_keep(LogqlLexer& in) {
   TRY_ASSIGN(chosen, read_choice(in));
-  return LokiStage{.run = [chosen = std::move(chosen)](LokiRow& row) {
+  LokiStage stage{.kind = LokiStage::Kind::kKeep};
+  for (const LabelFilter& filter : chosen) filter.add_labels(stage.labels);
+  stage.run = [chosen = std::move(chosen)](LokiRow& row) {
     for (std::size_t i = row.labels.all().size(); i-- > 0;) {
       const std::string name = row.labels.all()[i].name;
       const auto keeps = [&](const LabelFilter& filter) {
@@ -197,7 +211,8 @@ Result<LokiStage> read_keep(LogqlLexer& in) {
       if (!is_error_label(name) && std::ranges::none_of(chosen, keeps)) row.labels.erase(name);
     }
     return true;
-  }};
+  };
+  return stage;
 }
 
 // Removes the control sequences of ECMA-48, and commands for the terminal that end with BEL.
@@ -208,6 +223,13 @@ bool decolorize(LokiRow& row) {
 }
 
 }  // namespace
+
+bool run_stages(std::span<const LokiStage> stages, LokiRow& row) {
+  return std::ranges::all_of(stages, [&row](const LokiStage& stage) {
+    // The result of a stage that was interrupted is arbitrary.
+    return stage.run(row) && query::may_continue(row.line.size());
+  });
+}
 
 Result<LokiStage> read_stage(LogqlLexer& in) {
   if (in.take_word("json")) {
@@ -225,7 +247,8 @@ Result<LokiStage> read_stage(LogqlLexer& in) {
   if (in.take_word("label_format")) return read_label_format(in);
   if (in.take_word("drop")) return read_drop(in);
   if (in.take_word("keep")) return read_keep(in);
-  if (in.take_word("decolorize")) return LokiStage{.run = decolorize, .changes_line = true};
+  if (in.take_word("decolorize"))
+    return LokiStage{.run = decolorize, .reads_line = true, .changes_line = true};
   return LokiStage{};
 }
 

@@ -32,6 +32,7 @@
 #include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
+#include "server/logql/stages.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/utf8.h"
@@ -739,7 +740,15 @@ struct Renderer {
   }
 };
 
+void add_inputs_of(const Node& node, LokiStage& stage) {
+  if (node.kind == Node::Kind::kLabel) stage.labels.push_back(node.name);
+  if (node.kind == Node::Kind::kLine) stage.reads_line = true;
+  for (const Node& child : node.children) add_inputs_of(child, stage);
+}
+
 }  // namespace
+
+void LogqlTemplate::add_inputs(LokiStage& stage) const { add_inputs_of(*root_, stage); }
 
 Result<LogqlTemplate> LogqlTemplate::parse(std::string_view text, net::MemoryMeter& memory) {
   TRY_ASSIGN(root, TemplateParser(text, memory).run());

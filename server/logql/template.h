@@ -17,6 +17,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/logql/labels.h"
+#include "server/logql/stages.h"
 
 namespace lignum::server::logql {
 
@@ -36,6 +37,8 @@ class LogqlTemplate {
   // template function fails, and with the error of LokiLabels::reserve() if memory is refused.
   [[nodiscard]] Result<std::string> render(std::string_view line, const LokiLabels& labels,
                                            std::size_t& formatted_bytes) const;
+  // Declares the labels that the template reads, and whether it reads the line.
+  void add_inputs(LokiStage& stage) const;
 
  private:
   std::shared_ptr<const TemplateNode> root_;

@@ -172,6 +172,7 @@ class LineStats {
     if (!scope_.query.stages.empty()) return std::nullopt;
     CountBy by = steps_;
     for (const std::string& label : labels_) {
+      by.stream = by.stream || label == "stream";
       by.level = by.level || logql::is_level_label(label);
       if (label == "stream" || logql::is_level_label(label)) continue;
       const auto field = logql::field_of_label(label);
@@ -181,13 +182,12 @@ class LineStats {
     return by;
   }
 
-  [[nodiscard]] std::vector<std::string> values_of(const std::string& stream,
-                                                   const RecordGroup& group) const {
+  [[nodiscard]] std::vector<std::string> values_of(const RecordGroup& group) const {
     std::vector<std::string> values;
     bool first_field = true;
     for (const std::string& label : labels_) {
       if (label == "stream") {
-        values.push_back(stream);
+        values.push_back(group.stream);
       } else if (logql::is_level_label(label)) {
         const std::string_view none = label == "level" ? "" : logql::kUnknownLevel;
         values.emplace_back(group.level ? level_name(*group.level) : none);
@@ -202,7 +202,7 @@ class LineStats {
   Result<void> count_on_nodes(const CountBy& by) {
     return reader_.each_count(scope_.query, scope_.range, by, [this](const Counts& counts) {
       for (const auto& [group, lines] : counts.records) {
-        add({.time = group.time, .values = values_of(counts.stream, group)}, {.lines = lines});
+        add({.time = group.time, .values = values_of(group)}, {.lines = lines});
       }
     });
   }

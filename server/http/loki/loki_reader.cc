@@ -6,7 +6,6 @@
 #include <cstdlib>
 #include <functional>
 #include <limits>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -28,6 +27,7 @@
 #include "server/http/loki/replies.h"
 #include "server/logql/labels.h"
 #include "server/logql/logql.h"
+#include "server/logql/range_pushdown.h"
 #include "server/logql/stages.h"
 #include "storage/query/query.h"
 
@@ -102,14 +102,6 @@ Result<std::vector<std::string>> loki_streams(Client& client, const logql::LokiQ
   return names;
 }
 
-Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const logql::LokiQuery& query,
-                                             const LokiRange& range, LokiTailOptions reading) {
-  TRY_ASSIGN(options, loki_tail_options(client, query, range));
-  if (options.streams.empty()) return nullptr;
-  options.count = std::move(reading.count);
-  return client.tail(std::move(options));
-}
-
 std::optional<LokiLine> loki_line(const logql::LokiQuery& query, const ReadRecord& record,
                                   net::MemoryMeter& memory) {
   logql::LokiRow row{
@@ -138,6 +130,7 @@ Result<void> LokiReader::each_line(const logql::LokiQuery& query, const Selectio
                                    const std::function<bool(LokiLine)>& visit) {
   TRY_ASSIGN(options, loki_tail_options(client_, query, event_times_of(selection.range)));
   if (options.streams.empty()) return {};
+  options.logql = logql::line_request(query);
   const auto nanos = [&](const ReadRecord& record) -> std::optional<std::uint32_t> {
     const TimeNs time = loki_timestamp(record);
     const bool wanted = time >= selection.range.start && time < selection.range.end &&
@@ -172,14 +165,29 @@ Result<std::vector<LokiLine>> LokiReader::lines(const logql::LokiQuery& query, S
   return found;
 }
 
+Result<void> LokiReader::aggregate(const logql::LokiQuery& query, const LokiRange& range,
+                                   const CountBy& by,
+                                   const std::function<Result<void>(const Tail::Item&)>& visit) {
+  TRY_ASSIGN(options, loki_tail_options(client_, query, range));
+  if (options.streams.empty()) return {};
+  options.count = by;
+  options.results_only = true;
+  TRY_ASSIGN(tail, client_.tail(std::move(options)));
+  Result<void> visited;
+  const Result<void> drained = drain(*tail, [&](const Tail::Item& item) {
+    visited = visit(item);
+    return visited.has_value();
+  });
+  // The visitor's error says more about a lack of memory than that of the meter.
+  return visited ? drained : visited;
+}
+
 Result<void> LokiReader::each_count(const logql::LokiQuery& query, const TimestampRange& range,
                                     const CountBy& by,
                                     const std::function<void(const Counts&)>& visit) {
-  TRY_ASSIGN(tail, open_loki_tail(client_, query, event_times_of(range), {.count = by}));
-  if (tail == nullptr) return {};
-  return drain(*tail, [&](const Tail::Item& item) {
+  return aggregate(query, event_times_of(range), by, [&](const Tail::Item& item) {
     visit(counts_in(by, item));
-    return true;
+    return Result<void>();
   });
 }
 

@@ -4,11 +4,11 @@
 //
 // The handlers of Loki's query, label and tail endpoints share it. Records are read through a Tail,
 // the client's reader over the shards of several streams. The nodes apply the query's filter
-// (LokiQuery::query); the pipeline stages of a log query, such as `| json`, run here.
+// (LokiQuery::query), and may omit lines that its stages reject. The stages of a log query, such as
+// `| json`, run here in any case.
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -49,19 +49,6 @@ struct LokiRange {
 // A field that no record has. Counting by it lists all fields (Counts::other_fields).
 inline constexpr std::string_view kNoField = "__name__";
 
-// Options of open_loki_tail().
-struct LokiTailOptions {
-  // If set, the nodes count the records in this way, and the tail returns Counts. It still returns
-  // the records that a node cannot count.
-  std::optional<CountBy> count = std::nullopt;
-};
-// Opens a tail of the matching records in append order, without running the query's stages. Returns
-// null if the query selects no stream.
-[[nodiscard]] Result<std::unique_ptr<Tail>> open_loki_tail(Client& client,
-                                                           const logql::LokiQuery& query,
-                                                           const LokiRange& range,
-                                                           LokiTailOptions reading);
-
 // Runs the stages of the query. Returns nothing if the line does not match, or if `memory` has
 // refused a charge.
 [[nodiscard]] std::optional<LokiLine> loki_line(const logql::LokiQuery& query,
@@ -91,6 +78,11 @@ class LokiReader {
   // reply are charged until the request ends.
   [[nodiscard]] Result<std::vector<LokiLine>> lines(const logql::LokiQuery& query,
                                                     Selection selection, TimeNs interval = 0);
+  // Has the nodes aggregate the records that match LokiQuery::query. `visit` receives their Counts,
+  // and the records that they have left to the caller.
+  [[nodiscard]] Result<void> aggregate(const logql::LokiQuery& query, const LokiRange& range,
+                                       const CountBy& by,
+                                       const std::function<Result<void>(const Tail::Item&)>& visit);
   // Counts the matching records on the nodes, without running the query's stages.
   [[nodiscard]] Result<void> each_count(const logql::LokiQuery& query, const TimestampRange& range,
                                         const CountBy& by,

@@ -3,15 +3,11 @@
 // Executes LogQL metric queries, such as sum(rate({app="shop"}[5m])), against the cluster. The
 // handler of Loki's query and query_range endpoints (query_api.cc) calls it.
 
-#include <set>
-#include <string>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/http/exchange.h"
-#include "server/http/handler_context.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_evaluation.h"
@@ -20,10 +16,11 @@ namespace lignum::server::http {
 
 // Returns the series of a metric query, with a point every `step` from range.start up to and
 // including range.end. Blocks until the query completes. Fails with kUnavailable if the HTTP
-// connection of `exchange` closes first, and passes on the errors of reading records and of
-// evaluate_metric(). Adds to `warnings` if records are unreadable.
-[[nodiscard]] Result<std::vector<logql::LokiSeries>> loki_metric(
-    const HandlerContext& backend, Exchange& exchange, const logql::LokiQuery& query,
-    const LokiRange& range, Duration step, std::set<std::string>& warnings);
+// connection of `reader` closes first, and passes on the errors of reading records and of
+// evaluate_metric(). Adds to the reader's warnings if records are unreadable.
+[[nodiscard]] Result<std::vector<logql::LokiSeries>> loki_metric(LokiReader& reader,
+                                                                 const logql::LokiQuery& query,
+                                                                 const LokiRange& range,
+                                                                 Duration step);
 
 }  // namespace lignum::server::http

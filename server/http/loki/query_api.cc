@@ -37,8 +37,7 @@ Result<std::string> instant_query(const HandlerContext& backend, LokiReader& rea
                 "an instant query must be a metric query; use /loki/api/v1/query_range for lines");
   }
   const LokiRange point{.start = wall_time(time / 1000), .end = wall_time(time / 1000)};
-  TRY_ASSIGN(series,
-             loki_metric(backend, reader.exchange(), query, point, kSecond, reader.warnings()));
+  TRY_ASSIGN(series, loki_metric(reader, query, point, kSecond));
   if (query.metric->scalar()) return loki_scalar(series.front().points.front());
   return loki_vector(series);
 }
@@ -58,8 +57,7 @@ Result<std::string> range_query(const HandlerContext& backend, LokiReader& reade
   if (query.metric) {
     const LokiRange points{.start = wall_time(range.start / 1000),
                            .end = wall_time(range.end / 1000)};
-    TRY_ASSIGN(series,
-               loki_metric(backend, reader.exchange(), query, points, step, reader.warnings()));
+    TRY_ASSIGN(series, loki_metric(reader, query, points, step));
     return loki_matrix(series);
   }
   TRY_ASSIGN(limit, loki_line_limit(request, "limit"));

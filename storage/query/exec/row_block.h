@@ -57,6 +57,8 @@ struct RowLayout {
   Message message = Message::kUnknown;
   // False if `slots` is empty because only RowBlock::record() can tell.
   bool is_known = true;
+  // False if no member has a dot in its own name, so that each dot of a path stands for nesting.
+  bool has_dotted_names = true;
 };
 
 // Up to a few thousand rows, possibly of several shards. Used by one thread at a time.

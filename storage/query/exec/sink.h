@@ -3,6 +3,8 @@
 // The receiver of the rows that a scan has selected. Counts, pipelines and LogQL compile to one.
 
 #include <cstddef>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -48,5 +50,9 @@ class Sink {
   // number of streams, and names them itself where that matters.
   [[nodiscard]] virtual Counts state() const = 0;
 };
+
+// Creates empty sinks for one compiled query. They may refer to the function, and must not outlive
+// it.
+using SinkFactory = std::function<std::unique_ptr<Sink>()>;
 
 }  // namespace lignum::query

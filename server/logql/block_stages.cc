@@ -1,0 +1,509 @@
+#include "server/logql/block_stages.h"
+
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <iterator>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "server/logql/labels.h"
+#include "server/logql/parser_stages.h"
+#include "server/logql/stages.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
+
+namespace lignum::server::logql {
+
+namespace {
+
+using Slot = query::RowLayout::Slot;
+
+// One of the parts from which a line and its labels are built.
+struct Input {
+  enum class Kind : std::uint8_t {
+    kLine,
+    kStream,
+    kLevel,
+    kNamedField,   // one of Output::fields
+    kMissingPath,  // a label of `json a="b"` for which the layout has no member
+    // The others are slots of the layout.
+    kField,
+    kMember,  // extracted by `json`
+    kPath,    // extracted by `json a="b"`
+  };
+
+  Kind kind = Kind::kLine;
+  // The name of the label, before any collision is resolved.
+  std::string name = {};
+  std::size_t slot = 0;
+  Slot::Kind type = Slot::Kind::kField;
+  // Set by load().
+  query::Vector values = {};
+
+  [[nodiscard]] std::string_view at(std::size_t position) const {
+    return values.entries[values.codes[position]];
+  }
+  [[nodiscard]] bool is_null(std::string_view value) const {
+    return type == Slot::Kind::kLiteral && value == "null";
+  }
+};
+
+Result<void> report_work(std::size_t bytes) {
+  if (query::may_continue(bytes)) return {};
+  return fail(Errc::kCancelled, "the query was cancelled");
+}
+
+// The code of a row is the number of its level.
+Result<query::Vector> level_vector(query::RowBlock& block, query::Selection rows) {
+  TRY_ASSIGN(levels, block.levels(rows));
+  TRY_ASSIGN(codes, block.arena().allocate<std::uint32_t>(rows.size()));
+  TRY_ASSIGN(names,
+             block.arena().allocate<std::string_view>(std::to_underlying(Level::kFatal4) + 1));
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const std::optional<Level> level = levels[i];
+    if (!level) continue;
+    codes[i] = std::to_underlying(*level);
+    if (names[codes[i]].empty()) names[codes[i]] = level_name(*level);
+  }
+  return query::Vector{.codes = codes, .entries = names};
+}
+
+Result<query::Vector> read_input(const Input& input, query::RowBlock& block,
+                                 query::Selection rows) {
+  if (input.kind == Input::Kind::kMissingPath) return query::Vector();
+  if (input.kind == Input::Kind::kLine) return block.messages(rows);
+  if (input.kind == Input::Kind::kStream) return block.streams(rows);
+  if (input.kind == Input::Kind::kLevel) return level_vector(block, rows);
+  if (input.kind == Input::Kind::kNamedField) {
+    return block.text(std::string(query::kLabelPrefix) + input.name, rows);
+  }
+  TRY_ASSIGN(stored, block.slot_text(input.slot, rows));
+  if (input.type != Slot::Kind::kString) return stored;
+  TRY_ASSIGN(entries, block.arena().allocate<std::string_view>(stored.entries.size()));
+  std::ranges::copy(stored.entries, entries.begin());
+  for (std::string_view& entry : entries) {
+    if (!entry.contains('\\')) continue;
+    TRY_ASSIGN(text, block.arena().copy(unescaped(entry).value_or("")));
+    entry = text;
+  }
+  return query::Vector{.codes = stored.codes, .entries = entries};
+}
+
+Result<void> load(std::span<Input> inputs, query::RowBlock& block, query::Selection rows) {
+  // Covers the tables of Combinations, and the lists of rows and outcomes.
+  constexpr std::size_t kBytesPerRow = 160;
+  for (Input& input : inputs) {
+    TRY_ASSIGN(values, read_input(input, block, rows));
+    input.values = values;
+  }
+  TRY(report_work(rows.size() * kBytesPerRow));
+  return block.arena().reserve(rows.size() * kBytesPerRow);
+}
+
+// Numbers the distinct combinations of values that some rows have, in the order of their first row.
+class Combinations {
+ public:
+  // If `compares_text` is false, entries with the same text count as different values. That is
+  // cheaper if little is done for each combination.
+  Combinations(std::span<const Input> inputs, std::size_t rows, bool compares_text)
+      : numbers_(rows) {
+    for (const Input& input : inputs) {
+      if (input.values.codes.empty() || count_ == rows) continue;
+      split(input.values, compares_text && input.kind != Input::Kind::kLine);
+    }
+  }
+
+  // Calls `compute` with the first position of each combination, and `use` with each position and
+  // the result for its combination.
+  template <class T>
+  Result<void> map(const auto& compute, const auto& use) const {
+    std::vector<T> results;
+    results.reserve(count_);
+    for (std::size_t i = 0; i < numbers_.size(); ++i) {
+      if (numbers_[i] == results.size()) {
+        TRY_ASSIGN(result, compute(i));
+        results.push_back(result);
+      }
+      use(i, results[numbers_[i]]);
+    }
+    return {};
+  }
+
+ private:
+  void split(const query::Vector& values, bool compares_text) {
+    boost::unordered_flat_map<std::string_view, std::uint32_t, std::hash<std::string_view>> texts;
+    if (compares_text) texts.reserve(values.entries.size());
+    std::vector<std::uint32_t> codes(values.entries.size());
+    std::uint32_t width = 1;
+    for (std::size_t i = 1; i < codes.size(); ++i) {
+      codes[i] = compares_text ? texts.try_emplace(values.entries[i], width).first->second : width;
+      if (codes[i] == width) ++width;
+    }
+    const std::size_t pairs = std::size_t{std::exchange(count_, 0)} * width;
+    const auto renumber = [&](auto table) {
+      for (std::size_t i = 0; i < numbers_.size(); ++i) {
+        std::uint32_t& known = table[std::size_t{numbers_[i]} * width + codes[values.codes[i]]];
+        if (known == 0) known = ++count_;
+        numbers_[i] = known - 1;
+      }
+    };
+    if (pairs <= 8 * numbers_.size()) {
+      renumber(std::vector<std::uint32_t>(pairs));
+    } else {
+      renumber(boost::unordered_flat_map<std::size_t, std::uint32_t>(numbers_.size()));
+    }
+  }
+
+  std::vector<std::uint32_t> numbers_;
+  std::uint32_t count_ = 1;
+};
+
+// Loki strips the spaces around each name, and a path does not tell where its names end.
+bool may_be_padded(std::string_view path) {
+  return path.starts_with(' ') || path.ends_with(' ') || path.contains(" .") || path.contains(". ");
+}
+
+// These two return the labels that `json` extracts, or nothing if only its parser can tell.
+std::optional<std::vector<Input>> all_members(const query::RowLayout& layout) {
+  std::vector<Input> members;
+  members.reserve(layout.slots.size());
+  for (std::size_t i = 0; i < layout.slots.size(); ++i) {
+    const Slot& slot = layout.slots[i];
+    if (slot.kind != Slot::Kind::kString && slot.kind != Slot::Kind::kLiteral) continue;
+    if (may_be_padded(slot.name)) return std::nullopt;
+    members.push_back({.kind = Input::Kind::kMember,
+                       .name = label_name(slot.name),
+                       .slot = i,
+                       .type = slot.kind});
+  }
+  return members;
+}
+
+std::optional<std::vector<Input>> wanted_members(const Wanted& paths,
+                                                 const query::RowLayout& layout) {
+  std::vector<Input> members;
+  for (const auto& [label, path] : paths) {
+    if (layout.has_dotted_names && path.contains('.')) return std::nullopt;
+    Input member{.kind = Input::Kind::kMissingPath, .name = label};
+    for (std::size_t i = 0; i < layout.slots.size(); ++i) {
+      const Slot& slot = layout.slots[i];
+      if (slot.kind < Slot::Kind::kString || !slot.name.starts_with(path)) continue;
+      if (slot.name == path) {
+        member = {.kind = Input::Kind::kPath, .name = label, .slot = i, .type = slot.kind};
+      } else if (slot.name[path.size()] == '.') {
+        // The value is an object, whose text is in no column.
+        return std::nullopt;
+      }
+    }
+    members.push_back(std::move(member));
+  }
+  return members;
+}
+
+bool has_error(const LokiRow& row) {
+  return std::ranges::any_of(row.labels.all(), is_error_label, &LokiLabel::name);
+}
+
+}  // namespace
+
+// Runs the stages on the rows of one layout.
+//
+// As long as the stages only filter lines, or extract members that are columns already, the labels
+// remain a list of inputs, and each stage loads its own for the rows that are left. From the first
+// other stage on, and for rows that get an error, finish() runs the remaining stages together.
+class BlockStages::Pass {
+ public:
+  Pass(const BlockStages& plan, query::RowBlock& block, std::span<Line> lines, Visitor visit)
+      : plan_(plan), block_(block), lines_(lines), visit_(visit) {}
+
+  Result<void> run(const query::RowLayout& layout) {
+    if (!layout.is_known) return run_records(layout.rows);
+    add_record_inputs(layout);
+    std::vector<query::Row> rows(layout.rows.begin(), layout.rows.end());
+    for (; next_ < plan_.stages_.size() && !rows.empty(); ++next_) {
+      const LokiStage& stage = plan_.stages_[next_];
+      if (stage.filters()) {
+        TRY(filter(stage, rows));
+      } else if (!extract_members(stage, layout)) {
+        break;
+      }
+    }
+    return finish(rows);
+  }
+
+ private:
+  struct Outcome {
+    // Nothing if the row needs finish().
+    std::optional<bool> passes = std::nullopt;
+    double number = 0;
+  };
+
+  // True if the remaining stages or the output may depend on the input.
+  [[nodiscard]] bool is_needed(const Input& input) const {
+    if (input.kind == Input::Kind::kLine) return next_ < plan_.line_until_;
+    if (plan_.output_.without && next_ >= plan_.keep_until_) return true;
+    const auto use = plan_.uses_.find(base_name(input.name));
+    return use != plan_.uses_.end() && use->second >= next_;
+  }
+
+  void add_input(Input input) {
+    if (is_needed(input)) inputs_.push_back(std::move(input));
+  }
+
+  void add_record_inputs(const query::RowLayout& layout) {
+    add_input({.kind = Input::Kind::kLine});
+    add_input({.kind = Input::Kind::kStream, .name = "stream"});
+    add_input({.kind = Input::Kind::kLevel, .name = "level"});
+    add_input({.kind = Input::Kind::kLevel, .name = "detected_level"});
+    for (std::size_t i = 0; i < layout.slots.size() && layout.slots[i].kind < Slot::Kind::kString;
+         ++i) {
+      add_input({.kind = Input::Kind::kField, .name = label_name(layout.slots[i].name), .slot = i});
+    }
+    if (!plan_.output_.fields) return;
+    for (const std::string& field : *plan_.output_.fields) {
+      add_input(
+          {.kind = Input::Kind::kNamedField, .name = field.substr(query::kLabelPrefix.size())});
+    }
+  }
+
+  // Returns false if the stage has to run on the lines.
+  bool extract_members(const LokiStage& stage, const query::RowLayout& layout) {
+    if (stage.kind != LokiStage::Kind::kJson || layout.message != query::RowLayout::Message::kSplit)
+      return false;
+    // A query with thousands of these stages must not multiply the inputs.
+    if (inputs_.size() > 2 * layout.slots.size() + plan_.uses_.size()) return false;
+    auto members = stage.paths.empty() ? all_members(layout) : wanted_members(stage.paths, layout);
+    if (!members) return false;
+    for (Input& member : *members) add_input(std::move(member));
+    return true;
+  }
+
+  // Returns the slot that is the value of `label`, or null if other inputs compete for the name.
+  [[nodiscard]] const Input* only_input(std::string_view label) const {
+    const Input* found = nullptr;
+    for (const Input& input : inputs_) {
+      if (base_name(input.name) != base_name(label)) continue;
+      if (found != nullptr || input.kind < Input::Kind::kField || input.name != label)
+        return nullptr;
+      found = &input;
+    }
+    return found;
+  }
+
+  // Returns the arguments of LokiStage::decide, or none if it cannot be used.
+  [[nodiscard]] std::vector<Input> arguments_of(const LokiStage& stage) const {
+    std::vector<Input> arguments;
+    for (const std::string& label : stage.labels) {
+      const Input* const input = only_input(label);
+      if (input == nullptr || !stage.decide) return {};
+      arguments.push_back(*input);
+    }
+    return arguments;
+  }
+
+  [[nodiscard]] std::vector<Input> inputs_of(const LokiStage& stage) const {
+    std::vector<Input> inputs;
+    std::ranges::copy_if(inputs_, std::back_inserter(inputs), [&](const Input& input) {
+      if (input.kind == Input::Kind::kLine) return stage.reads_line;
+      const std::string_view name = base_name(input.name);
+      return is_error_label(name) || std::ranges::count(stage.labels, name, base_name) > 0;
+    });
+    return inputs;
+  }
+
+  [[nodiscard]] LokiRow row_of(const ReadRecord& record) const {
+    return {.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
+            .labels =
+                LokiLabels(record, plan_.scratch_, plan_.output_.without ? nullptr : &plan_.uses_)};
+  }
+
+  // Builds the labels as for a whole record, so that collisions of names are resolved alike.
+  [[nodiscard]] LokiRow row_of(std::span<const Input> inputs, std::size_t position) {
+    ReadRecord record{};
+    fields_.clear();
+    for (const Input& input : inputs) {
+      if (input.kind == Input::Kind::kMissingPath) continue;
+      const std::uint32_t code = input.values.codes[position];
+      const std::string_view value = input.values.entries[code];
+      const bool is_present = code != query::Vector::kAbsent;
+      if (input.kind == Input::Kind::kLine) {
+        record.value = std::as_bytes(std::span(value));
+      } else if (input.kind == Input::Kind::kStream) {
+        record.stream = value;
+      } else if (input.kind == Input::Kind::kLevel && is_present) {
+        record.level = static_cast<Level>(code);
+      } else if (input.kind == Input::Kind::kField ||
+                 (input.kind == Input::Kind::kNamedField && is_present)) {
+        fields_.push_back({.name = input.name, .value = value});
+      }
+    }
+    record.fields = fields_;
+    LokiRow row = row_of(record);
+    for (const Input& input : inputs) add_member(input, position, row.labels);
+    return row;
+  }
+
+  static void add_member(const Input& input, std::size_t position, LokiLabels& labels) {
+    if (input.kind == Input::Kind::kMissingPath) set_wanted(input.name, std::nullopt, labels);
+    if (input.kind < Input::Kind::kMember) return;
+    const std::string_view value = input.at(position);
+    if (input.kind == Input::Kind::kPath) {
+      set_wanted(input.name, std::string(input.is_null(value) ? "" : value), labels);
+    } else if (!input.is_null(value)) {
+      labels.set_extracted(input.name, value);
+    }
+  }
+
+  Outcome decide(const LokiStage& stage, std::span<const Input> arguments, std::size_t position) {
+    Outcome outcome;
+    values_.clear();
+    for (const Input& argument : arguments) {
+      if (argument.is_null(values_.emplace_back(argument.at(position)))) return outcome;
+    }
+    outcome.passes = stage.decide(values_, outcome.number);
+    return outcome;
+  }
+
+  Result<Outcome> evaluate(const LokiStage& stage, LokiRow row) const {
+    const bool had_error = has_error(row);
+    const bool passes = stage.run(row);
+    TRY(check(row));
+    if (passes && (had_error || has_error(row))) return Outcome{};
+    return Outcome{.passes = passes, .number = row.number};
+  }
+
+  Result<void> filter(const LokiStage& stage, std::vector<query::Row>& rows) {
+    std::vector<Input> inputs = arguments_of(stage);
+    const bool decides = !inputs.empty();
+    if (!decides) inputs = inputs_of(stage);
+    TRY(load(inputs, block_, rows));
+    std::vector<query::Row> undecided;
+    std::size_t kept = 0;
+    const auto compute = [&](std::size_t position) -> Result<Outcome> {
+      if (decides) return decide(stage, inputs, position);
+      return evaluate(stage, row_of(inputs, position));
+    };
+    const auto use = [&](std::size_t position, const Outcome& outcome) {
+      const query::Row row = rows[position];
+      if (stage.kind == LokiStage::Kind::kUnwrap) lines_[row].number = outcome.number;
+      if (!outcome.passes) undecided.push_back(row);
+      if (outcome.passes == true) rows[kept++] = row;
+    };
+    TRY(Combinations(inputs, rows.size(), !decides).map<Outcome>(compute, use));
+    rows.resize(kept);
+    return finish(undecided);
+  }
+
+  // An unwrapped label differs in most lines, and would make each a combination of its own.
+  [[nodiscard]] bool is_left_out(const Input& input) const {
+    return plan_.output_.without && next_ == plan_.stages_.size() && !is_error_label(input.name) &&
+           std::ranges::count(plan_.output_.labels, input.name) > 0 &&
+           only_input(input.name) != nullptr;
+  }
+
+  Result<void> finish(query::Selection rows) {
+    if (rows.empty()) return {};
+    std::vector<Input> inputs;
+    std::ranges::copy_if(inputs_, std::back_inserter(inputs), [&](const Input& input) {
+      return is_needed(input) && !is_left_out(input);
+    });
+    TRY(load(inputs, block_, rows));
+    const bool sets_number = plan_.output_.measures_bytes || next_ < plan_.unwrap_until_;
+    const auto compute = [&](std::size_t position) { return finish(row_of(inputs, position)); };
+    const auto use = [&](std::size_t position, const Line& line) {
+      lines_[rows[position]].series = line.series;
+      if (sets_number) lines_[rows[position]].number = line.number;
+    };
+    TRY(Combinations(inputs, rows.size(), true).map<Line>(compute, use));
+    if (!plan_.output_.measures_bytes || next_ < plan_.line_until_) return {};
+    TRY_ASSIGN(messages, block_.messages(rows));
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      lines_[rows[i]].number = static_cast<double>(messages.entries[messages.codes[i]].size());
+    }
+    return {};
+  }
+
+  Result<Line> finish(LokiRow row) const {
+    row.number = 1;
+    const bool passes = run_stages(plan_.stages_.subspan(next_), row);
+    TRY(check(row));
+    if (!passes) return Line{};
+    TRY_ASSIGN(series, visit_(row.labels));
+    return Line{
+        .series = series,
+        .number = plan_.output_.measures_bytes ? static_cast<double>(row.line.size()) : row.number};
+  }
+
+  Result<void> run_records(query::Selection rows) {
+    for (const query::Row row : rows) {
+      TRY_ASSIGN(record, block_.record(row));
+      TRY_ASSIGN(line, finish(row_of(record)));
+      lines_[row] = line;
+    }
+    return {};
+  }
+
+  // A stage that lacks memory, or is interrupted, has an arbitrary result.
+  [[nodiscard]] Result<void> check(const LokiRow& row) const {
+    TRY(plan_.scratch_.check());
+    return report_work(row.labels.bytes());
+  }
+
+  const BlockStages& plan_;
+  query::RowBlock& block_;
+  const std::span<Line> lines_;
+  const Visitor visit_;
+  // The position of the next stage, and the inputs that replace the stages before it.
+  std::size_t next_ = 0;
+  std::vector<Input> inputs_;
+  // Buffers for one row.
+  std::vector<FieldView> fields_;
+  std::vector<std::string_view> values_;
+};
+
+BlockStages::BlockStages(std::span<const LokiStage> stages, Output output,
+                         net::MemoryMeter& scratch)
+    : stages_(stages), output_(std::move(output)), scratch_(scratch) {
+  const auto use = [this](std::string_view label, std::size_t stage) {
+    uses_[std::string(base_name(label))] = stage;
+  };
+  for (std::size_t i = 0; i < stages.size(); ++i) {
+    const LokiStage& stage = stages[i];
+    for (const std::string& label : stage.labels) use(label, i);
+    if (stage.reads_line || (stage.changes_line && output_.measures_bytes)) line_until_ = i + 1;
+    if (stage.kind == LokiStage::Kind::kKeep) keep_until_ = i + 1;
+    if (stage.kind == LokiStage::Kind::kUnwrap) unwrap_until_ = i + 1;
+  }
+  use(kErrorLabel, stages.size());
+  use(kErrorDetailsLabel, stages.size());
+  if (output_.without) return;
+  for (const std::string& label : output_.labels) use(label, stages.size());
+}
+
+Result<std::vector<BlockStages::Line>> BlockStages::run(query::RowBlock& block,
+                                                        query::Selection rows,
+                                                        Visitor visit) const {
+  if (rows.empty()) return {};
+  TRY(block.arena().reserve(rows.back() * sizeof(Line)));
+  std::vector<Line> lines(std::size_t{rows.back()} + 1);
+  const query::RowLayout all{.rows = rows, .slots = {}};
+  TRY_ASSIGN(layouts, output_.fields ? std::span(&all, 1) : block.layouts(rows));
+  for (const query::RowLayout& layout : layouts) TRY(Pass(*this, block, lines, visit).run(layout));
+  TRY(report_work(0));
+  return lines;
+}
+
+}  // namespace lignum::server::logql
