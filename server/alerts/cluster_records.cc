@@ -40,6 +40,7 @@
 #include "server/service/quota.h"
 #include "storage/format/decoded_record.h"
 #include "storage/io/sleep.h"
+#include "storage/query/count_types.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/text/units.h"
 
@@ -48,6 +49,8 @@ namespace lignum::server::alerts {
 namespace {
 
 constexpr std::chrono::milliseconds kCheckScanEvery{100};
+// What only makes a read faster may take this fraction of the free memory.
+constexpr std::size_t kOptionalShare = 16;
 
 // The memory of a tail, which the client's thread may report after the scan has ended.
 struct ScanTailMemory {
@@ -90,6 +93,25 @@ class TrimmedRecords {
   WallTime newest_ GUARDED_BY(mutex_) = WallTime::min();
   std::string stream_ GUARDED_BY(mutex_);
 };
+
+// The states of the nodes arrive in any order, so all intervals are open at once, and need more
+// memory than for records in append order. A node may also abandon its state.
+bool may_succeed_with_records(Errc code) {
+  return code == Errc::kOverloaded || code == Errc::kTooLarge || code == Errc::kProtocol;
+}
+
+Result<void> add_item(const Tail::Item& item, const SharedRead& shared,
+                      const RuleScanner::Request* request, RuleScanner& scanner) {
+  const auto* const counts = std::get_if<Counts>(&item);
+  if (counts != nullptr && request != nullptr) return scanner.add(*request, *counts);
+  const auto* const record = std::get_if<ReadRecord>(&item);
+  if (record == nullptr || record->append_time < shared.from ||
+      record->append_time >= shared.until ||
+      !query::may_continue(sizeof *record + record->value.size())) {
+    return {};
+  }
+  return request == nullptr ? scanner.add(*record) : scanner.add(*request, *record);
+}
 
 std::string user_for(const std::string& owner) { return owner.empty() ? Caller::kNode : owner; }
 
@@ -209,7 +231,8 @@ Result<std::unique_ptr<Tail>> ClusterRecords::Owner::open_tail(net::AsioClient& 
   constexpr std::size_t kBufferBytes = std::size_t{8} << 20;
   constexpr std::size_t kBufferBytesMin = std::size_t{256} << 10;
   // The buffer only makes the read faster, so it shrinks as the pool fills.
-  options.buffer_bytes_max = std::clamp(free_memory() / 16, kBufferBytesMin, kBufferBytes);
+  options.buffer_bytes_max =
+      std::clamp(free_memory() / kOptionalShare, kBufferBytesMin, kBufferBytes);
   options.on_memory = [held = std::make_shared<ScanTailMemory>(memory())](std::size_t bytes) {
     return held->charge.set(bytes);
   };
@@ -226,48 +249,71 @@ Result<std::vector<Buckets>> ClusterRecords::Owner::read(SharedRead shared, cons
   TRY(pace(wanted));
   const std::set<GroupId> groups = records_.groups_of(shared.streams);
   TRY(records_.close(groups, shared.until, [&] { return check(wanted); }));
-  net::Grant grant = memory();
-  net::MemoryMeter meter(grant, {});
-  RuleScanner scanner(std::move(shared.rules), meter);
-  TRY(meter.add(scanner.index_bytes()));
-  if (scanner.levels() != 0) TRY(read_records(shared, scanner, wanted));
-  if (!std::ranges::includes(groups, records_.groups_of(shared.streams))) {
+  bool on_nodes = true;
+  Result<std::vector<Buckets>> buckets = summarize(shared, on_nodes, wanted);
+  if (!buckets && on_nodes && may_succeed_with_records(buckets.error().code())) {
+    on_nodes = false;
+    buckets = summarize(shared, on_nodes, wanted);
+  }
+  if (buckets && !std::ranges::includes(groups, records_.groups_of(shared.streams))) {
     // The new group may still give records an append time within the scan.
     return fail(Errc::kUnavailable, "a shard has moved or was added while it was read; retry");
   }
-  return scanner.finish();
+  return buckets;
 }
 
-Result<void> ClusterRecords::Owner::read_records(const SharedRead& shared, RuleScanner& scanner,
-                                                 const Check& wanted) {
-  const std::string user = user_for(name_);
+Result<std::vector<Buckets>> ClusterRecords::Owner::summarize(const SharedRead& shared,
+                                                              bool& on_nodes, const Check& wanted) {
+  net::Grant grant = memory();
+  net::MemoryMeter meter(grant, {});
+  RuleScanner scanner(shared.rules, meter);
+  TRY(meter.add(scanner.index_bytes()));
   query::MatchGuard guard([&] { return pace(wanted); });
-  // The filter only makes the read faster, so its limit shrinks as the pool fills.
-  const std::size_t optional_bytes = free_memory() / 16;
+  std::vector<RuleScanner::Request> requests;
+  if (on_nodes)
+    requests = scanner.requests(shared.from, shared.until, free_memory() / kOptionalShare);
+  on_nodes = !requests.empty();
+  for (const RuleScanner::Request& request : requests)
+    TRY(read_records(shared, &request, scanner, guard, wanted));
+  if (!on_nodes && scanner.levels() != 0)
+    TRY(read_records(shared, nullptr, scanner, guard, wanted));
+  Result<std::vector<Buckets>> buckets = scanner.finish();
+  TRY(guard.status());
+  return buckets;
+}
+
+Result<void> ClusterRecords::Owner::read_records(const SharedRead& shared,
+                                                 const RuleScanner::Request* request,
+                                                 RuleScanner& scanner, query::MatchGuard& guard,
+                                                 const Check& wanted) {
   const auto trimmed =
       std::make_shared<TrimmedRecords>(node_.router.table(), node_.router.now().wall);
   TailOptions options{.streams = shared.streams,
                       .start = {.kind = TailStart::Kind::kTime, .time = shared.from},
                       .until = shared.until,
                       .level_mask = scanner.levels(),
-                      .query = scanner.filter(optional_bytes),
                       .skip_deleted = true,
                       .while_opening = [&] { return check(wanted); },
                       .on_trimmed = std::bind_front(&TrimmedRecords::note, trimmed)};
+  if (request == nullptr) {
+    options.query = scanner.filter(free_memory() / kOptionalShare);
+  } else {
+    options.streams = request->source->streams;
+    options.query = request->source->filter.text();
+    options.count = CountBy{.field = {}, .stages = request->stages};
+    options.results_only = true;
+  }
   // The tail must not outlive the client.
   TRY_ASSIGN(client, records_.clients_.now());
-  TRY_ASSIGN(tail, open_tail(*client, user, std::move(options)));
+  TRY_ASSIGN(tail, open_tail(*client, user_for(name_), std::move(options)));
   trimmed->report(shared.from, scanner);
   while (true) {
     TRY_ASSIGN(item, tail->next(kCheckScanEvery));
-    const auto* const record = std::get_if<ReadRecord>(&item);
-    if (record == nullptr) {
-      TRY(guard.poll());
-      if (std::holds_alternative<Tail::End>(item)) return {};
-    } else if (record->append_time >= shared.from && record->append_time < shared.until) {
-      if (query::may_continue(sizeof *record + record->value.size())) TRY(scanner.add(*record));
-      TRY(guard.status());
-    }
+    const Result<void> added = add_item(item, shared, request, scanner);
+    // This comes first, because it may be the cause of the other error.
+    TRY(std::holds_alternative<ReadRecord>(item) ? guard.status() : guard.poll());
+    TRY(added);
+    if (std::holds_alternative<Tail::End>(item)) return {};
   }
 }
 

@@ -26,6 +26,7 @@
 #include "server/alerts/scan.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum::net {
 class AsioClient;
@@ -108,8 +109,13 @@ class ClusterRecords::Owner final : public OwnerAccess {
   [[nodiscard]] Result<std::vector<std::string>> names_readable_by(const User* user);
   // Like pace(), without the quota.
   [[nodiscard]] Result<void> check(const Check& wanted) const;
-  [[nodiscard]] Result<void> read_records(const SharedRead& shared, RuleScanner& scanner,
-                                          const Check& wanted);
+  // Clears `on_nodes` if the rules are not suited for being aggregated there.
+  [[nodiscard]] Result<std::vector<Buckets>> summarize(const SharedRead& shared, bool& on_nodes,
+                                                       const Check& wanted);
+  // Performs one request of the scanner, or reads the records for all rules if that is null.
+  [[nodiscard]] Result<void> read_records(const SharedRead& shared,
+                                          const RuleScanner::Request* request, RuleScanner& scanner,
+                                          query::MatchGuard& guard, const Check& wanted);
 
   ClusterRecords& records_;
   const ServiceContext& node_;

@@ -28,23 +28,24 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "server/base/stream_validation.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_evaluation.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
+#include "server/logql/range_pushdown.h"
 #include "storage/format/checksums.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/executor.h"
-#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 #include "storage/query/query.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -124,25 +125,19 @@ class PipelineSummary final : public Summary {
       : executor_(pipeline, {.bytes_max = std::numeric_limits<std::size_t>::max(),
                              .on_memory = std::move(on_memory)}) {}
 
-  Result<void> add(const ReadRecord& record) override {
-    TRY(executor_.add(record));
-    return {};
+  Result<void> add(query::RowBlock& block, query::Selection rows) override {
+    return executor_.add(block, rows, std::numeric_limits<std::size_t>::max());
   }
   Result<void> merge(std::string_view state) override {
     return executor_.add_counts({.state = std::string(state)});
   }
-  [[nodiscard]] std::string encode() const override { return executor_.encode_state(); }
+  [[nodiscard]] std::string encode() const override { return executor_.state().state; }
   [[nodiscard]] std::size_t bytes() const override { return executor_.bytes(); }
   query::PipelineExecutor& executor() { return executor_; }
 
  private:
   query::PipelineExecutor executor_;
 };
-
-Result<void> merge_range_state(std::string_view state, logql::RangeSamples& samples) {
-  query::StateReader in(state);
-  return samples.merge_state(in, {});
-}
 
 // LogQL's ranges include their end, and intervals their start. The state of a single point does not
 // depend on the point's time, so the states of different intervals can be merged.
@@ -152,15 +147,26 @@ logql::MetricSteps single_point(WallTime end) {
 
 class RangeSummary final : public Summary {
  public:
-  RangeSummary(const logql::RangeAggregation& aggregation, WallTime end,
-               const logql::LokiQuery* lines)
-      : lines_(lines),
-        samples_(aggregation, single_point(end + aggregation.source.offset), arena_) {}
+  RangeSummary(const logql::RangeAggregation& aggregation, const logql::LokiQuery& lines)
+      : lines_(lines), sink_(aggregation, lines, std::nullopt, net::MemoryMeter::unlimited()) {}
 
-  Result<void> add(const ReadRecord& record) override {
-    ReadRecord appended = record;
-    appended.event_time = to_millis(record.append_time);
-    Result<void> added = samples_.add(*lines_, appended);
+  Result<void> add(query::RowBlock& block, query::Selection rows) override {
+    Result<void> added = sink_.add(block, rows, std::numeric_limits<std::size_t>::max());
+    if (added || added.error().code() != Errc::kInvalidArgument) return added;
+    // The sink has added nothing, and does not know which line has the error.
+    for (const query::Row row : rows) {
+      TRY_ASSIGN(record, block.record(row));
+      TRY(add_line(record));
+    }
+    return {};
+  }
+  Result<void> merge(std::string_view state) override { return sink_.samples().merge_state(state); }
+  [[nodiscard]] std::string encode() const override { return sink_.state().state; }
+  [[nodiscard]] std::size_t bytes() const override { return sink_.bytes(); }
+
+ private:
+  Result<void> add_line(const ReadRecord& record) {
+    Result<void> added = sink_.samples().add(lines_, record);
     if (added || !added.error().message().starts_with("pipeline error ")) return added;
     // The details quote the line, and a rule's error is stored and sent to its receivers.
     const std::string& message = added.error().message();
@@ -170,18 +176,9 @@ class RangeSummary final : public Summary {
                             message.substr(0, message.find(" in a line")), record.offset.value(),
                             record.stream, record.shard.value()));
   }
-  Result<void> merge(std::string_view state) override { return merge_range_state(state, samples_); }
-  [[nodiscard]] std::string encode() const override {
-    query::StateWriter out;
-    samples_.write_state(out);
-    return std::string(out.result());
-  }
-  [[nodiscard]] std::size_t bytes() const override { return arena_.bytes(); }
 
- private:
-  const logql::LokiQuery* const lines_;
-  logql::MetricArena arena_{logql::MetricLimits()};
-  logql::RangeSamples samples_;
+  const logql::LokiQuery& lines_;
+  logql::RangeSink sink_;
 };
 
 Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
@@ -463,15 +460,6 @@ RuleSchedule RulePlan::schedule() const {
           .is_absence = is_absence_};
 }
 
-std::optional<std::int64_t> RulePlan::lag_of(const ReadRecord& record) const {
-  const TimeMs appended = to_millis(record.append_time);
-  if (!max_delay_ || record.event_time >= appended) return 0;
-  if (record.event_time < appended - to_millis(*max_delay_)) return std::nullopt;
-  if (query_.metric()) return 0;
-  const WallTime event(record.event_time * kMillisecond);
-  return (due_at(record.append_time) - due_at(event)) / lag_step_;
-}
-
 bool RulePlan::holds(double value) const {
   return !comparison_ || comparison_->apply(value, threshold_) != 0;
 }
@@ -510,11 +498,19 @@ Result<std::vector<RulePlan::Source>> RulePlan::resolve(std::span<const std::str
   return sources;
 }
 
-std::unique_ptr<Summary> RulePlan::summary(std::size_t selector, std::int64_t interval,
+std::unique_ptr<Summary> RulePlan::summary(std::size_t selector,
                                            const logql::LokiQuery* lines) const {
   if (pipeline_) return std::make_unique<PipelineSummary>(*pipeline_);
-  return std::make_unique<RangeSummary>(*selectors_.at(selector).aggregation, time_of(interval),
-                                        lines);
+  const logql::RangeAggregation& aggregation = *selectors_.at(selector).aggregation;
+  return std::make_unique<RangeSummary>(aggregation,
+                                        lines != nullptr ? *lines : aggregation.source.lines);
+}
+
+std::string RulePlan::pushed_stages(std::size_t selector, const logql::LokiQuery& lines) const {
+  if (pipeline_) return pipeline_->stage_text();
+  return logql::range_request(*selectors_.at(selector).aggregation, std::nullopt,
+                              lines.named_streams)
+      .stages;
 }
 
 Result<Samples> RulePlan::values(std::int64_t evaluation, WindowReader read,
@@ -562,7 +558,7 @@ Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader rea
                           logql::RangeSamples& samples) {
     const auto selector = std::ranges::find(selectors_, &aggregation, &Selector::aggregation);
     return read(static_cast<std::size_t>(selector - selectors_.begin()),
-                [&samples](std::string_view state) { return merge_range_state(state, samples); });
+                [&samples](std::string_view state) { return samples.merge_state(state); });
   };
   TRY_ASSIGN(all, logql::evaluate_metric(*expression_, single_point(time_of(evaluation)), source,
                                          {.memory = &memory}));

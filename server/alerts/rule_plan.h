@@ -26,7 +26,9 @@
 #include "raft/base/time.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
-#include "storage/format/decoded_record.h"
+#include "server/search/interval_sink.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 
@@ -78,8 +80,8 @@ void keep_latest(std::optional<Omission>& known, std::optional<Omission> other);
 class Summary {
  public:
   virtual ~Summary() = default;
-  // The record must match the selector's filter.
-  [[nodiscard]] virtual Result<void> add(const ReadRecord& record) = 0;
+  // The rows must match the selector's filter. After an error, some may have been added.
+  [[nodiscard]] virtual Result<void> add(query::RowBlock& block, query::Selection rows) = 0;
   // Adds the result of another summary's encode().
   [[nodiscard]] virtual Result<void> merge(std::string_view state) = 0;
   [[nodiscard]] virtual std::string encode() const = 0;
@@ -131,9 +133,10 @@ class RulePlan {
   // The number of intervals that the windows of an evaluation reach back.
   [[nodiscard]] std::int64_t reach() const { return reach_; }
 
-  // Returns by how many steps of lag_step() intervals a record's event time precedes its append
-  // time, or nothing if it is too late to be counted. Always 0 if the rule has no maximum delay.
-  [[nodiscard]] std::optional<std::int64_t> lag_of(const ReadRecord& record) const;
+  // Assigns an interval and a lag to each record.
+  [[nodiscard]] Intervals intervals() const {
+    return {.every = every_, .max_delay = max_delay_, .lag_step = query_.metric() ? 0 : lag_step_};
+  }
   [[nodiscard]] std::int64_t lag_step() const { return lag_step_; }
 
   // True if the condition holds for a series with this value.
@@ -150,10 +153,12 @@ class RulePlan {
   // have a MatchGuard.
   [[nodiscard]] Result<std::vector<Source>> resolve(std::span<const std::string> readable,
                                                     net::Grant& memory, const Check& check) const;
-  // Returns an empty summary for the records of `interval`. `lines` must outlive it, and may be
-  // null if it only merges.
-  [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector, std::int64_t interval,
+  // Returns an empty summary. `lines` must outlive it, and may be null if it only merges.
+  [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector,
                                                  const logql::LokiQuery* lines) const;
+  // Returns the CountBy::stages with which a node computes the encoding of that summary.
+  [[nodiscard]] std::string pushed_stages(std::size_t selector,
+                                          const logql::LokiQuery& lines) const;
   // Computes the series of one evaluation, whether or not the condition holds for them. The
   // result stays charged to `memory`. Sets `lacks_numbers` if there is no series because none of
   // the values to aggregate is a number.

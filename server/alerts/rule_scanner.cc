@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -16,9 +17,15 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "server/alerts/rule_plan.h"
+#include "server/search/interval_sink.h"
 #include "storage/format/decoded_record.h"
+#include "storage/query/count_types.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/query.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
@@ -33,11 +40,8 @@ constexpr std::size_t kLateSummaryBytesMax = std::size_t{256} << 10;
 
 }  // namespace
 
-RuleScanner::RuleScanner(std::vector<Rule> rules, net::MemoryMeter& memory)
-    : rules_(std::move(rules)),
-      results_(rules_.size()),
-      filters_(make_targets()),
-      charge_(memory) {}
+RuleScanner::RuleScanner(std::span<const Rule> rules, net::MemoryMeter& memory)
+    : rules_(rules), results_(rules_.size()), filters_(make_targets()), charge_(memory) {}
 
 std::vector<query::Query> RuleScanner::make_targets() {
   std::vector<query::Query> filters;
@@ -48,9 +52,10 @@ std::vector<query::Query> RuleScanner::make_targets() {
       const auto [position, is_new] = positions.try_emplace(filter.text(), filters.size());
       if (is_new) {
         filters.push_back(filter);
-        targets_.emplace_back();
+        filter_targets_.emplace_back();
       }
-      targets_[position->second].push_back({.rule = rule, .selector = selector});
+      filter_targets_[position->second].push_back(targets_.size());
+      targets_.push_back({.rule = rule, .selector = selector});
     }
   }
   return filters;
@@ -77,43 +82,141 @@ std::string RuleScanner::filter(std::size_t bytes_max) const {
   return query::Query::parse(text) ? text : std::string();
 }
 
+std::vector<RuleScanner::Request> RuleScanner::requests(WallTime from, WallTime until,
+                                                        std::size_t bytes_max) const {
+  // Each request visits every shard, and decodes again the batches that are not in columns yet.
+  constexpr std::size_t kRequestsMax = 4;
+  if (targets_.size() > kRequestsMax) return {};
+  std::vector<Request> requests;
+  std::size_t bytes = 0;
+  for (std::size_t i = 0; i < targets_.size(); ++i) {
+    const RulePlan& plan = *rules_[targets_[i].rule].plan;
+    const RulePlan::Source& source = source_of(targets_[i]);
+    if (source.filter.levels() == 0) continue;
+    // The nodes compile the filter and the stages again, for one request at a time.
+    bytes = std::max(bytes, plan.bytes());
+    Intervals intervals = plan.intervals();
+    intervals.from = from;
+    intervals.until = until;
+    requests.push_back({.target = i,
+                        .source = &source,
+                        .intervals = intervals,
+                        .stages = interval_request(
+                            intervals, plan.pushed_stages(targets_[i].selector, source.lines))});
+  }
+  if (bytes > bytes_max || !charge_.meter().add(bytes)) return {};
+  return requests;
+}
+
 Result<void> RuleScanner::add(const ReadRecord& record) {
+  matching_.clear();
   for (const std::uint32_t filter : filters_.matching(record)) {
-    for (Target& target : targets_[filter]) {
-      const std::vector<std::string>& streams =
-          rules_[target.rule].sources[target.selector].streams;
-      if (!std::binary_search(streams.begin(), streams.end(), record.stream, std::less())) continue;
-      add_to(target, record);
-      if (bytes_ > charge_.bytes()) TRY(charge_.set(bytes_ + net::MemoryMeter::kStepBytes));
+    for (const std::size_t target : filter_targets_[filter]) {
+      const std::vector<std::string>& streams = source_of(targets_[target]).streams;
+      if (std::binary_search(streams.begin(), streams.end(), record.stream, std::less())) {
+        matching_.push_back(target);
+      }
     }
+  }
+  return matching_.empty() ? Result<void>() : hold(record, matching_);
+}
+
+Result<void> RuleScanner::add(const Request& request, const ReadRecord& record) {
+  targets_[request.target].is_ordered = false;
+  if (!request.source->filter.matches(record)) return {};
+  return hold(record, {&request.target, 1});
+}
+
+Result<void> RuleScanner::add(const Request& request, const Counts& counts) {
+  Target& target = targets_[request.target];
+  target.is_ordered = false;
+  TRY_ASSIGN(state, IntervalState::decode(counts.state, request.intervals));
+  for (const auto& [name, interval] : state.streams) note_stream(target, name, interval);
+  for (const IntervalState::Part& part : state.parts) {
+    update(target, part.key, part.records,
+           [&](Summary& summary) { return status_ = summary.merge(part.state); });
+    TRY(charge(0));
   }
   return {};
 }
 
-void RuleScanner::add_to(Target& target, const ReadRecord& record) {
-  const Rule& rule = rules_[target.rule];
+Result<void> RuleScanner::hold(const ReadRecord& record, std::span<const std::size_t> targets) {
+  // Hundreds of scans can run at once, so their blocks are small.
+  constexpr std::size_t kHeldBytesMax = std::size_t{64} << 10;
+  constexpr std::size_t kPendingRowsMax = 16'384;
+  TRY(held_.copy(record));
+  for (const std::size_t target : targets) targets_[target].pending.push_back(held_.rows().back());
+  pending_rows_ += targets.size();
+  TRY(charge(0));
+  const bool is_full =
+      held_.is_full() || held_memory_.bytes() >= kHeldBytesMax || pending_rows_ >= kPendingRowsMax;
+  return is_full ? flush() : Result<void>();
+}
+
+Result<void> RuleScanner::flush() {
+  for (Target& target : targets_) {
+    if (!target.pending.empty()) TRY(add_pending(target));
+  }
+  held_.clear();
+  held_memory_.reset();
+  pending_rows_ = 0;
+  return {};
+}
+
+Result<void> RuleScanner::add_pending(Target& target) {
+  // In one arena, the vectors of a thousand rules would exist at the same time.
+  query::Arena arena([this](std::size_t bytes) { return charge(bytes); });
+  query::RecordRows block(arena);
+  for (const query::Row row : std::exchange(target.pending, {})) {
+    TRY_ASSIGN(record, held_.record(row));
+    TRY(block.borrow(record));
+  }
+  TRY_ASSIGN(parts, rules_[target.rule].plan->intervals().divide(block, block.rows()));
+  for (const auto& part : parts) {
+    const std::int64_t interval = part.first.interval;
+    const query::Selection rows = part.second;
+    if (target.is_ordered && !target.open.empty() &&
+        target.open.begin()->first.interval != interval)
+      close(target);
+    TRY_ASSIGN(streams, block.streams(rows));
+    for (const std::string_view name : streams.entries.subspan(1))
+      note_stream(target, name, interval);
+    update(target, part.first, rows.size(),
+           [&](Summary& summary) { return summary.add(block, rows); });
+    TRY(charge(arena.bytes()));
+  }
+  return {};
+}
+
+Result<void> RuleScanner::charge(std::size_t scratch) {
+  const std::size_t bytes =
+      bytes_ + held_memory_.bytes() + 2 * pending_rows_ * sizeof(query::Row) + scratch;
+  if (status_ && bytes > charge_.bytes())
+    status_ = charge_.set(bytes + net::MemoryMeter::kStepBytes);
+  return status_;
+}
+
+void RuleScanner::update(Target& target, Intervals::Key key, std::uint64_t records,
+                         FunctionRef<Result<void>(Summary&)> change) {
   Buckets& result = results_[target.rule];
-  const std::int64_t interval = rule.plan->due_at(record.append_time) + 1;
-  if (interval != target.interval) close_interval(target);
-  target.interval = interval;
-  note_stream(target, record.stream);
-  const std::optional<std::int64_t> lag = rule.plan->lag_of(record);
-  if (!lag) ++result.late[interval];
-  if ((!lag && result.late_unknown == interval) || result.errors.contains(interval)) return;
-  std::unique_ptr<Summary>& summary = target.open[lag.value_or(Bucket::kTooLate)];
+  const std::int64_t interval = key.interval;
+  const bool is_late = key.lag == Intervals::kTooLate;
+  if (is_late) result.late[interval] += records;
+  if ((is_late && result.late_unknown >= interval) || result.errors.contains(interval)) return;
+  std::unique_ptr<Summary>& summary = target.open[key];
   if (!summary) {
-    summary = rule.plan->summary(target.selector, interval, &rule.sources[target.selector].lines);
+    summary = rules_[target.rule].plan->summary(target.selector, &source_of(target).lines);
     bytes_ += kEmptySummaryBytes + summary->bytes();
   }
-  bytes_ -= summary->bytes();
-  const Result<void> added = summary->add(record);
-  bytes_ += summary->bytes();
-  if (!lag) {
+  const std::size_t before = summary->bytes();
+  const Result<void> added = change(*summary);
+  bytes_ = bytes_ - before + summary->bytes();
+  if (is_late) {
     // A backlog must not keep the rule from evaluating the records that are on time.
     if (added && summary->bytes() <= kLateSummaryBytesMax) return;
     result.late_unknown = interval;
     bytes_ -= kEmptySummaryBytes + summary->bytes();
-    target.open.erase(Bucket::kTooLate);
+    target.open.erase(key);
   } else if (!added) {
     result.errors.emplace(interval, added.error());
   } else if (summary->bytes() > kSummaryBytesMax) {
@@ -124,27 +227,27 @@ void RuleScanner::add_to(Target& target, const ReadRecord& record) {
   }
 }
 
-void RuleScanner::note_stream(const Target& target, std::string_view name) {
+void RuleScanner::note_stream(const Target& target, std::string_view name, std::int64_t interval) {
   constexpr std::size_t kEntryBytes = 80;
   const std::vector<RulePlan::Source>& sources = rules_[target.rule].sources;
   if (sources.size() == 1 && sources.front().streams.size() == 1) return;
   Buckets::Streams& streams = results_[target.rule].streams;
   if (const auto known = streams.find(name); known != streams.end()) {
-    known->second = std::max(known->second, target.interval);
+    known->second = std::max(known->second, interval);
   } else if (streams.size() < Buckets::kStreamsMax) {
-    streams.emplace(name, target.interval);
+    streams.emplace(name, interval);
     bytes_ += kEntryBytes + name.size();
   }
 }
 
-void RuleScanner::close_interval(Target& target) {
+void RuleScanner::close(Target& target) {
   Buckets& result = results_[target.rule];
-  for (const auto& [lag, summary] : std::exchange(target.open, {})) {
+  for (const auto& [key, summary] : std::exchange(target.open, {})) {
     bytes_ -= kEmptySummaryBytes + summary->bytes();
-    if (result.errors.contains(target.interval)) continue;
-    result.summaries.push_back({.interval = target.interval,
+    if (result.errors.contains(key.interval)) continue;
+    result.summaries.push_back({.interval = key.interval,
                                 .selector = target.selector,
-                                .lag = lag,
+                                .lag = key.lag,
                                 .state = summary->encode()});
     bytes_ += sizeof(Bucket) + result.summaries.back().state.size();
   }
@@ -161,10 +264,9 @@ void RuleScanner::note_trimmed(std::string_view stream, WallTime newest) {
   }
 }
 
-std::vector<Buckets> RuleScanner::finish() {
-  for (std::vector<Target>& targets : targets_) {
-    for (Target& target : targets) close_interval(target);
-  }
+Result<std::vector<Buckets>> RuleScanner::finish() {
+  TRY(flush());
+  for (Target& target : targets_) close(target);
   return std::move(results_);
 }
 

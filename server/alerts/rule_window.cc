@@ -19,6 +19,7 @@
 #include "raft/base/error.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
+#include "server/search/interval_sink.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/text/units.h"
 
@@ -219,7 +220,8 @@ Result<Samples> RuleWindow::values(const Work& work, std::optional<std::int64_t>
   const auto read = [&](std::size_t selector, RulePlan::StateVisitor visitor) -> Result<void> {
     const RulePlan::Selector& window = plan.selectors()[selector];
     for (auto& [key, timeline] : timelines_) {
-      if (key.first != selector || (key.second == Bucket::kTooLate && !work.counts_late)) continue;
+      if (key.first != selector || (key.second == Intervals::kTooLate && !work.counts_late))
+        continue;
       const std::int64_t last =
           evaluation - window.offset + (shift ? (key.second - *shift) * plan.lag_step() : 0);
       TRY(visit(plan, selector, timeline,
@@ -247,7 +249,7 @@ Result<void> RuleWindow::visit(const RulePlan& plan, std::size_t selector, Timel
     }
     const auto after_block = timeline.intervals.upper_bound(last);
     if (!timeline.blocks.contains(first)) {
-      const std::unique_ptr<Summary> block = plan.summary(selector, last, nullptr);
+      const std::unique_ptr<Summary> block = plan.summary(selector, nullptr);
       net::MemoryCharge charge(memory);
       for (; at != after_block; ++at) {
         TRY(block->merge(at->second));
