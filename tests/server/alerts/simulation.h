@@ -33,10 +33,19 @@
 #include "server/alerts/scan.h"
 #include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
+#include "server/logql/range_pushdown.h"
+#include "server/search/interval_sink.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage.h"
 
 namespace lignum::server::alerts::model {
 
@@ -60,6 +69,36 @@ inline schema::AlertRule make_rule(const std::string& name, const std::string& t
   query.set_window_ms(to_millis(window));
   query.set_threshold(threshold);
   return rule;
+}
+
+// Compiles the stages of a rule, as a node does.
+inline constexpr auto kNodeSinks = [](std::string_view stages) -> query::SinkFactory {
+  if (logql::is_range_request(stages))
+    return logql::range_sinks(stages, net::MemoryMeter::unlimited());
+  return [pipeline = query::Pipeline::parse(stages).value()] {
+    return std::make_unique<query::PipelineExecutor>(pipeline,
+                                                     query::PipelineOptions{.bytes_max = SIZE_MAX});
+  };
+};
+
+// Performs a request with the newest records first, and leaves some of them to the scanner.
+inline Result<void> aggregate_on_node(const RuleScanner::Request& request, query::RecordRows& block,
+                                      RuleScanner& scanner) {
+  if (std::ranges::count(request.source->streams, "app") == 0) return {};
+  const query::SinkFactory sinks = interval_sinks(request.stages, kNodeSinks);
+  std::vector<query::Row> pushed;
+  for (auto row = static_cast<query::Row>(block.rows().size()); row-- > 0;) {
+    TRY_ASSIGN(record, block.record(row));
+    if (row % 5 == 4 || !request.source->filter.matches(record)) {
+      TRY(scanner.add(request, record));
+    } else {
+      pushed.push_back(row);
+    }
+  }
+  std::ranges::reverse(pushed);
+  const auto sink = sinks();
+  TRY(sink->add(block, pushed, SIZE_MAX));
+  return scanner.add(request, sink->state());
 }
 
 class Cluster final : public AlertStore {
@@ -124,19 +163,37 @@ class Cluster final : public AlertStore {
 
   void trim() { trimmed_ = std::exchange(lines, {}).back().appended; }
 
-  Result<std::vector<Buckets>> read_records(SharedRead shared) {
+  Result<std::vector<Buckets>> read_records(const SharedRead& shared) {
     if (shared.until > now + 2 * kSecond) return fail(Errc::kSkew, "the clock is ahead");
     closed_ = std::max(closed_, shared.until);
-    RuleScanner scanner(std::move(shared.rules), net::MemoryMeter::unlimited());
+    // Every test uses both ways, which must give the same results.
+    auto buckets = summarize(shared, ++reads_ % 2 == 0);
+    if (buckets) return buckets;
+    // Without limits, only a line that fails a LogQL query makes a node give up.
+    EXPECT_TRUE(shared.rules.front().plan->query().logql() || shared.rules.size() > 1)
+        << buckets.error().message();
+    return summarize(shared, false);
+  }
+
+  Result<std::vector<Buckets>> summarize(const SharedRead& shared, bool on_nodes) {
+    RuleScanner scanner(shared.rules, net::MemoryMeter::unlimited());
+    const auto requests = scanner.requests(shared.from, shared.until, SIZE_MAX);
+    query::Arena arena;
+    query::RecordRows block(arena);
     if (trimmed_ >= shared.from) scanner.note_trimmed("app", trimmed_);
     for (auto line = std::ranges::lower_bound(lines, shared.from, {}, &Line::appended);
          line != lines.end() && line->appended < shared.until; ++line) {
       const FieldView host{.name = "host", .value = line->host};
-      TRY(scanner.add({.stream = "app",
-                       .append_time = line->appended,
-                       .event_time = to_millis(line->event),
-                       .value = std::as_bytes(std::span(line->message)),
-                       .fields = {&host, 1}}));
+      TRY(block.borrow({.stream = "app",
+                        .append_time = line->appended,
+                        .event_time = to_millis(line->event),
+                        .value = std::as_bytes(std::span(line->message)),
+                        .fields = {&host, 1}}));
+    }
+    if (on_nodes && !requests.empty()) {
+      for (const auto& request : requests) TRY(aggregate_on_node(request, block, scanner));
+    } else {
+      for (const query::Row row : block.rows()) TRY(scanner.add(block.record(row).value()));
     }
     return scanner.finish();
   }
@@ -194,6 +251,7 @@ class Cluster final : public AlertStore {
   }
 
  private:
+  std::uint64_t reads_ = 0;
   WallTime closed_;
   WallTime trimmed_;
   WallTime changed_;
@@ -232,7 +290,7 @@ class Owner final : public OwnerAccess {
   Result<std::vector<Buckets>> read(SharedRead shared, const Check& wanted) override {
     if (read_fails()) return fail(Errc::kUnavailable, "a shard has no leader");
     TRY(wanted());
-    return cluster_.read_records(std::move(shared));
+    return cluster_.read_records(shared);
   }
 
  private:

@@ -1,7 +1,7 @@
 lignum_test(http_formats_tests
   SOURCES logql_test.cc loki_push_test.cc loki_replies_test.cc metrics_writer_test.cc
-    logql_metric_test.cc otlp_test.cc
-  LIBRARIES lignum_http_formats lignum_query LABELS unit)
+    logql_blocks_test.cc logql_metric_test.cc otlp_test.cc
+  LIBRARIES lignum_column_search lignum_http_formats lignum_log lignum_query LABELS unit)
 lignum_test(http_service_tests
   SOURCES access_test.cc certificate_test.cc authenticator_test.cc http_service_test.cc
     loki_read_test.cc record_sender_test.cc repeated_push_test.cc http_client.cc

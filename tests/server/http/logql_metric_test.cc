@@ -18,13 +18,15 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/http/loki/replies.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_evaluation.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
 #include "server/logql/range_pushdown.h"
-#include "storage/query/count_types.h"
-#include "storage/query/pipeline/executor.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/sink.h"
 #include "storage/query/query.h"
 #include "tests/server/http/limited_memory.h"
 
@@ -32,6 +34,13 @@ namespace lignum::server::logql {
 namespace {
 
 using ::testing::HasSubstr;
+
+Result<void> add_batch(query::Sink& sink, const ReadRecord& record) {
+  query::Arena arena;
+  query::RecordRows block(arena);
+  TRY(block.borrow(record));
+  return sink.add(block, block.rows(), std::numeric_limits<std::size_t>::max());
+}
 
 class LogqlMetric : public ::testing::Test {
  protected:
@@ -99,10 +108,10 @@ class LogqlMetric : public ::testing::Test {
   // With kNodes, each line is a batch.
   Result<void> feed(const RangeAggregation& aggregation, Where where, RangeSamples& samples) const {
     const LokiQuery& lines = aggregation.source.lines;
-    const auto pipeline = range_pipeline(range_request(aggregation, steps_, {}).stages, "app",
-                                         net::MemoryMeter::unlimited());
-    if (!pipeline) return fail(Errc::kProtocol, "the node refused the request");
-    query::PipelineExecutor node(*pipeline, {});
+    const auto sinks =
+        range_sinks(range_request(aggregation, steps_, {}).stages, net::MemoryMeter::unlimited());
+    if (!sinks) return fail(Errc::kProtocol, "the node refused the request");
+    const auto node = sinks();
     TRY_ASSIGN(filter, query::Query::parse(lines.query));
     for (const Sent& sent : sent_) {
       const std::vector<FieldView> fields = {{.name = "host", .value = sent.host}};
@@ -112,13 +121,9 @@ class LogqlMetric : public ::testing::Test {
                               .value = std::as_bytes(std::span(sent.text)),
                               .fields = fields};
       if (!filter.matches(record)) continue;
-      query::PipelineExecutor batch(*pipeline, {});
-      TRY(where == Where::kNodes && batch.add(record) ? node.merge(batch)
-                                                      : samples.add(lines, record));
+      if (where == Where::kHandler || !add_batch(*node, record)) TRY(samples.add(lines, record));
     }
-    Counts counts;
-    counts.state = node.encode_state();
-    return add_range_state(counts, samples);
+    return samples.merge_state(node->state().state);
   }
 };
 
@@ -129,19 +134,19 @@ TEST_F(LogqlMetric, RejectsTruncatedRequestAndState) {
   const std::string request = range_request(aggregation, steps_, {}).stages;
   net::MemoryMeter& memory = net::MemoryMeter::unlimited();
   for (std::size_t size = 0; size < request.size(); ++size) {
-    EXPECT_FALSE(range_pipeline(request.substr(0, size), "app", memory)) << size;
+    EXPECT_FALSE(range_sinks(request.substr(0, size), memory)) << size;
   }
-  const auto pipeline = range_pipeline(request, "app", memory);
-  if (!pipeline) FAIL();
-  query::PipelineExecutor node(*pipeline, {});
-  ASSERT_TRUE(node.add({.event_time = 1, .value = std::as_bytes(std::span(sent_[0].text))}));
-  const std::string state = node.encode_state();
-  for (std::size_t size = 0; size <= state.size(); ++size) {
+  const auto sinks = range_sinks(request, memory);
+  ASSERT_TRUE(sinks);
+  const auto node = sinks();
+  ASSERT_TRUE(
+      add_batch(*node, {.event_time = 1, .value = std::as_bytes(std::span(sent_[0].text))}));
+  const std::string state = node->state().state;
+  ASSERT_FALSE(state.empty());
+  for (std::size_t size = 1; size <= state.size(); ++size) {
     MetricArena arena(limits_);
     RangeSamples samples(aggregation, steps_, arena);
-    Counts counts;
-    counts.state = state.substr(0, size);
-    EXPECT_EQ(add_range_state(counts, samples).has_value(), size == state.size()) << size;
+    EXPECT_EQ(samples.merge_state(state.substr(0, size)).has_value(), size == state.size()) << size;
   }
 }
 
@@ -306,7 +311,7 @@ TEST(LokiNumbers, UseFullPrecisionWithoutExponent) {
            {kInfinity, "+Inf"},
            {-kInfinity, "-Inf"},
            {std::numeric_limits<double>::quiet_NaN(), "NaN"}}) {
-    EXPECT_THAT(loki_scalar({.time = 1500, .value = value}),
+    EXPECT_THAT(http::loki_scalar({.time = 1500, .value = value}),
                 HasSubstr(R"("resultType":"scalar","result":[1.5,")" + text + "\"]"));
   }
 }
