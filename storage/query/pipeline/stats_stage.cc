@@ -202,6 +202,12 @@ class StatsStage final : public Collector {
           "error of {}%",
           human_bytes(bytes_max_), DistinctSketch::kStandardErrorPercent));
     }
+    if (has_overflow_) {
+      // Not "approximate", which an alert rule would accept.
+      report.warnings.emplace_back(
+          "overflow: a sum exceeds 1e308, so its group has no sum or average; exclude such values "
+          "in the query");
+    }
     if (has_rounded_) {
       report.warnings.emplace_back(
           "approximate: numbers and sums with more than 15 digits are rounded");
@@ -353,8 +359,11 @@ class StatsStage final : public Collector {
       has_rounded_ = has_rounded_ || !is_exact(extreme);
       return statistic_json(extreme);
     }
+    if (!std::isfinite(numbers.sum)) {
+      has_overflow_ = true;
+      return std::nullopt;
+    }
     has_rounded_ = has_rounded_ || is_rounded(numbers);
-    if (!std::isfinite(numbers.sum)) return std::nullopt;
     return statistic_json(function == kSum ? printed_sum(numbers) : printed_average(numbers));
   }
 
@@ -373,6 +382,7 @@ class StatsStage final : public Collector {
   // These describe the rows that were returned.
   bool has_estimate_ = false;
   bool has_rounded_ = false;
+  bool has_overflow_ = false;
 };
 
 }  // namespace

@@ -353,6 +353,15 @@ TEST_F(MissedRecordsTest, FieldWithoutNumbersIsReported) {
   EXPECT_THAT(failure(), HasSubstr("is a number"));
 }
 
+TEST_F(MissedRecordsTest, OverflowingSumIsReportedAndResolvesNothing) {
+  query.set_text("| stats sum(ms) by host");
+  start("ms=100");
+  for (int i = 0; i < 2; ++i) cluster.add_line("ms=1e308", "a");
+  pass(1);
+  EXPECT_THAT(failure(), HasSubstr("overflow"));
+  EXPECT_THAT(hosts(), ElementsAre("a"));
+}
+
 TEST_F(MissedRecordsTest, SimilarLabelsStaySeparateSeries) {
   query.set_text("| stats count() by host, a.b, a_b");
   for (const char* end : {"1", "2"}) cluster.add_line("x", std::string(300, 'h') + end);

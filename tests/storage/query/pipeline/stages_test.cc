@@ -152,7 +152,9 @@ TEST(StatsStage, ReportsIgnoredValuesAndRounding) {
   const auto result = run_pipeline("| stats sum(v)", with_values({"12ms", "9007199254740993"}));
   EXPECT_THAT(result->report.hints, ElementsAre(HasSubstr("of 'v' that are not numbers")));
   EXPECT_THAT(result->report.warnings, ElementsAre(HasSubstr("rounded")));
-  EXPECT_THAT(rows_of("| stats sum(v)", with_values({"1e308", "1e308"})), ElementsAre("-"));
+  const auto huge = run_pipeline("| stats sum(v)", with_values({"1e308", "1e308"}));
+  EXPECT_THAT(huge->rows, ElementsAre("-"));
+  EXPECT_THAT(huge->report.warnings, ElementsAre(HasSubstr("overflow")));
 }
 
 TEST(TopStage, SkipsRowsWithoutField) {
