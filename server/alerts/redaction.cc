@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -66,6 +67,16 @@ std::string within_label_name(const std::string& text) {
   return std::cmp_less(kept, Redactor::kTextBytesMin) ? text : name;
 }
 
+// `message` is a state or a notification.
+void collect_placeholders(const auto& message, std::set<std::string>& taken) {
+  for (const schema::AlertSeries& series : message.series()) {
+    for (const schema::AlertLabel& label : series.labels()) {
+      if (label.name().contains("erased_")) taken.insert(label.name());
+      if (label.value().starts_with("[erased ")) taken.insert(query::label_name(label.value()));
+    }
+  }
+}
+
 }  // namespace
 
 Redactor::Redactor(std::string text, const RuleSet& rules)
@@ -84,7 +95,11 @@ bool Redactor::is_in(std::string_view value) const {
 }
 
 std::string Redactor::placeholder_for(const std::string& value) {
-  return fmt::format("[erased {}]", numbers_.try_emplace(value, numbers_.size() + 1).first->second);
+  std::string& placeholder = placeholders_[value];
+  while (placeholder.empty() || taken_.contains(query::label_name(placeholder))) {
+    placeholder = fmt::format("[erased {}]", ++last_number_);
+  }
+  return placeholder;
 }
 
 int Redactor::redact_value(std::string& value) {
@@ -135,8 +150,12 @@ int Redactor::redact_series(schema::AlertRuleState& state) {
 }
 
 bool Redactor::redact(schema::AlertLogEntry& entry) {
-  numbers_.clear();
   schema::AlertRuleState& state = *entry.mutable_state();
+  placeholders_.clear();
+  last_number_ = 0;
+  taken_.clear();
+  collect_placeholders(state, taken_);
+  for (const schema::AlertNotification& each : state.outbox()) collect_placeholders(each, taken_);
   int replaced = redact_series(state);
   replaced += redact_rule(*state.mutable_rule());
   replaced += redact_value(*state.mutable_error());

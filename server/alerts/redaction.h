@@ -48,7 +48,10 @@ class Redactor {
   const std::string in_name_;
   std::set<std::string> defining_rules_;
   // Numbers the values of the current entry, so that different series remain different.
-  std::map<std::string, std::size_t> numbers_;
+  std::map<std::string, std::string> placeholders_;
+  std::size_t last_number_ = 0;
+  // The placeholders that earlier erasures have left in the entry, in the form of label names.
+  std::set<std::string> taken_;
 };
 
 }  // namespace lignum::server::alerts

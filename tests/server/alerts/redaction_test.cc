@@ -71,6 +71,16 @@ TEST_F(RedactionTest, WaitingNotificationsAreDeliveredWithPlaceholders) {
   EXPECT_EQ(leader.evaluator.status().states->at("kept")->series_size(), 0);
 }
 
+TEST_F(RedactionTest, SecondErasureKeepsTheSeriesOfTheFirst) {
+  schema::AlertLogEntry entry;
+  for (const char* text : {"hunter2", "swordfish"}) {
+    entry.mutable_state()->add_series()->add_labels()->set_value(text);
+    EXPECT_TRUE(Redactor(text, *cluster.rules()).redact(entry));
+  }
+  ASSERT_EQ(entry.state().series_size(), 2);
+  EXPECT_EQ(entry.state().series(1).labels(0).value(), "[erased 2]");
+}
+
 TEST_F(RedactionTest, FindsTextThatLabelHasCutOrEscaped) {
   schema::AlertRule rule = make_rule("m", "| stats count() by host", kMinute);
   rule.mutable_query()->set_metric(true);
