@@ -195,12 +195,13 @@ lignum_library(lignum_column_search
   SOURCES
     columns/search/block_field.cc
     columns/search/block_filter.cc
+    columns/search/block_values.cc
+    columns/search/column_rows.cc
     columns/search/column_search.cc
     columns/search/filter_keys.cc
-    columns/search/record_counts.cc
     columns/search/term_matcher.cc
   PUBLIC lignum_columns lignum_query
-  PRIVATE PkgConfig::RE2 PkgConfig::UTF8PROC PkgConfig::XXHASH fmt::fmt)
+  PRIVATE lignum_parse PkgConfig::RE2 PkgConfig::UTF8PROC PkgConfig::XXHASH fmt::fmt)
 
 # Object stores for backups: a directory, or S3.
 lignum_library(lignum_object FRONT_END

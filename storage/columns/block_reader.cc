@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -14,6 +15,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/columns/block_header.h"
+#include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/integer_codec.h"
 #include "storage/columns/part_codec.h"
@@ -62,6 +64,7 @@ Result<std::unique_ptr<BlockReader>> BlockReader::open(const PartSource& source,
   TRY_ASSIGN(bytes, source.read(header));
   TRY_ASSIGN(decoded, decode_block_header(bytes));
   std::unique_ptr<BlockReader> reader(new BlockReader(source, dictionary, std::move(decoded)));
+  reader->context_.decompressed_bytes = header.bytes;
   TRY(reader->index_chunks());
   return reader;
 }
@@ -75,6 +78,7 @@ Result<void> BlockReader::index_chunks() {
     chunk_numbers_[location.column] = static_cast<std::uint16_t>(chunks_.size());
     chunks_.emplace_back(context_, location);
   }
+  next_values_.resize(chunks_.size());
   const auto lacks_chunk = [this](const Slot& slot) {
     return slot.has_column() && chunk_of(slot) == kNoChunk;
   };
@@ -92,34 +96,31 @@ Result<void> BlockReader::index_chunks() {
 // ---------------------------------------------------------------- columns
 
 Result<std::span<const std::uint32_t>> BlockReader::row_shapes() {
-  if (value_counts_.size() == chunks_.size() && row_shapes_.size() == header_.rows()) {
-    return row_shapes_;
-  }
-  TRY_ASSIGN(bytes, context_.source.read(header_.row_shapes));
+  if (row_shapes_.size() == header_.rows()) return row_shapes_;
+  TRY_ASSIGN(bytes, context_.read(header_.row_shapes));
   PartDecoder in(bytes);
-  const std::vector<std::uint64_t> numbers = decode_integers(in, header_.rows());
-  in.require(numbers.empty() || std::ranges::max(numbers) < header_.shapes.size());
+  std::vector<std::uint32_t> numbers = decode_codes(in, header_.rows(), header_.shapes.size());
   TRY(in.finish("shapes of rows"));
   std::vector<std::size_t> uses(header_.shapes.size());
-  for (const std::uint64_t number : numbers) ++uses[number];
-  std::vector<std::size_t> value_counts(chunks_.size());
+  for (const std::uint32_t number : numbers) ++uses[number];
   std::uint64_t total_bytes = numbers.size() * sizeof(std::uint32_t);
   for (std::size_t number = 0; number < uses.size(); ++number) {
     total_bytes += uses[number] * (shape(number).text_bytes() + shape(number).slots.size());
+  }
+  TRY(context_.budget.reserve(total_bytes));
+  for (std::size_t number = 0; number < uses.size(); ++number) {
     for (const Slot& slot : shape(number).slots) {
-      if (slot.has_column()) value_counts[chunk_of(slot)] += uses[number];
+      if (slot.has_column()) chunks_[chunk_of(slot)].count_values(uses[number]);
     }
   }
-  if (!context_.budget.reserve(total_bytes)) return corrupt("size of a block");
-  row_shapes_.assign(numbers.begin(), numbers.end());
-  value_counts_ = std::move(value_counts);
+  row_shapes_ = std::move(numbers);
   return row_shapes_;
 }
 
 Result<std::span<const TimeMs>> BlockReader::row_times() {
   if (row_times_.size() == header_.rows()) return row_times_;
-  if (!context_.budget.reserve(header_.rows() * sizeof(TimeMs))) return corrupt("size of a block");
-  TRY_ASSIGN(bytes, context_.source.read(header_.row_times));
+  TRY(context_.budget.reserve(header_.rows() * sizeof(TimeMs)));
+  TRY_ASSIGN(bytes, context_.read(header_.row_times));
   PartDecoder in(bytes);
   const std::vector<std::uint64_t> times = decode_integers(in, header_.rows());
   TRY(in.finish("event times"));
@@ -127,68 +128,92 @@ Result<std::span<const TimeMs>> BlockReader::row_times() {
   return row_times_;
 }
 
-Result<std::span<const std::uint32_t>> BlockReader::load_codes(std::size_t chunk) {
-  TRY(row_shapes());
-  return chunks_[chunk].load_codes(value_counts_[chunk]);
-}
-
-Result<void> BlockReader::load_values(std::size_t chunk) {
-  TRY(row_shapes());
-  return chunks_[chunk].load_values(value_counts_[chunk]);
-}
-
 // ---------------------------------------------------------------- records
 
-Result<void> BlockReader::load_all() {
-  TRY(row_shapes());
-  TRY(row_times());
-  for (std::size_t chunk = 0; chunk < chunks_.size(); ++chunk) TRY(load_values(chunk));
-  next_values_.resize(chunks_.size());
-  all_loaded_ = true;
+void BlockReader::seek(std::size_t row) {
+  const bool forwards = row > next_row_;
+  const auto passed =
+      std::span(row_shapes_)
+          .subspan(std::min(row, next_row_), forwards ? row - next_row_ : next_row_ - row);
+  next_row_ = row;
+  const auto pass = [&](std::size_t number, std::size_t rows) {
+    const std::size_t step = forwards ? rows : 0 - rows;
+    for (const Slot& slot : shape(number).slots) {
+      if (slot.has_column()) next_values_[chunk_of(slot)] += step;
+    }
+  };
+  if (passed.size() <= 2 * header_.shapes.size()) {
+    for (const std::uint32_t number : passed) pass(number, 1);
+    return;
+  }
+  // A search rebuilds few records, and must not pay for every slot of the rows between them.
+  std::vector<std::uint32_t> uses(header_.shapes.size());
+  for (const std::uint32_t number : passed) ++uses[number];
+  for (std::size_t number = 0; number < uses.size(); ++number) pass(number, uses[number]);
+}
+
+char* BlockReader::room_for(std::size_t bytes) {
+  if (text_.size() < text_bytes_ + bytes) text_.resize(text_bytes_ + bytes);
+  return text_.data() + text_bytes_;
+}
+
+void BlockReader::append(std::string_view text) {
+  if (text.empty()) return;
+  std::ranges::copy(text, room_for(text.size()));
+  text_bytes_ += text.size();
+}
+
+Result<void> BlockReader::append_value(ChunkReader& chunk, std::size_t value) {
+  TRY_ASSIGN(codes, chunk.load_codes());
+  const auto whole = TemplatePiece::of(chunk.column().templates[codes[value]]);
+  TRY(chunk.prepare(whole));
+  if (whole.variables.empty()) {
+    append(whole.text);
+  } else {
+    char* const out = room_for(chunk.bytes_max(value, whole));
+    text_bytes_ += static_cast<std::size_t>(chunk.write(value, whole, out) - out);
+  }
   return {};
 }
 
-void BlockReader::seek(std::size_t row) {
-  for (; next_row_ > row; --next_row_) {
-    for (const Slot& slot : shape(row_shapes_[next_row_ - 1]).slots) {
-      if (slot.has_column()) --next_values_[chunk_of(slot)];
-    }
-  }
-  for (; next_row_ < row; ++next_row_) {
-    for (const Slot& slot : shape(row_shapes_[next_row_]).slots) {
-      if (slot.has_column()) ++next_values_[chunk_of(slot)];
-    }
-  }
-}
-
-Result<const RecordView*> BlockReader::record(std::size_t row) {
-  if (!all_loaded_) TRY(load_all());
+Result<void> BlockReader::rebuild(std::size_t row, Slots slots) {
+  TRY(row_shapes());
   seek(row);
   const Shape& row_shape = shape(row_shapes_[row]);
-  text_.clear();
+  text_bytes_ = 0;
   slot_ends_.clear();
   // All slots are passed even after an error, so that next_values_ stays in step with next_row_.
   Result<void> outcome;
   for (const Slot& slot : row_shape.slots) {
-    text_ += slot.text;
+    const std::size_t value = slot.has_column() ? next_values_[chunk_of(slot)]++ : 0;
+    if (!outcome || (slots == Slots::kMessage && !is_in_message(slot.kind))) continue;
+    append(slot.text);
     if (slot.has_column()) {
-      const std::size_t chunk = chunk_of(slot);
-      if (auto appended = chunks_[chunk].append_value(next_values_[chunk]++, text_); !appended) {
+      if (auto appended = append_value(chunks_[chunk_of(slot)], value); !appended)
         outcome = std::move(appended);
-      }
     }
-    if (!is_in_message(slot.kind)) slot_ends_.push_back(text_.size());
+    if (!is_in_message(slot.kind)) slot_ends_.push_back(text_bytes_);
   }
-  text_ += row_shape.suffix;
+  append(row_shape.suffix);
   ++next_row_;
-  TRY(std::move(outcome));
-  fill_record(row_shape);
+  return outcome;
+}
+
+Result<std::string_view> BlockReader::message(std::size_t row) {
+  TRY(rebuild(row, Slots::kMessage));
+  return std::string_view(text_).substr(0, text_bytes_);
+}
+
+Result<const RecordView*> BlockReader::record(std::size_t row) {
+  TRY(row_times());
+  TRY(rebuild(row, Slots::kAll));
+  fill_record(shape(row_shapes_[row]));
   record_.timestamp = row_times_[row];
   return &record_;
 }
 
 void BlockReader::fill_record(const Shape& shape) {
-  const Bytes text = bytes_of(text_);
+  const Bytes text = bytes_of(text_).first(text_bytes_);
   headers_.clear();
   record_.key = std::nullopt;
   std::size_t begin = 0;
@@ -230,8 +255,8 @@ Result<std::vector<std::byte>> BlockReader::batch(std::size_t number) {
 
 Result<std::vector<std::byte>> BlockReader::plain_batch(std::size_t number) {
   if (plain_starts_.empty()) {
-    if (!context_.budget.reserve(header_.plain.bytes)) return corrupt("size of a block");
-    TRY_ASSIGN(bytes, context_.source.read(header_.plain));
+    TRY(context_.budget.reserve(header_.plain.bytes));
+    TRY_ASSIGN(bytes, context_.read(header_.plain));
     plain_ = std::move(bytes);
     std::uint32_t start = 0;
     for (const BlockBatch& each : header_.batches) {

@@ -9,6 +9,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -45,7 +46,9 @@ class BlockReader {
   }
   // The bytes that were read, decoded or made available for rebuilding so far.
   [[nodiscard]] std::size_t decoded_bytes() const { return context_.budget.used(); }
-  // Counts decoded_bytes(). A method for which it has no room fails with kCorrupt.
+  // The size of the parts that were read so far, after decompression.
+  [[nodiscard]] std::uint64_t decompressed_bytes() const { return context_.decompressed_bytes; }
+  // Counts decoded_bytes(). A method for which it has no room fails with its error.
   [[nodiscard]] DecodeBudget& budget() { return context_.budget; }
 
   // These return one element for each row, and stay valid as long as the reader. A shape is an
@@ -57,13 +60,12 @@ class BlockReader {
   // a column has a chunk.
   [[nodiscard]] std::size_t chunk_of(const Slot& slot) const { return chunk_numbers_[slot.column]; }
   [[nodiscard]] ChunkReader& chunk(std::size_t number) { return chunks_[number]; }
-  // As the methods of ChunkReader, with the right count.
-  [[nodiscard]] Result<std::span<const std::uint32_t>> load_codes(std::size_t chunk);
-  [[nodiscard]] Result<void> load_values(std::size_t chunk);
 
   // Rebuilds a record, except for its offset. The result is valid until the next call. The cost
   // grows with the distance from the row of the previous call.
   [[nodiscard]] Result<const RecordView*> record(std::size_t row);
+  // The same for only the message, which needs no other columns.
+  [[nodiscard]] Result<std::string_view> message(std::size_t row);
   // Returns the batch as it was in the segment, by its index in BlockHeader::batches.
   [[nodiscard]] Result<std::vector<std::byte>> batch(std::size_t number);
 
@@ -71,7 +73,13 @@ class BlockReader {
   BlockReader(const PartSource& source, const Dictionary& dictionary, BlockHeader header);
 
   [[nodiscard]] Result<void> index_chunks();
-  [[nodiscard]] Result<void> load_all();
+  enum class Slots : std::uint8_t { kAll, kMessage };
+  // Sets text_ and slot_ends_.
+  [[nodiscard]] Result<void> rebuild(std::size_t row, Slots slots);
+  [[nodiscard]] Result<void> append_value(ChunkReader& chunk, std::size_t value);
+  void append(std::string_view text);
+  // Returns the end of the text, where `bytes` more can be written.
+  [[nodiscard]] char* room_for(std::size_t bytes);
   void seek(std::size_t row);
   void fill_record(const Shape& shape);
   [[nodiscard]] Result<std::vector<std::byte>> plain_batch(std::size_t number);
@@ -83,18 +91,17 @@ class BlockReader {
   std::vector<std::uint16_t> chunk_numbers_;
   std::vector<std::uint32_t> row_shapes_;
   std::vector<TimeMs> row_times_;
-  // By chunk. Set together with row_shapes_.
-  std::vector<std::size_t> value_counts_;
   std::vector<std::byte> plain_;
   // By batch. Set together with plain_.
   std::vector<std::uint32_t> plain_starts_;
-  bool all_loaded_ = false;
 
   // The number of each chunk's values in the rows before next_row_.
   std::size_t next_row_ = 0;
   std::vector<std::size_t> next_values_;
-  // The last record: its slots back to back, and where each of them ends.
+  // The last record: its slots back to back, and where each of them ends. Only text_bytes_ of
+  // the buffer are used.
   std::string text_;
+  std::size_t text_bytes_ = 0;
   std::vector<std::size_t> slot_ends_;
   std::vector<HeaderView> headers_;
   RecordView record_;

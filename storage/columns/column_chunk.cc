@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -85,26 +85,21 @@ Result<WrittenChunk> write_chunk(std::uint16_t column, std::span<const std::stri
                       .listed_codes = std::move(split.codes)};
 }
 
-Result<std::span<const std::uint32_t>> ChunkReader::load_codes(std::size_t count) {
-  if (codes_.size() == count) return codes_;
-  if (!context_.budget.reserve(count * (sizeof(std::uint32_t) + sizeof(std::uint64_t)))) {
-    return corrupt("size of a column chunk");
-  }
-  TRY_ASSIGN(bytes, context_.source.read(location_.codes));
+Result<void> ChunkReader::read_codes() {
+  // This includes first_variables_ and the part itself.
+  TRY(context_.budget.reserve(3 * size_ * sizeof(std::uint32_t)));
+  TRY_ASSIGN(bytes, context_.read(location_.codes));
   PartDecoder in(bytes);
-  const std::vector<std::uint64_t> codes = decode_integers(in, count);
-  in.require(std::ranges::max(codes) < column_.templates.size());
+  std::vector<std::uint32_t> codes = decode_codes(in, size_, column_.templates.size());
   TRY(in.finish("template codes"));
-  codes_.assign(codes.begin(), codes.end());
-  return codes_;
+  codes_ = std::move(codes);
+  return {};
 }
 
 Result<void> ChunkReader::load_variables_part() {
   if (!lists_.empty()) return {};
-  if (!context_.budget.reserve(location_.variables.bytes + column_.lists.size() * sizeof(List))) {
-    return corrupt("size of a column chunk");
-  }
-  TRY_ASSIGN(bytes, context_.source.read(location_.variables));
+  TRY(context_.budget.reserve(location_.variables.bytes + column_.lists.size() * sizeof(List)));
+  TRY_ASSIGN(bytes, context_.read(location_.variables));
   variables_part_ = std::move(bytes);
   std::vector<List> lists(column_.lists.size());
   PartDecoder in(variables_part_);
@@ -122,78 +117,68 @@ Result<const VariableList*> ChunkReader::load_list(std::size_t list) {
   List& each = lists_[list];
   if (each.encoded.empty()) return nullptr;
   if (!each.decoded) {
+    TRY(context_.budget.reserve(sizeof(VariableList)));
     TRY_ASSIGN(decoded, VariableList::decode(column_.lists[list], each.encoded, context_.budget));
-    each.decoded = std::move(decoded);
+    each.decoded = std::make_unique<const VariableList>(std::move(decoded));
   }
-  return &*each.decoded;
+  return each.decoded.get();
 }
 
-Result<void> ChunkReader::load_values(std::size_t count) {
+Result<void> ChunkReader::load_values() {
   if (values_loaded_) return {};
-  TRY(load_codes(count));
+  TRY(load_codes());
   TRY(load_variables_part());
-  std::vector<std::uint32_t> uses(column_.templates.size());
-  for (const std::uint32_t code : codes_) ++uses[code];
-  for (List& list : lists_) list.needed = 0;
-  std::uint64_t value_bytes = 0;
-  for (std::size_t code = 0; code < uses.size(); ++code) {
-    if (uses[code] == 0) continue;
-    const Template& used = column_.templates[code];
-    value_bytes += uses[code] * used.text.size();
-    for (const Template::Variable& variable : used.variables) {
-      lists_[variable.list].needed += uses[code];
+  const std::span<const Template> templates = column_.templates;
+  std::uint64_t text_bytes = 0;
+  std::uint64_t variables = 0;
+  for (const std::uint32_t code : codes_) {
+    text_bytes += templates[code].text.size();
+    variables += templates[code].variables.size();
+  }
+  // Counting the text bounds the size of the records that can be rebuilt from the block.
+  TRY(context_.budget.reserve(text_bytes + variables * sizeof(std::uint32_t)));
+  values_loaded_ = true;
+  if (variables == 0) return {};
+  variables_.resize(variables);
+  first_variables_.resize(size_);
+  std::uint32_t next = 0;
+  for (std::size_t value = 0; value < size_; ++value) {
+    first_variables_[value] = next;
+    for (const Template::Variable& variable : templates[codes_[value]].variables) {
+      variables_[next++] = lists_[variable.list].needed++;
     }
   }
-  // This bounds the size of the records that can be rebuilt from the block.
-  if (!context_.budget.reserve(value_bytes)) return corrupt("size of a column chunk");
-  values_loaded_ = true;
   return {};
 }
 
-Result<void> ChunkReader::check_list(std::size_t list) {
+Result<void> ChunkReader::prepare_list(std::size_t list) {
+  CHECK(values_loaded_);
   TRY_ASSIGN(variables, load_list(list));
   if (variables == nullptr || variables->size() != lists_[list].needed) {
     return corrupt("length of a variable list");
   }
-  if (!context_.budget.reserve(variables->variable_bytes()))
-    return corrupt("size of a column chunk");
-  lists_[list].checked = variables;
+  lists_[list].is_prepared = true;
   return {};
 }
 
-void ChunkReader::seek(std::size_t value) {
-  for (; next_value_ > value; --next_value_) {
-    for (const Template::Variable& variable :
-         column_.templates[codes_[next_value_ - 1]].variables) {
-      --lists_[variable.list].next;
-    }
+std::size_t ChunkReader::bytes_max(std::size_t value, const TemplatePiece& piece) const {
+  std::size_t bytes = piece.text.size();
+  for (std::size_t i = 0; i < piece.variables.size(); ++i) {
+    const auto [list, entry] = variable(value, piece, i);
+    bytes += list.bytes_max(entry);
   }
-  for (; next_value_ < value; ++next_value_) {
-    for (const Template::Variable& variable : column_.templates[codes_[next_value_]].variables) {
-      ++lists_[variable.list].next;
-    }
-  }
+  return bytes;
 }
 
-Result<void> ChunkReader::append_value(std::size_t value, std::string& out) {
-  CHECK(values_loaded_);
-  const Template& used = column_.templates[codes_[value]];
-  std::size_t copied = 0;
-  if (!used.variables.empty()) {
-    for (const Template::Variable& variable : used.variables) {
-      if (lists_[variable.list].checked == nullptr) TRY(check_list(variable.list));
-    }
-    seek(value);
-    for (const Template::Variable& variable : used.variables) {
-      List& list = lists_[variable.list];
-      out.append(used.text.data() + copied, variable.position - copied);
-      out += (*list.checked)[list.next++];
-      copied = variable.position + 1U;
-    }
-    ++next_value_;
+char* ChunkReader::write(std::size_t value, const TemplatePiece& piece, char* out) const {
+  auto copied = piece.text.begin();
+  for (std::size_t i = 0; i < piece.variables.size(); ++i) {
+    const auto placeholder = piece.text.begin() + (piece.variables[i].position - piece.begin);
+    const auto [list, entry] = variable(value, piece, i);
+    out = list.write(entry, std::copy(copied, placeholder, out));
+    copied = placeholder + 1;
   }
-  out.append(used.text.data() + copied, used.text.size() - copied);
-  return {};
+  return std::copy(copied, piece.text.end(), out);
 }
 
 }  // namespace lignum::columns

@@ -5,9 +5,8 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
+#include <memory>
 #include <span>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -33,6 +32,19 @@ struct WrittenChunk {
                                                std::span<const std::string_view> values,
                                                DictionaryBuilder& dictionary, RegionWriter& region);
 
+// A template, or a piece of it that begins at the position `begin`.
+struct TemplatePiece {
+  std::string_view text;
+  std::span<const Template::Variable> variables;
+  std::uint32_t begin = 0;
+  // The number of the template's variables that precede the piece.
+  std::uint32_t skipped = 0;
+
+  [[nodiscard]] static TemplatePiece of(const Template& whole) {
+    return {.text = whole.text, .variables = whole.variables};
+  }
+};
+
 // Reads a chunk, and loads each of its parts on first use. Values are numbered from 0 in the order
 // of their rows and slots. Methods fail as PartSource::read(), and with kCorrupt if a part is
 // invalid or exceeds the budget. Results are valid as long as the reader. Not thread-safe.
@@ -43,6 +55,12 @@ class ChunkReader {
     const PartSource& source;
     const Dictionary& dictionary;
     DecodeBudget budget;
+    std::uint64_t decompressed_bytes = 0;
+
+    [[nodiscard]] Result<std::vector<std::byte>> read(const PartLocation& part) {
+      decompressed_bytes += part.bytes;
+      return source.read(part);
+    }
   };
   // The dictionary must have the column.
   ChunkReader(Context& context, const ChunkLocation& location)
@@ -53,43 +71,72 @@ class ChunkReader {
   [[nodiscard]] const ChunkLocation& location() const { return location_; }
   [[nodiscard]] const Column& column() const { return column_; }
 
-  // Returns the template code of each value. `count` is the number of values, which follows from
-  // the shapes of the block's rows; it must be the same in every call.
-  [[nodiscard]] Result<std::span<const std::uint32_t>> load_codes(std::size_t count);
+  // The number of values follows from the shapes of the block's rows. BlockReader::row_shapes()
+  // counts them, and must precede the methods below.
+  void count_values(std::size_t more) { size_ += more; }
+  [[nodiscard]] std::size_t size() const { return size_; }
+
+  // Returns the template code of each value.
+  [[nodiscard]] Result<std::span<const std::uint32_t>> load_codes() {
+    if (codes_.size() != size_) TRY(read_codes());
+    return codes_;
+  }
   // Returns a variable list by its index in Column::lists, or null if the chunk does not use it.
   [[nodiscard]] Result<const VariableList*> load_list(std::size_t list);
-  // Loads the codes, and prepares for append_value().
-  [[nodiscard]] Result<void> load_values(std::size_t count);
+  // Loads the codes, and locates the variables of each value.
+  [[nodiscard]] Result<void> load_values();
+  // Makes a list available to variable(). Requires load_values().
+  [[nodiscard]] Result<void> prepare_list(std::size_t list);
+  // Calls these two for a piece of a template that the chunk uses.
+  [[nodiscard]] Result<void> prepare(const TemplatePiece& piece) {
+    if (!values_loaded_) TRY(load_values());
+    for (const Template::Variable& variable : piece.variables) {
+      if (!lists_[variable.list].is_prepared) TRY(prepare_list(variable.list));
+    }
+    return {};
+  }
 
-  // Rebuilds a value and appends it to `out`. Requires load_values(). Decodes only the lists that
-  // the value uses. The cost grows with the distance from the value of the previous call.
-  [[nodiscard]] Result<void> append_value(std::size_t value, std::string& out);
+  // These take a prepared piece of the value's template. Values can be read in any order.
+  struct Variable {
+    const VariableList& list;
+    std::uint32_t entry = 0;
+  };
+  [[nodiscard]] Variable variable(std::size_t value, const TemplatePiece& piece,
+                                  std::size_t number) const {
+    const VariableList& list = *lists_[piece.variables[number].list].decoded;
+    return {.list = list,
+            .entry = list.entry_of(variables_[first_variables_[value] + piece.skipped + number])};
+  }
+  // The space that write() requires.
+  [[nodiscard]] std::size_t bytes_max(std::size_t value, const TemplatePiece& piece) const;
+  // Writes the piece with the value's variables, and returns its end.
+  char* write(std::size_t value, const TemplatePiece& piece, char* out) const;
 
  private:
   struct List {
     Bytes encoded;
-    std::optional<VariableList> decoded;
-    // The number of its variables in the values before next_value_.
-    std::size_t next = 0;
+    std::unique_ptr<const VariableList> decoded;
     // The number of variables that the codes refer to.
-    std::size_t needed = 0;
-    // Points to `decoded` once that is known to have these variables.
-    const VariableList* checked = nullptr;
+    std::uint32_t needed = 0;
+    // True once `decoded` is known to have these variables.
+    bool is_prepared = false;
   };
 
+  [[nodiscard]] Result<void> read_codes();
   [[nodiscard]] Result<void> load_variables_part();
-  [[nodiscard]] Result<void> check_list(std::size_t list);
-  void seek(std::size_t value);
 
   Context& context_;
   const ChunkLocation location_;
   const Column& column_;
+  std::size_t size_ = 0;
   std::vector<std::uint32_t> codes_;
   std::vector<std::byte> variables_part_;
   // Empty until variables_part_ is loaded.
   std::vector<List> lists_;
   bool values_loaded_ = false;
-  std::size_t next_value_ = 0;
+  // The position of each variable in its list, value after value, and where each value begins.
+  std::vector<std::uint32_t> variables_;
+  std::vector<std::uint32_t> first_variables_;
 };
 
 }  // namespace lignum::columns

@@ -55,7 +55,7 @@ Column decode_column(PartDecoder& in, DecodeBudget& budget) {
   }
   for (std::size_t left = in.count(kDictionaryBytesMax); left > 0 && in.ok(); --left) {
     column.templates.push_back(decode_template_text(in));
-    in.require(budget.reserve(column.templates.back().memory_bytes()));
+    in.require(budget.reserve(column.templates.back().memory_bytes()).has_value());
   }
   for (Template& each : column.templates | std::views::drop(1)) {
     for (Template::Variable& variable : each.variables) {
@@ -149,7 +149,7 @@ Result<Dictionary> decode_dictionary(Bytes bytes) {
   }
   for (std::size_t left = in.count(kDictionaryBytesMax); left > 0 && in.ok(); --left) {
     dictionary.shapes.push_back(decode_shape(in, dictionary.columns.size()));
-    in.require(budget.reserve(dictionary.shapes.back().memory_bytes()));
+    in.require(budget.reserve(dictionary.shapes.back().memory_bytes()).has_value());
   }
   TRY(in.finish("dictionary"));
   return dictionary;

@@ -52,6 +52,29 @@ std::uint64_t entropy_of(std::span<const std::uint64_t> values) {
   return entropy;
 }
 
+template <class Integer>
+std::vector<Integer> decode_sequence(PartDecoder& in, std::size_t count) {
+  if (count == 0) return {};
+  const std::uint64_t form = in.number();
+  const std::uint64_t width = form & ~kDeltaFlag;
+  const bool has_deltas = form != width;
+  auto base = in.bounded<Integer>();
+  in.require(width <= sizeof(Integer));
+  std::vector<Integer> values(count, has_deltas ? 0 : base);
+  for (std::size_t plane = 0; plane < width && in.ok(); ++plane) {
+    Integer* value = values.data();
+    for (const std::byte byte : in.raw(count)) {
+      *value++ += std::to_integer<Integer>(byte) << (8 * plane);
+    }
+  }
+  if (!has_deltas) return values;
+  for (Integer& value : values) {
+    base += (value >> 1U) ^ (0 - (value & 1U));
+    value = base;
+  }
+  return values;
+}
+
 }  // namespace
 
 void encode_integers(std::span<const std::uint64_t> values, PartEncoder& out) {
@@ -78,27 +101,13 @@ void encode_integers(std::span<const std::uint64_t> values, PartEncoder& out) {
 }
 
 std::vector<std::uint64_t> decode_integers(PartDecoder& in, std::size_t count) {
-  std::vector<std::uint64_t> values(count);
-  if (count == 0) return values;
-  const std::uint64_t form = in.number();
-  const std::uint64_t width = form & ~kDeltaFlag;
-  std::uint64_t base = in.number();
-  in.require(width <= sizeof(std::uint64_t));
-  for (std::size_t plane = 0; plane < width && in.ok(); ++plane) {
-    std::uint64_t* value = values.data();
-    for (const std::byte byte : in.raw(count)) {
-      *value++ |= std::to_integer<std::uint64_t>(byte) << (8 * plane);
-    }
-  }
-  if ((form & kDeltaFlag) == 0) {
-    for (std::uint64_t& value : values) value += base;
-    return values;
-  }
-  for (std::uint64_t& value : values) {
-    base += (value >> 1U) ^ (0 - (value & 1U));
-    value = base;
-  }
-  return values;
+  return decode_sequence<std::uint64_t>(in, count);
+}
+
+std::vector<std::uint32_t> decode_codes(PartDecoder& in, std::size_t count, std::size_t limit) {
+  std::vector<std::uint32_t> codes = decode_sequence<std::uint32_t>(in, count);
+  in.require(codes.empty() || std::ranges::max(codes) < limit);
+  return codes;
 }
 
 void IntegerTable::encode(PartEncoder& out) const {

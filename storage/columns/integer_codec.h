@@ -19,6 +19,10 @@ void encode_integers(std::span<const std::uint64_t> values, PartEncoder& out);
 // Reads `count` values, and returns that many even if `in` becomes invalid. Equal values take no
 // space, so the caller must bound `count`. Pure.
 [[nodiscard]] std::vector<std::uint64_t> decode_integers(PartDecoder& in, std::size_t count);
+// The same, but faster, for values below `limit`, which is at most 2^31. Invalidates `in` if a
+// value is larger.
+[[nodiscard]] std::vector<std::uint32_t> decode_codes(PartDecoder& in, std::size_t count,
+                                                      std::size_t limit);
 
 // A fixed number of integer sequences that are written and read side by side, such as the fields of
 // a list of structs. The sequences may differ in length. Not thread-safe.

@@ -30,7 +30,10 @@ std::vector<CodeCount> decode_code_counts(PartDecoder& in, std::size_t codes) {
     each.code = in.bounded<std::uint32_t>();
     in.require(each.code < codes);
   }
-  for (CodeCount& each : counts) each.count = in.bounded<std::uint32_t>();
+  for (CodeCount& each : counts) {
+    each.count = in.bounded<std::uint32_t>();
+    in.require(each.count != 0);
+  }
   return counts;
 }
 

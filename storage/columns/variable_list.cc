@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -33,8 +34,6 @@ constexpr char kLeadingDigits = '*';
 
 constexpr std::size_t kUuidDigits = 32;
 constexpr std::string_view kHexDigits = "0123456789abcdef";
-// The memory that decoding needs for each variable and each entry, besides its text.
-constexpr std::size_t kDecodedBytesPerItem = 12;
 
 // Returns the integer of `variable`, and sets `format`.
 std::uint64_t split_number(std::string_view variable, std::string& format) {
@@ -56,9 +55,7 @@ std::uint64_t split_number(std::string_view variable, std::string& format) {
   return integer;
 }
 
-// Writes the variable so that it ends at `end`, and returns its start. Writes at most
-// kNumberTextBytesMax bytes.
-constexpr std::size_t kNumberTextBytesMax = kNumberBytesMax + kIntegerDigitsMax + 1;
+// Writes the variable so that it ends at `end`, and returns its start.
 char* format_number(std::string_view format, std::uint64_t integer, char* end) {
   const auto put_digit = [&] {
     *--end = static_cast<char>('0' + integer % 10);
@@ -78,6 +75,16 @@ char* format_number(std::string_view format, std::uint64_t integer, char* end) {
     while (integer != 0) put_digit();
   }
   return end;
+}
+
+// Returns VariableList::Format::scale.
+double scale_of(std::string_view format) {
+  constexpr std::size_t kFractionDigitsMax = 14;
+  if (format == "*") return 1;
+  if (!format.starts_with("*.") || format.size() > 2 + kFractionDigitsMax) return 0;
+  double scale = 1;
+  for (const char c : format.substr(2)) scale *= c == kOneDigit ? 10 : 0;
+  return scale;
 }
 
 void encode_numbers(Texts entries, PartEncoder& out) {
@@ -192,109 +199,85 @@ Result<VariableList> VariableList::decode(VariableKind kind, Bytes bytes, Decode
   PartDecoder in(bytes);
   const std::size_t variables = in.bounded<std::uint32_t>();
   const auto entries = in.bounded<std::size_t>(variables);
-  if (entries == 0 || !budget.reserve((variables + entries) * kDecodedBytesPerItem)) {
-    return corrupt("size of a variable list");
-  }
-  VariableList list;
+  if (entries == 0) return corrupt("size of a variable list");
+  TRY(budget.reserve((variables + entries) * sizeof(std::uint32_t) +
+                     entries * sizeof(std::uint64_t)));
+  VariableList list(kind);
   if (is_numeric(kind)) {
-    list.decode_numbers(in, entries, budget);
-  } else if (kind == VariableKind::kHex) {
-    list.decode_hex(in, entries, budget);
-  } else if (kind == VariableKind::kUuid) {
-    list.decode_uuids(in, entries, budget);
+    const std::size_t formats = in.count(entries);
+    TRY(budget.reserve(formats * sizeof(Format)));
+    list.formats_.resize(formats);
+    list.decode_numbers(in, entries);
   } else {
-    list.decode_texts(in, entries, budget);
+    list.decode_texts(in, entries);
   }
-  if (entries < variables) {
-    const std::vector<std::uint64_t> codes = decode_integers(in, variables);
-    in.require(std::ranges::max(codes) < entries);
-    list.codes_.assign(codes.begin(), codes.end());
-  }
+  if (entries < variables) list.codes_ = decode_codes(in, variables, entries);
   TRY(in.finish("variable list"));
+  if (is_numeric(kind)) return list;
+  // A long entry can be repeated at no cost, so this bounds the size of what can be rebuilt.
+  std::uint64_t text_bytes = 0;
+  for (std::uint32_t i = 0; i < variables; ++i) text_bytes += list.forms_[list.entry_of(i)];
+  TRY(budget.reserve(text_bytes));
   return list;
 }
 
-std::uint64_t VariableList::variable_bytes() const {
-  if (codes_.empty()) return text_.size() - entry_count();
+void VariableList::decode_numbers(PartDecoder& in, std::size_t count) {
+  for (Format& format : formats_) {
+    format.text = in.text();
+    format.scale = scale_of(format.text);
+    in.require(format.text.size() <= kNumberBytesMax);
+  }
+  forms_ = decode_codes(in, count, formats_.size());
+  integers_ = decode_integers(in, count);
+}
+
+void VariableList::decode_texts(PartDecoder& in, std::size_t count) {
+  const bool is_uuid = kind_ == VariableKind::kUuid;
+  forms_ = is_uuid ? std::vector<std::uint32_t>(count, kUuidBytes)
+                   : decode_codes(in, count, kPartBytesMax + 1);
+  integers_.resize(count);
   std::uint64_t total = 0;
-  for (const std::uint32_t code : codes_) total += entry(code).size();
-  return total;
+  for (std::size_t i = 0; i < count; ++i) {
+    integers_[i] = total;
+    const std::size_t length = is_uuid ? kUuidDigits : forms_[i];
+    total += is_uuid || kind_ == VariableKind::kHex ? (length + 1) / 2 : length;
+  }
+  stored_ = in.raw(total);
 }
 
-void VariableList::decode_numbers(PartDecoder& in, std::size_t count, DecodeBudget& budget) {
-  std::vector<std::string_view> formats(in.count(count));
-  for (std::string_view& format : formats) {
-    format = in.text();
-    in.require(format.size() <= kNumberBytesMax);
+char* VariableList::write(std::size_t entry, char* out) const {
+  const std::uint64_t integer = integers_[entry];
+  if (is_numeric(kind_)) {
+    const Format& format = formats_[forms_[entry]];
+    if (format.text == "*") return std::to_chars(out, out + kNumberTextBytesMax, integer).ptr;
+    std::array<char, kNumberTextBytesMax> buffer;
+    char* const end = buffer.data() + buffer.size();
+    return std::copy(format_number(format.text, integer, end), end, out);
   }
-  const std::vector<std::uint64_t> codes = decode_integers(in, count);
-  const std::vector<std::uint64_t> integers = decode_integers(in, count);
-  if (!in.require(std::ranges::max(codes) < formats.size())) return;
-  starts_.reserve(count + 1);
-  std::array<char, kNumberTextBytesMax + 1> buffer{};
-  buffer.back() = kSeparator;
-  constexpr std::size_t kNumbersPerReservation = 256;
-  std::size_t reserved = 0;
-  for (std::size_t i = 0; i < count; ++i) {
-    const char* const begin = format_number(formats[codes[i]], integers[i], &buffer.back());
-    const auto length = static_cast<std::size_t>(buffer.data() + buffer.size() - begin);
-    // Asking the budget for each number would take longer than formatting it.
-    if (text_.size() + length > reserved) {
-      const std::size_t more = length * std::min(count - i, kNumbersPerReservation);
-      if (!in.require(budget.reserve(more))) return;
-      reserved += more;
+  Bytes stored = stored_.subspan(integer);
+  const std::size_t length = forms_[entry];
+  if (kind_ == VariableKind::kHex) {
+    unpack_hex_digits(stored, length, out);
+  } else if (kind_ == VariableKind::kUuid) {
+    char* group = out;
+    for (const std::size_t digits : {8U, 4U, 4U, 4U, 12U}) {
+      if (group != out) *group++ = '-';
+      unpack_hex_digits(stored, digits, group);
+      stored = stored.subspan(digits / 2);
+      group += digits;
     }
-    text_.append(begin, length);
-    starts_.push_back(static_cast<std::uint32_t>(text_.size()));
+  } else {
+    std::ranges::copy(text_of(stored.first(length)), out);
   }
+  return out + length;
 }
 
-void VariableList::decode_hex(PartDecoder& in, std::size_t count, DecodeBudget& budget) {
-  const std::vector<std::uint64_t> lengths = decode_integers(in, count);
-  if (!allocate(lengths, in, budget)) return;
-  for (std::size_t i = 0; i < count; ++i) {
-    const Bytes packed = in.raw((lengths[i] + 1) / 2);
-    if (!in.ok()) return;
-    unpack_hex_digits(packed, lengths[i], &text_[starts_[i]]);
-  }
-}
-
-void VariableList::decode_uuids(PartDecoder& in, std::size_t count, DecodeBudget& budget) {
-  if (!allocate(std::vector<std::uint64_t>(count, kUuidBytes), in, budget)) return;
-  for (std::size_t i = 0; i < count; ++i) {
-    const Bytes packed = in.raw(kUuidDigits / 2);
-    if (!in.ok()) return;
-    std::array<char, kUuidDigits> digits{};
-    unpack_hex_digits(packed, digits.size(), digits.data());
-    char* const entry = &text_[starts_[i]];
-    for (std::size_t at = 0, digit = 0; at < kUuidBytes; ++at) {
-      entry[at] = is_uuid_dash(at) ? '-' : digits[digit++];
-    }
-  }
-}
-
-void VariableList::decode_texts(PartDecoder& in, std::size_t count, DecodeBudget& budget) {
-  const std::vector<std::uint64_t> lengths = decode_integers(in, count);
-  if (!allocate(lengths, in, budget)) return;
-  for (std::size_t i = 0; i < count; ++i) {
-    std::ranges::copy(text_of(in.raw(lengths[i])), &text_[starts_[i]]);
-  }
-}
-
-bool VariableList::allocate(std::span<const std::uint64_t> lengths, PartDecoder& in,
-                            DecodeBudget& budget) {
-  std::uint64_t total = 0;
-  for (const std::uint64_t length : lengths) {
-    if (!in.require(length <= kPartBytesMax)) return false;
-    total += length + 1;
-  }
-  if (!in.require(budget.reserve(total))) return false;
-  starts_.reserve(lengths.size() + 1);
-  for (const std::uint64_t length : lengths) {
-    starts_.push_back(static_cast<std::uint32_t>(starts_.back() + length + 1));
-  }
-  text_.assign(starts_.back(), kSeparator);
-  return true;
+bool VariableList::starts_with_digit(std::size_t entry) const {
+  if (is_numeric(kind_)) return true;
+  if (forms_[entry] == 0) return false;
+  const std::byte first = stored_[integers_[entry]];
+  const bool is_packed = kind_ == VariableKind::kHex || kind_ == VariableKind::kUuid;
+  return is_packed ? first < std::byte{0xA0} : is_digit(static_cast<char>(first));
 }
 
 }  // namespace lignum::columns

@@ -6,9 +6,8 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
+#include <optional>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -17,6 +16,7 @@
 #include "raft/base/payload.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/value_splitter.h"
+#include "storage/format/compression.h"
 
 namespace lignum::columns {
 
@@ -30,67 +30,83 @@ class DecodeBudget {
  public:
   explicit DecodeBudget(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  // From now on, `allows` is called with the new total before it grows, and may refuse it.
-  void set_check(std::function<bool(std::size_t total)> allows) { allows_ = std::move(allows); }
+  // From now on, `check` is called with the new total before it grows, and may refuse it.
+  void set_check(MemoryCheck check) { check_ = std::move(check); }
 
-  // Call it before an allocation. Returns false, and counts nothing, if it would exceed the limit.
-  [[nodiscard]] bool reserve(std::uint64_t bytes) {
-    if ((allows_ && !allows_(used_ + bytes)) || bytes > bytes_max_ - used_) return false;
+  // Call it before an allocation. Fails, and counts nothing, with the error of the check, or with
+  // kCorrupt if the total would exceed the limit.
+  [[nodiscard]] Result<void> reserve(std::uint64_t bytes) {
+    if (check_) TRY(check_(used_ + bytes));
+    if (bytes > bytes_max_ - used_) return corrupt("size of a block");
     used_ += bytes;
-    return true;
+    return {};
   }
   [[nodiscard]] std::size_t used() const { return used_; }
 
  private:
   const std::size_t bytes_max_;
   std::size_t used_ = 0;
-  std::function<bool(std::size_t total)> allows_;
+  MemoryCheck check_;
 };
 
-// A decoded list. Its entries are the stored texts: one for each variable, or one for each distinct
-// variable if the list is dictionary-encoded. Immutable.
+// A decoded list. It has one entry for each variable, or one for each distinct variable if it is
+// dictionary-encoded. Entries become text only on request, because most searches need few of them,
+// or only their numbers. Immutable.
 class VariableList {
  public:
-  // Follows each entry in text().
-  static constexpr char kSeparator = '\n';
-
-  // Fails with kCorrupt if `bytes` is not a list of this kind, or if it exceeds the budget.
+  // `bytes` must outlive the list. Fails with kCorrupt if it is not a list of this kind, and with
+  // the error of the budget.
   [[nodiscard]] static Result<VariableList> decode(VariableKind kind, Bytes bytes,
                                                    DecodeBudget& budget);
 
+  [[nodiscard]] VariableKind kind() const { return kind_; }
   // The number of variables.
   [[nodiscard]] std::size_t size() const { return codes_.empty() ? entry_count() : codes_.size(); }
-  [[nodiscard]] std::string_view operator[](std::size_t variable) const {
-    return entry(entry_of(variable));
-  }
-  // The total length of the variables.
-  [[nodiscard]] std::uint64_t variable_bytes() const;
-
-  [[nodiscard]] std::size_t entry_count() const { return starts_.size() - 1; }
-  [[nodiscard]] std::size_t entry_of(std::size_t variable) const {
+  [[nodiscard]] std::size_t entry_count() const { return forms_.size(); }
+  [[nodiscard]] std::uint32_t entry_of(std::uint32_t variable) const {
     return codes_.empty() ? variable : codes_[variable];
   }
-  [[nodiscard]] std::string_view entry(std::size_t number) const {
-    return {text_.data() + starts_[number], starts_[number + 1] - starts_[number] - 1};
+
+  // The space that write() requires.
+  [[nodiscard]] std::size_t bytes_max(std::size_t entry) const {
+    return is_numeric(kind_) ? kNumberTextBytesMax : forms_[entry];
   }
-  // All entries, so that one scan can search them.
-  [[nodiscard]] std::string_view text() const { return text_; }
-  // The position of each entry in text(), followed by the size of text().
-  [[nodiscard]] std::span<const std::uint32_t> starts() const { return starts_; }
+  // Writes the text of an entry, and returns its end.
+  char* write(std::size_t entry, char* out) const;
+  [[nodiscard]] bool starts_with_digit(std::size_t entry) const;
+
+  // The remaining methods are for the numeric kinds.
+  struct Format {
+    // A variable with markers in place of its digits.
+    std::string_view text;
+    // If it is that of a decimal number, the power of ten by which its integer is divided; else 0.
+    double scale = 0;
+  };
+  [[nodiscard]] std::span<const Format> formats() const { return formats_; }
+  [[nodiscard]] std::uint32_t format_of(std::size_t entry) const { return forms_[entry]; }
+  // Returns what parsing the entry would, if it is a decimal number of at most 15 digits. Both
+  // operands are then exact, so the quotient is rounded correctly (Clinger, PLDI 1990).
+  [[nodiscard]] std::optional<double> number(std::size_t entry) const {
+    const double scale = formats_[forms_[entry]].scale;
+    if (scale == 0 || integers_[entry] >= 1'000'000'000'000'000) return std::nullopt;
+    return static_cast<double>(integers_[entry]) / scale;
+  }
 
  private:
-  VariableList() = default;
+  static constexpr std::size_t kNumberTextBytesMax = kNumberBytesMax + kIntegerDigitsMax + 1;
 
-  void decode_numbers(PartDecoder& in, std::size_t count, DecodeBudget& budget);
-  void decode_hex(PartDecoder& in, std::size_t count, DecodeBudget& budget);
-  void decode_uuids(PartDecoder& in, std::size_t count, DecodeBudget& budget);
-  void decode_texts(PartDecoder& in, std::size_t count, DecodeBudget& budget);
-  // Fills text_ with separators for entries of these lengths. Invalidates `in` on failure.
-  [[nodiscard]] bool allocate(std::span<const std::uint64_t> lengths, PartDecoder& in,
-                              DecodeBudget& budget);
+  explicit VariableList(VariableKind kind) : kind_(kind) {}
 
-  std::string text_;
-  std::vector<std::uint32_t> starts_ = {0};
+  void decode_numbers(PartDecoder& in, std::size_t count);
+  void decode_texts(PartDecoder& in, std::size_t count);
+
+  VariableKind kind_;
+  // By entry: the format and the integer of a number, or else the length of the text and its
+  // position in stored_.
+  std::vector<std::uint32_t> forms_;
+  std::vector<std::uint64_t> integers_;
+  std::vector<Format> formats_;
+  Bytes stored_;
   // Empty unless the list is dictionary-encoded.
   std::vector<std::uint32_t> codes_;
 };

@@ -200,6 +200,15 @@ class Evaluation {
         [&](const LogfmtPair& pair) { return pair.name == name && matcher(pair.value); });
   }
 
+  bool any_in_json(std::string_view text, std::string_view path, const ValueMatcher& matcher) {
+    const char opening = text.empty() ? '\0' : text.front();
+    // An object itself is compared as the text that it is.
+    if (opening != '[' && (opening != '{' || path.empty())) return false;
+    if (!may_continue(text.size() + record_.fields.size())) return false;
+    const json::value& value = parsed(text);
+    return !value.is_null() && holds_below(value, path, matcher);
+  }
+
   std::optional<std::string> first_value(std::string_view name) {
     std::optional<std::string> first;
     any_value(name, [&](std::string_view value) {
@@ -290,15 +299,6 @@ class Evaluation {
            });
   }
 
-  bool any_in_json(std::string_view text, std::string_view path, const ValueMatcher& matcher) {
-    const char opening = text.empty() ? '\0' : text.front();
-    // An object itself is compared as the text that it is.
-    if (opening != '[' && (opening != '{' || path.empty())) return false;
-    if (!may_continue(text.size() + record_.fields.size())) return false;
-    const json::value& value = parsed(text);
-    return !value.is_null() && holds_below(value, path, matcher);
-  }
-
   // Null if the text is not JSON.
   const json::value& parsed(std::string_view text) {
     for (const Parsed& known : parsed_) {
@@ -361,6 +361,11 @@ std::vector<std::optional<std::string>> values_of(std::span<const std::string> n
 void each_json_scalar(std::string_view text, const ValueVisitor& visit) {
   const ReadRecord none;
   Evaluation(none).each_json_scalar(text, visit);
+}
+
+bool any_json_value(std::string_view text, std::string_view path, const ValueMatcher& accept) {
+  const ReadRecord none;
+  return Evaluation(none).any_in_json(text, path, accept);
 }
 
 void each_value(const ReadRecord& record, const ValueVisitor& visit) {

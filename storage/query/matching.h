@@ -45,6 +45,11 @@ void each_value(const ReadRecord& record, const ValueVisitor& visit);
 // Calls `visit` for every string, number, boolean and null in the JSON object `text`, with the name
 // and the value that a query sees. Does nothing if `text` is not a JSON object.
 void each_json_scalar(std::string_view text, const ValueVisitor& visit);
+// Calls `accept` for the values at `path` in a JSON object or array until it returns true, and
+// returns whether it did. An empty path refers to the elements of an array. Other text has no
+// values.
+bool any_json_value(std::string_view text, std::string_view path,
+                    const std::function<bool(std::string_view value)>& accept);
 // True if each_value() reports exactly the values
 // that the name refers to in a query, and these values alone decide whether a record that has one
 // matches. False for the message, for the empty name, for names that end with a dot, and for the

@@ -26,7 +26,6 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/search/filter_and_count.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
@@ -34,10 +33,14 @@
 #include "storage/columns/index_writer.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/read_only_file.h"
+#include "storage/columns/search/block_field.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/columns/search/filter_keys.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_reader.h"
 #include "storage/log/segment_preallocator.h"
-#include "storage/query/count_types.h"
+#include "storage/query/prefilter.h"
 #include "storage/query/query.h"
 #include "tests/storage/columns/segment_builder.h"
 
@@ -82,12 +85,6 @@ PlainSegment segment_of(const char* path, const Mix& mix) {
   }
   if (!batch.empty()) builder.add_records(fixture::shard_number(0), batch);
   return builder.seal();
-}
-
-std::uint64_t total_of(const Counts& counts) {
-  std::uint64_t total = 0;
-  for (const auto& [group, records] : counts.records) total += records;
-  return total;
 }
 
 struct Files {
@@ -164,9 +161,20 @@ void print_reads(const char* path) {
 }
 
 std::uint64_t count_in_segment(const PlainSegment& segment, const query::Query& query) {
-  server::RecordCounter counter(query, {});
-  for (const Entry& batch : segment.batches) CHECK(!counter.collect(batch).wanted);
-  return total_of(counter.counts());
+  std::uint64_t found = 0;
+  std::vector<FieldView> fields;
+  for (const Entry& batch : segment.batches) {
+    BatchReader reader = must(BatchReader::open(batch.payload.bytes()));
+    query::Prefilter prefilter(query.root(), reader.remaining());
+    if (!prefilter.may_match(reader.remaining())) continue;
+    while (true) {
+      reader.skip_until([&](Bytes record) { return prefilter.may_match(record); });
+      const RecordView* const record = must(reader.next());
+      if (record == nullptr) break;
+      if (query.matches(as_read_record(*record, fields))) ++found;
+    }
+  }
+  return found;
 }
 
 void compare(const PlainSegment& segment, const Files& files, const query::Query& query) {
@@ -178,13 +186,13 @@ void compare(const PlainSegment& segment, const Files& files, const query::Query
     const auto reader = must(ColumnReader::open(std::make_unique<MemoryFile>(files.columns)));
     ColumnSearch search(reader, query);
     std::uint64_t found = 0;
-    for (const Run& run : reader->head().runs) found += total_of(must(search.count(run, {})));
+    for (const Run& run : reader->head().runs) found += must(search.find(run)).size();
     CHECK(found == expected);
     stats = search.stats();
   };
   const double columns_ms = cpu_ms(count_in_columns, kSearchRounds);
   fmt::print("{:<40}{:>9}{:>12.1f}{:>12.1f}{:>9}\n", query.text(), expected, segment_ms, columns_ms,
-             stats.records_examined);
+             stats.records_rebuilt);
 }
 
 }  // namespace

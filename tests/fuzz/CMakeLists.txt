@@ -30,7 +30,7 @@ function(lignum_fuzz thing)
 endfunction()
 
 lignum_fuzz(cli_input SOURCE cli_input_fuzz.cc LIBRARIES lignum_cli)
-lignum_fuzz(column_file SOURCE column_file_fuzz.cc LIBRARIES lignum_column_search)
+lignum_fuzz(column_file SOURCE column_file_fuzz.cc LIBRARIES lignum_column_search lignum_pipeline)
 lignum_fuzz(compression SOURCE compression_fuzz.cc LIBRARIES lignum_formats)
 lignum_fuzz(cursor SOURCE cursor_fuzz.cc LIBRARIES lignum_client)
 lignum_fuzz(elasticsearch_bulk SOURCE elasticsearch_bulk_fuzz.cc

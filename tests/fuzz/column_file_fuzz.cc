@@ -1,5 +1,6 @@
 // Fuzzes column files. The file must return the bytes of its segment, and a search of it must agree
-// with the matcher. After a change that keeps the checksums valid, reading it must not crash.
+// with the matcher. Plans must give the same rows for its columns as for the records. After a
+// change that keeps the checksums valid, reading it must not crash.
 //
 // The input is an option byte, a position u16 and a mask byte for that change, and lines. The first
 // line is the query. Each other line is a record: its message, and after each tab a field that is
@@ -21,6 +22,7 @@
 #include "storage/columns/column_writer.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/query/count_types.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/storage/columns/forged_file.h"
@@ -83,9 +85,14 @@ void fuzz_one(Bytes bytes) {
   CHECK(columns::verify_column_file(columns::ColumnFile(reader), columns::MemoryFile(segment.bytes),
                                     [] { return Result<void>(); }));
 
+  fixture::SearchOracle oracle(segment, reader);
+  for (const query::Pipeline& plan : fixture::sample_plans()) {
+    using enum fixture::SearchOracle::Input;
+    CHECK(fixture::must(oracle.rows_of(plan, kColumns)) ==
+          fixture::must(oracle.rows_of(plan, kRecords)));
+  }
   if (const auto query = query::Query::parse(lines.front())) {
-    const auto difference = fixture::SearchOracle(segment, reader)
-                                .difference(*query, {}, CountBy{.field = "a", .of = "b"});
+    const auto difference = oracle.difference(*query, {}, CountBy{.field = "a", .of = "b"});
     if (difference) check_failed(*difference);
   }
 

@@ -23,8 +23,8 @@ lignum_test(compressed_segment_tests
   SOURCES log/compressed_segment_test.cc LIBRARIES lignum_verify lignum_sim LABELS "unit;stress")
 lignum_test(columns_tests
   SOURCES columns/codec_test.cc columns/column_file_test.cc columns/column_search_test.cc
-    columns/search_index_test.cc
-  LIBRARIES lignum_column_search fmt::fmt LABELS "unit;stress")
+    columns/column_rows_test.cc columns/search_index_test.cc
+  LIBRARIES lignum_column_search lignum_pipeline lignum_parse fmt::fmt LABELS "unit;stress")
 lignum_test(storage_verify_tests
   SOURCES verify/verify_test.cc verify/verify_corruption_test.cc
   LIBRARIES lignum_verify lignum_sim LABELS "unit;stress")

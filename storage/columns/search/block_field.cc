@@ -9,18 +9,19 @@
 #include <string_view>
 #include <vector>
 
-#include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/payload.h"
-#include "storage/columns/block_reader.h"
+#include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
-#include "storage/columns/part_codec.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/json_normalization.h"
+#include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/matching.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::columns {
@@ -29,17 +30,58 @@ namespace {
 
 // True for user.id and user.
 bool is_below(std::string_view path, std::string_view outer) {
-  return path.size() > outer.size() && path.starts_with(outer) && path[outer.size()] == '.';
+  return path.size() > outer.size() + 1 && path.starts_with(outer) && path[outer.size()] == '.';
 }
 
-FieldSources label_sources(std::string_view label, const Shape& shape) {
-  for (std::size_t i = 0; i < shape.slots.size(); ++i) {
-    const Slot& slot = shape.slots[i];
-    if (is_field(slot.kind) && query::label_name(field_name_of(slot)) == label) {
-      return {.slots = {static_cast<std::uint16_t>(i)}};
-    }
+bool may_have_pairs(std::string_view name, const Shape& shape) {
+  // A field hides the pairs of its name.
+  const auto hides = [name](const Slot& slot) {
+    return is_field(slot.kind) && field_name_of(slot) == name;
+  };
+  return shape.slots.back().kind == SlotKind::kMessage && std::ranges::none_of(shape.slots, hides);
+}
+
+std::vector<FieldSource> label_sources(std::string_view name, const Shape& shape) {
+  const std::string_view label = name.substr(query::kLabelPrefix.size());
+  for (const Slot& slot : shape.slots) {
+    if (is_field(slot.kind) && query::label_name(field_name_of(slot)) == label)
+      return {{.slot = &slot}};
   }
   return {};
+}
+
+std::optional<FieldSource> source_in(const Slot& slot, std::string_view name) {
+  const auto source = [&slot](Reading reading, std::string_view path = {}) {
+    return FieldSource{.slot = &slot, .reading = reading, .path = path};
+  };
+  if (slot.kind == SlotKind::kKey && name == "key") return source(Reading::kText);
+  if (slot.kind == SlotKind::kUnsplitJson) return source(Reading::kJson, name);
+  if (is_field(slot.kind)) {
+    const std::string_view field = field_name_of(slot);
+    if (field == name) return source(Reading::kField);
+    if (is_below(name, field)) return source(Reading::kJson, name.substr(field.size() + 1));
+  } else if (slot.kind == SlotKind::kComposite) {
+    if (slot.name == name) return source(Reading::kComposite);
+    if (is_below(name, slot.name))
+      return source(Reading::kComposite, name.substr(slot.name.size() + 1));
+  } else if (is_member(slot.kind) && slot.name == name) {
+    return source(slot.kind == SlotKind::kString ? Reading::kString : Reading::kLiteral);
+  }
+  return std::nullopt;
+}
+
+// A variable is never white space, a quote or an equals sign. So the pairs of a template are those
+// of its values, except where a variable is part of a name: that pair may be the wanted one, or its
+// quoted value may hide others.
+bool variables_change_pairs(std::string_view text, std::string_view name) {
+  const bool has_digit = std::ranges::any_of(name, is_digit);
+  bool after_variable = false;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if (text[at] == '=' && after_variable && (has_digit || text.substr(at + 1).starts_with('"')))
+      return true;
+    after_variable = text[at] != ' ' && (after_variable || is_placeholder(text[at]));
+  }
+  return false;
 }
 
 // The matcher compares a JSON number in its shortest form. That form follows from the text, unless
@@ -75,146 +117,94 @@ std::string_view field_name_of(const Slot& slot) {
   return slot.name == kLevelHeader ? "level_" : std::string_view(slot.name);
 }
 
-FieldSources sources_of(std::string_view name, const Shape& shape) {
-  if (name == query::kLineName) return {.slots = {}, .message = true};
-  if (name.starts_with(query::kLabelPrefix)) {
-    return label_sources(name.substr(query::kLabelPrefix.size()), shape);
+FieldSource message_source(const Shape& shape) {
+  return {.slot = is_member(shape.slots.back().kind) ? nullptr : &shape.slots.back()};
+}
+
+std::vector<FieldSource> sources_of(std::string_view name, const Shape& shape) {
+  std::vector<FieldSource> sources;
+  const auto add_pairs = [&](Reading reading) {
+    if (!may_have_pairs(name, shape)) return;
+    sources.push_back({.slot = &shape.slots.back(), .reading = reading, .path = name});
+  };
+  if (name == query::kLineName || name.starts_with(query::kLabelPrefix)) {
+    sources =
+        name == query::kLineName ? std::vector{message_source(shape)} : label_sources(name, shape);
+    if (!sources.empty()) add_pairs(Reading::kPunctuatedPairs);
+    return sources;
   }
-  const SlotKind message = shape.slots.back().kind;
-  FieldSources sources{.slots = {},
-                       .message = name == "msg" || name == "message",
-                       .pairs = message == SlotKind::kMessage,
-                       .nested = message == SlotKind::kUnsplitJson};
-  for (std::size_t i = 0; i < shape.slots.size(); ++i) {
-    const Slot& slot = shape.slots[i];
-    bool is_source = slot.kind == SlotKind::kKey && name == "key";
-    if (is_field(slot.kind)) {
-      is_source = field_name_of(slot) == name;
-      // A field hides the pairs of its name.
-      sources.pairs = sources.pairs && !is_source;
-      sources.nested = sources.nested || is_below(name, field_name_of(slot));
-    } else if (is_member(slot.kind)) {
-      const bool composite = slot.kind == SlotKind::kComposite;
-      is_source = !composite && slot.name == name;
-      sources.nested = sources.nested || is_below(slot.name, name) ||
-                       (composite && (slot.name == name || is_below(name, slot.name)));
-    }
-    if (is_source) sources.slots.push_back(static_cast<std::uint16_t>(i));
+  if (name == "msg" || name == "message") sources.push_back(message_source(shape));
+  // An object is a value too, but only its members are stored.
+  const bool may_be_object = std::ranges::any_of(shape.slots, [name](const Slot& slot) {
+    return is_member(slot.kind) && is_below(slot.name, name);
+  });
+  for (const Slot& slot : shape.slots) {
+    if (may_be_object && is_member(slot.kind)) break;
+    if (const auto source = source_in(slot, name)) sources.push_back(*source);
   }
+  if (may_be_object) sources.push_back({.reading = Reading::kJson, .path = name});
+  add_pairs(Reading::kPairs);
   return sources;
 }
 
-std::optional<std::string_view> compared_text(SlotKind kind, std::string_view stored,
-                                              std::string& buffer) {
-  if (kind == SlotKind::kString) return query::unescaped(stored, buffer);
-  return kind == SlotKind::kLiteral ? compared_literal(stored) : stored;
-}
-
-Result<BlockField> BlockField::open(BlockReader& block, std::string_view name) {
-  BlockField field(block, name);
-  TRY_ASSIGN(row_shapes, block.row_shapes());
-  field.row_shapes_ = row_shapes;
-  for (std::size_t shape = 0; shape < block.header().shapes.size(); ++shape) {
-    field.add_shape(name, block.shape(shape));
-  }
-  for (Input& input : field.inputs_) TRY(field.load(input));
-  return field;
-}
-
-void BlockField::add_shape(std::string_view name, const Shape& shape) {
-  FieldSources& sources = sources_.emplace_back(sources_of(name, shape));
-  std::vector<Position>& positions = positions_.emplace_back();
-  std::vector<std::uint16_t> located = sources.slots;
-  if (sources.pairs) located.push_back(static_cast<std::uint16_t>(shape.slots.size() - 1));
-  for (const std::size_t number : located) {
-    const Slot& slot = shape.slots[number];
-    const std::size_t chunk = block_->chunk_of(slot);
-    const auto found = std::ranges::find_if(
-        inputs_, [&](const Input& each) { return each.chunk == chunk && each.kind == slot.kind; });
-    const auto input = static_cast<std::size_t>(found - inputs_.begin());
-    if (input == kInputsMax) {
-      sources.slots.clear();
-      sources.pairs = false;
-      sources.unresolved = true;
-      return;
+bool any_value(const FieldSource& source, std::string_view stored,
+               FunctionRef<bool(std::string_view)> accept) {
+  switch (source.reading) {
+    case Reading::kText:
+      return accept(stored);
+    case Reading::kField:
+      return accept(stored) ||
+             (stored.starts_with('[') && query::any_json_value(stored, "", accept));
+    case Reading::kString: {
+      std::string buffer;
+      return accept(query::unescaped(stored, buffer));
     }
-    if (input == inputs_.size()) inputs_.push_back({.chunk = chunk, .kind = slot.kind});
-    const auto earlier = std::ranges::count_if(
-        std::span(shape.slots).first(number),
-        [&](const Slot& each) { return each.has_column() && each.column == slot.column; });
-    positions.push_back({.input = input, .earlier = static_cast<std::size_t>(earlier)});
+    case Reading::kLiteral:
+      if (const auto shortest = compared_literal(stored)) return accept(*shortest);
+      [[fallthrough]];
+    case Reading::kComposite:
+      // An array stands for its elements, so the brackets only make any value a document.
+      return query::any_json_value('[' + std::string(stored) + ']', source.path, accept);
+    case Reading::kJson:
+      return query::any_json_value(stored, source.path, accept);
+    case Reading::kPairs:
+      return query::any_logfmt_pair(stored, [&](const query::LogfmtPair& pair) {
+        return pair.name == source.path && accept(pair.value);
+      });
+    case Reading::kPunctuatedPairs:
+    case Reading::kPosition:
+      break;
   }
+  return false;
 }
 
-Result<void> BlockField::load(Input& input) {
-  TRY_ASSIGN(codes, block_->load_codes(input.chunk));
-  input.codes = codes;
-  input.templates = block_->chunk(input.chunk).column().templates;
-  input.first_listed = listed_values_;
-  listed_values_ += input.templates.size();
-  std::vector<std::uint32_t> values_by_shape(sources_.size());
-  for (std::size_t shape = 0; shape < sources_.size(); ++shape) {
-    for (const Slot& slot : block_->shape(shape).slots) {
-      if (slot.has_column() && block_->chunk_of(slot) == input.chunk) ++values_by_shape[shape];
-    }
-  }
-  if (!block_->budget().reserve(row_shapes_.size() * sizeof(std::uint32_t))) {
-    return corrupt("size of a block");
-  }
-  input.first_values.reserve(row_shapes_.size());
-  std::uint32_t values = 0;
-  for (const std::uint32_t shape : row_shapes_) {
-    input.first_values.push_back(values);
-    values += values_by_shape[shape];
-  }
-  return {};
-}
-
-BlockField::Value BlockField::value(std::size_t row, std::size_t source) const {
-  const Position& position = positions_[row_shapes_[row]][source];
-  const Input& input = inputs_[position.input];
-  const std::size_t number = input.first_values[row] + position.earlier;
-  const std::uint32_t code = input.codes[number];
-  const Template& used = input.templates[code];
-  return {
-      .kind = input.kind,
-      .chunk = input.chunk,
-      .number = number,
-      .listed = used.variables.empty() ? std::optional(input.first_listed + code) : std::nullopt,
-      .fixed_text = used.text};
-}
-
-BlockField::FirstValue BlockField::first_value(std::size_t row) {
-  const FieldSources& sources = sources_[row_shapes_[row]];
-  if (sources.starts_with_slot()) return {.is_known = true, .value = value(row, 0)};
-  // With pairs, the message is one value, whose position follows those of the slots.
-  if (sources.message && sources.pairs) {
-    return {.is_known = true, .value = value(row, sources.slots.size())};
-  }
-  return {.is_known = sources.absent() || (sources.only_pairs() && !may_have_pair(row))};
-}
-
-bool BlockField::may_have_pair(std::size_t row) {
-  const Position& position = positions_[row_shapes_[row]].back();
-  const Input& input = inputs_[position.input];
-  const std::uint32_t code = input.codes[input.first_values[row] + position.earlier];
-  has_pair_.resize(listed_values_);
-  std::optional<bool>& known = has_pair_[input.first_listed + code];
-  if (!known) {
-    // A name is never a part of a variable, and every variable has a digit.
-    const std::string& text = input.templates[code].text;
-    known = code == kVerbatimCode || text.contains(pair_start_) || text.contains('\x1b') ||
-            std::ranges::any_of(pair_start_, is_digit);
-  }
-  return known.value_or(true);
-}
-
-Result<std::optional<std::string_view>> BlockField::text(const Value& value) {
-  if (value.listed) return compared_text(value.kind, value.fixed_text, buffer_);
-  TRY(block_->load_values(value.chunk));
-  stored_.clear();
-  TRY(block_->chunk(value.chunk).append_value(value.number, stored_));
-  return compared_text(value.kind, stored_, buffer_);
+TemplatePiece piece_with_pairs(const Template& whole, std::string_view name) {
+  const std::string_view text = whole.text;
+  if (text.starts_with(static_cast<char>(VariableKind::kVerbatim)) || text.contains('\x1b'))
+    return TemplatePiece::of(whole);
+  // Every variable has a digit, so other names are in the template.
+  if (std::ranges::none_of(name, is_digit) && !text.contains(name)) return {};
+  if (variables_change_pairs(text, name)) return TemplatePiece::of(whole);
+  const auto position_of = [text](std::string_view part) {
+    return static_cast<std::size_t>(part.data() - text.data());
+  };
+  // A value with escapes does not point into the text.
+  const bool has_escapes = text.contains('\\');
+  std::size_t begin = text.size();
+  std::size_t end = text.size();
+  query::any_logfmt_pair(text, [&](const query::LogfmtPair& pair) {
+    if (pair.name != name) return false;
+    begin = std::min(begin, position_of(pair.name));
+    end = pair.quoted && has_escapes ? text.size() : position_of(pair.value) + pair.value.size();
+    return false;
+  });
+  const auto variable_at = [&whole](std::size_t position) {
+    return std::ranges::lower_bound(whole.variables, position, {}, &Template::Variable::position);
+  };
+  return {.text = text.substr(begin, end - begin),
+          .variables = std::span(variable_at(begin), variable_at(end)),
+          .begin = static_cast<std::uint32_t>(begin),
+          .skipped = static_cast<std::uint32_t>(variable_at(begin) - whole.variables.begin())};
 }
 
 }  // namespace lignum::columns

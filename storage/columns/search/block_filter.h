@@ -1,91 +1,87 @@
 #pragma once
 
-// Evaluates a query on the blocks of one column file, without rebuilding their records. Each result
-// is kNone (no match), kAll (a match) or kUnknown; for kUnknown the caller has to rebuild the
-// record and apply the query to it.
+// Evaluates queries on the blocks of one column file, with the results of query::matches().
+//
+// A condition reads only the columns in which it can match. There, its terms (term_matcher.h)
+// decide most values from their templates and variables. The other values are rebuilt, and the
+// condition is applied once to each distinct one.
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
-#include <span>
+#include <optional>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/columns/block_reader.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
-#include "storage/columns/search/block_field.h"
+#include "storage/columns/search/block_values.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/columns/search/term_matcher.h"
 #include "storage/query/condition.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/query.h"
 
 namespace lignum::columns {
 
-// Not thread-safe.
+// Work is cached by the addresses of the nodes, which must outlive the filter. Not thread-safe.
 class BlockFilter {
  public:
-  // These bound the memory: each condition that needs terms keeps 8 bytes for each template.
-  // Further conditions are kUnknown wherever they would need them.
-  static constexpr std::size_t kTermMatchersMax = 64;
-  static constexpr std::size_t kTemplateTermsMax = std::size_t{1} << 18;
-
-  // The arguments must outlive the filter.
-  BlockFilter(const ColumnReader& reader, const query::Query& query)
-      : reader_(reader), query_(query), keys_(reader) {}
+  // `reader` and `values` must outlive the filter. `is_overdue` is as for ColumnSearch.
+  BlockFilter(const ColumnReader& reader, BlockValues& values, std::function<bool()> is_overdue)
+      : values_(values), is_overdue_(std::move(is_overdue)), keys_(reader) {}
 
   [[nodiscard]] const KeyFilter& keys() const { return keys_; }
 
-  // An estimate of the memory that the filter keeps between blocks.
-  [[nodiscard]] std::size_t memory_bytes() const;
-
   // Returns the result for a searchable run as a whole, from the directory and the Bloom filter.
-  [[nodiscard]] query::MatchExtent extent_of(const Run& run);
-  // Returns the result for each row of the block with this number. Fails as BlockReader does.
-  [[nodiscard]] Result<std::vector<query::MatchExtent>> extents_of(BlockReader& block,
-                                                                   std::uint32_t number);
+  [[nodiscard]] query::MatchExtent extent_of(const query::Node& node, const Run& run);
+
+  using Rows = std::vector<query::Row>;
+  // Returns the matches among rows of the open block. `bounds` is a run with the number of that
+  // block, whose times and levels cover the rows. Fails as BlockValues does.
+  [[nodiscard]] Result<Rows> matches(const query::Node& node, const Run& bounds, Rows rows);
 
  private:
-  using Extents = std::span<query::MatchExtent>;
+  class Leaf;
 
-  // A condition's terms in the dictionary, computed on first use.
+  // A condition's terms in the dictionary, each computed on first use.
   struct LeafTerms {
+    struct OfColumn {
+      // By code.
+      std::vector<std::optional<TermSet>> templates;
+      // Their union, once all are known.
+      std::optional<TermSet> all;
+      // The rows of the blocks that were searched before that.
+      std::size_t examined = 0;
+    };
+
     explicit LeafTerms(const query::Node& leaf) : matcher(leaf) {}
     TermMatcher matcher;
-    // By column and code. Empty if no template of the column has a term.
-    std::map<std::uint16_t, std::vector<TermSet>> templates;
-    // By column: the rows of the blocks that were searched without `templates`.
-    std::map<std::uint16_t, std::size_t> examined;
-    std::map<std::uint32_t, TermSet> shapes;
+    std::map<std::uint16_t, OfColumn> columns;
+    boost::unordered_flat_map<const Shape*, TermSet> shapes;
+    std::size_t bytes = 0;
   };
 
-  [[nodiscard]] query::MatchExtent extent_of(const query::Node& node, const Run& run);
-  [[nodiscard]] Result<void> evaluate(const query::Node& node, Extents out);
-  [[nodiscard]] Result<void> evaluate_children(const query::Node& node, Extents out);
-  [[nodiscard]] Result<void> evaluate_levels(const query::Node& node, Extents out);
-  [[nodiscard]] Result<void> evaluate_times(const query::Node& node, Extents out);
-  [[nodiscard]] Result<void> evaluate_text(const query::Node& node, Extents out);
-  [[nodiscard]] Result<void> evaluate_field(const query::Node& node, Extents out);
-  [[nodiscard]] Result<void> evaluate_slots(const query::Node& node, BlockField& field,
-                                            Extents out);
+  [[nodiscard]] Result<Rows> match_children(const query::Node& node, const Run& bounds,
+                                            const Rows& rows);
+  [[nodiscard]] Result<Rows> match_levels(const query::Node& node, Rows rows);
+  [[nodiscard]] Result<Rows> match_times(const query::Node& node, Rows rows);
+  [[nodiscard]] Result<Rows> match_leaf(const query::Node& node, Rows rows);
+  // Call it before examining a text. Checks the time, the cancellation and the memory.
+  [[nodiscard]] Result<void> admit(std::string_view text);
 
-  // Returns null if there are too many.
-  [[nodiscard]] LeafTerms* terms_of(const query::Node& leaf);
-  // Returns the terms in the message and the fields of each row. kConditionHolds is set only for a
-  // text that `leaf` applies to.
-  [[nodiscard]] Result<std::vector<TermSet>> row_terms(const query::Node& leaf, LeafTerms& terms);
-  // Returns the terms in each value of the chunk, or nothing if no value has one.
-  [[nodiscard]] Result<std::vector<TermSet>> value_terms(std::size_t chunk, LeafTerms& terms);
-
-  const ColumnReader& reader_;
-  const query::Query& query_;
+  BlockValues& values_;
+  const std::function<bool()> is_overdue_;
+  std::size_t unchecked_bytes_ = 0;
   KeyFilter keys_;
   std::map<const query::Node*, LeafTerms> terms_;
-  // The total size of all LeafTerms::templates.
-  std::size_t template_terms_ = 0;
-  // During extents_of().
-  BlockReader* block_ = nullptr;
-  std::uint32_t block_number_ = 0;
+  // The total of LeafTerms::bytes.
+  std::size_t terms_bytes_ = 0;
 };
 
 }  // namespace lignum::columns

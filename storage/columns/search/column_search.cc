@@ -1,36 +1,33 @@
 #include "storage/columns/search/column_search.h"
 
 #include <algorithm>
-#include <boost/unordered/unordered_flat_map.hpp>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <iterator>
 #include <limits>
 #include <memory>
 #include <optional>
 #include <span>
-#include <string>
 #include <string_view>
-#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/function_ref.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
-#include "storage/columns/block_reader.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
-#include "storage/columns/part_codec.h"
+#include "storage/columns/run_counts.h"
 #include "storage/columns/search/block_field.h"
+#include "storage/columns/search/block_values.h"
+#include "storage/columns/search/column_rows.h"
 #include "storage/columns/search/filter_keys.h"
-#include "storage/columns/search/record_counts.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -39,8 +36,9 @@
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
-#include "storage/query/count_types.h"
-#include "storage/query/matching.h"
+#include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
 #include "storage/query/query.h"
 
 namespace lignum::columns {
@@ -49,104 +47,117 @@ using query::MatchExtent;
 
 namespace {
 
-bool same_grouping(const CountBy& left, const CountBy& right) {
-  const auto members = [](const CountBy& by) {
-    return std::tie(by.interval, by.level, by.field, by.second_field, by.of, by.origin);
-  };
-  return members(left) == members(right);
-}
-
-// The columns of some fields in one block.
-class ProjectedColumns {
+// Makes up records that stand for all records of a run, from its precomputed counts.
+class CountedRecords {
  public:
-  // Methods fail as those of BlockReader. The block must outlive the result.
-  static Result<ProjectedColumns> open(BlockReader& block, std::span<const std::string> names) {
-    ProjectedColumns columns;
-    for (const std::string& name : names) {
-      TRY_ASSIGN(field, BlockField::open(block, name));
-      columns.fields_.push_back(std::move(field));
-    }
-    columns.values_.resize(names.size());
-    for (std::size_t shape = 0; shape < block.header().shapes.size(); ++shape) {
-      columns.levels_.push_back(block.shape(shape).level());
-    }
-    TRY_ASSIGN(shapes, block.row_shapes());
-    TRY_ASSIGN(times, block.row_times());
-    columns.shapes_ = shapes;
-    columns.times_ = times;
-    return columns;
-  }
+  // `model` has what the records share.
+  CountedRecords(BlockValues& values, const Dictionary& dictionary, const ReadRecord& model,
+                 query::RecordRows& rows)
+      : values_(values), dictionary_(dictionary), model_(model), rows_(rows) {}
 
-  // Sets values() and the attributes. Returns false if only the rebuilt record can tell a value.
-  Result<bool> read(std::size_t row, ReadRecord& attributes) {
-    for (std::size_t i = 0; i < fields_.size(); ++i) {
-      const BlockField::FirstValue first = fields_[i].first_value(row);
-      if (!first.is_known) return false;
-      values_[i].reset();
-      if (!first.value) continue;
-      TRY_ASSIGN(text, fields_[i].text(*first.value));
-      if (!text) return false;
-      values_[i] = text;
+  // Both return false if the counts do not suffice.
+  Result<bool> add_levels(const RunCounts& counts) {
+    ReadRecord record = model_;
+    for (const CodeCount& shape : counts.shapes) {
+      record.level = dictionary_.shapes[shape.code].level();
+      TRY(rows_.borrow(record, shape.count));
     }
-    attributes.event_time = times_[row];
-    attributes.level = levels_[shapes_[row]];
     return true;
   }
-  [[nodiscard]] std::span<const std::optional<std::string_view>> values() const { return values_; }
 
-  // Returns a number that two rows share only if they have the same level and values. Reads no
-  // value, so it returns nothing unless the dictionary lists all of them.
-  std::optional<std::uint64_t> combination(std::size_t row) {
-    std::uint64_t number = shapes_[row];
-    for (BlockField& field : fields_) {
-      const BlockField::FirstValue first = field.first_value(row);
-      if (!first.is_known || (first.value && !first.value->listed)) return std::nullopt;
-      const std::uint64_t digit = first.value ? first.value->listed.value_or(0) + 1 : 0;
-      if (__builtin_mul_overflow(number, field.listed_values() + 1, &number) ||
-          __builtin_add_overflow(number, digit, &number)) {
-        return std::nullopt;
+  // The counts of a column are those of the field if every record has its first value there or has
+  // no value, and the column has no other values.
+  Result<bool> add_values(const RunCounts& counts, std::string_view name) {
+    BlockValues::Field& field = values_.field(name);
+    FieldSource source;
+    std::uint64_t records = 0;
+    for (const CodeCount& each : counts.shapes) {
+      const Shape& shape = dictionary_.shapes[each.code];
+      const std::span<const FieldSource> sources = values_.sources(field, shape);
+      if (sources.empty()) {
+        TRY(add_without_value(shape, each.count));
+        continue;
       }
+      const FieldSource& first = sources.front();
+      if (first.slot == nullptr || !always_has_value(first.reading) ||
+          (source.slot != nullptr &&
+           (source.slot->column != first.slot->column || source.reading != first.reading))) {
+        return false;
+      }
+      source = first;
+      records += each.count;
     }
-    return number;
+    if (source.slot == nullptr) return true;
+    const auto column =
+        std::ranges::find(counts.columns, source.slot->column, &ColumnCounts::column);
+    if (column == counts.columns.end()) return false;
+    for (const CodeCount& each : column->values) {
+      TRY(add_value(name, source, each));
+      records -= each.count;
+    }
+    return records == 0;
   }
 
  private:
-  std::vector<BlockField> fields_;
-  std::vector<std::optional<std::string_view>> values_;
-  // By shape.
-  std::vector<std::optional<Level>> levels_;
-  std::span<const std::uint32_t> shapes_;
-  std::span<const TimeMs> times_;
+  // A count reports the names of the other fields of such records.
+  Result<void> add_without_value(const Shape& shape, std::uint64_t count) {
+    std::vector<FieldView> fields;
+    for (const Slot& slot : shape.slots) {
+      if (is_field(slot.kind)) fields.push_back({.name = field_name_of(slot), .value = {}});
+    }
+    ReadRecord record = model_;
+    record.fields = fields;
+    return rows_.borrow(record, count);
+  }
+
+  Result<void> add_value(std::string_view name, const FieldSource& source,
+                         const CodeCount& counted) {
+    const Slot& slot = *source.slot;
+    Result<std::string_view> copied;
+    any_value(source, dictionary_.columns[slot.column].templates[counted.code].text,
+              [&](std::string_view value) {
+                copied = rows_.arena().copy(value);
+                return true;
+              });
+    TRY_ASSIGN(value, std::move(copied));
+    const FieldView field{.name = is_field(slot.kind) ? field_name_of(slot) : name, .value = value};
+    ReadRecord record = model_;
+    record.fields = {&field, 1};
+    if (is_in_message(slot.kind) && !is_member(slot.kind)) record.value = bytes_of(value);
+    return rows_.borrow(record, counted.count);
+  }
+
+  BlockValues& values_;
+  const Dictionary& dictionary_;
+  const ReadRecord& model_;
+  query::RecordRows& rows_;
 };
 
-// Counts the rows that repeat the ProjectedColumns::combination() of an earlier row.
-class RepeatedRows {
- public:
-  struct Row {
-    std::size_t row = 0;
-    std::uint64_t repeats = 0;
-  };
-
-  // Returns false if the combination is absent or not known.
-  bool count(std::optional<std::uint64_t> combination) {
-    if (!combination) return false;
-    const auto found = positions_.find(*combination);
-    if (found != positions_.end()) ++rows_[found->second].repeats;
-    return found != positions_.end();
+// Returns false if the directory and the precomputed counts lack what is wanted.
+Result<bool> make_counted_rows(const ColumnReader& reader, BlockValues& values,
+                               const ScopedRun& part, const query::CountedRows& wanted,
+                               query::RecordRows& rows) {
+  const Run& run = *part.run;
+  ReadRecord model{.stream = part.stream,
+                   .stream_id = run.shard.stream,
+                   .shard = part.shard.value_or(run.shard.shard),
+                   .event_time = run.earliest};
+  const bool levels_differ = wanted.level && !std::has_single_bit(run.levels);
+  if (wanted.level && !levels_differ && run.levels != level_bit(std::nullopt)) {
+    model.level = static_cast<Level>(std::countr_zero(run.levels));
   }
-  void remember(std::optional<std::uint64_t> combination, std::size_t row) {
-    // About 100 KiB.
-    constexpr std::size_t kCombinationsMax = 2048;
-    if (!combination || rows_.size() == kCombinationsMax) return;
-    positions_.emplace(*combination, rows_.size());
-    rows_.push_back({.row = row});
+  if (!levels_differ && !wanted.field) {
+    TRY(rows.borrow(model, run.end - run.first));
+    return true;
   }
-  [[nodiscard]] const std::vector<Row>& rows() const { return rows_; }
-
- private:
-  boost::unordered_flat_map<std::uint64_t, std::size_t> positions_;
-  std::vector<Row> rows_;
-};
+  if (levels_differ && wanted.field) return false;
+  TRY_ASSIGN(dictionary, values.load_dictionary());
+  TRY_ASSIGN(all_counts, reader.counts());
+  const RunCounts& counts = all_counts[static_cast<std::size_t>(&run - reader.head().runs.data())];
+  if (counts.shapes.empty()) return false;
+  CountedRecords records(values, *dictionary, model, rows);
+  return wanted.field ? records.add_values(counts, *wanted.field) : records.add_levels(counts);
+}
 
 }  // namespace
 
@@ -154,101 +165,75 @@ bool has_current_rules(const Head& head) {
   return head.splitter_version == kSplitterVersion && head.keys_version == keys_version();
 }
 
-template <class T>
-Result<T> ColumnSearch::with_refusal(Result<T> result) {
-  std::optional<Error> refusal = std::exchange(refusal_, std::nullopt);
-  if (!result && refusal) return std::unexpected(std::move(*refusal));
-  return result;
-}
-
 ColumnSearch::ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
-                           MemoryCheck memory)
+                           MemoryCheck memory, std::function<bool()> is_overdue)
     : reader_(std::move(reader)),
       query_(std::move(query)),
-      memory_(std::move(memory)),
-      filter_(*reader_, query_) {}
+      rows_(std::make_unique<ColumnRows>(*reader_, std::move(memory), std::move(is_overdue))) {}
 
-Result<std::size_t> ColumnSearch::undecided(const Run& run) {
-  if (filter_.extent_of(run) != MatchExtent::kUnknown) return 0;
-  TRY_ASSIGN(located, open(run));
-  TRY(with_refusal(evaluate()));
-  const auto of_run = std::span(extents_).subspan(located.first_row, run.end - run.first);
-  return static_cast<std::size_t>(std::ranges::count(of_run, MatchExtent::kUnknown));
+ColumnSearch::~ColumnSearch() = default;
+
+MatchExtent ColumnSearch::extent_of(const Run& run, const SearchScope& scope) {
+  const std::vector<Run>& runs = reader_->head().runs;
+  CHECK(std::greater_equal()(&run, runs.data()) && std::less()(&run, runs.data() + runs.size()));
+  CHECK(run.searchable);
+  if (run.end <= scope.from || run.first >= scope.below || run.last_append < scope.since ||
+      run.first_append >= scope.until || (run.levels & scope.level_mask) == 0) {
+    return MatchExtent::kNone;
+  }
+  const bool within = run.first >= scope.from && run.end <= scope.below &&
+                      run.first_append >= scope.since && run.last_append < scope.until &&
+                      (run.levels & ~scope.level_mask) == 0;
+  return std::min(rows_->block_filter().extent_of(query_.root(), run),
+                  within ? MatchExtent::kAll : MatchExtent::kUnknown);
+}
+
+Result<bool> ColumnSearch::add_counted(const ScopedRun& part, query::Sink& sink,
+                                       std::size_t bytes_max) {
+  if (extent_of(*part.run, part.scope) != MatchExtent::kAll) return false;
+  const auto wanted = sink.counted_rows(part.run->earliest, part.run->latest);
+  if (!wanted) return false;
+  rows_->arena().reset();
+  query::RecordRows rows(rows_->arena());
+  const Result<bool> made = make_counted_rows(*reader_, rows_->values(), part, *wanted, rows);
+  // The precomputed counts are derived data, so the block stands in if they cannot be read.
+  if (!made && (made.error().code() == Errc::kCorrupt || made.error().code() == Errc::kIo))
+    skipped_counts_ = true;
+  if (!made.value_or(false)) return false;
+  TRY(sink.add(rows, rows.rows(), bytes_max));
+  return true;
+}
+
+Result<ColumnSearch::Matches> ColumnSearch::select(std::span<const ScopedRun> parts) {
+  std::vector<ScopedRun> possible;
+  for (const ScopedRun& part : parts) {
+    if (extent_of(*part.run, part.scope) == MatchExtent::kNone) continue;
+    CHECK(possible.empty() || possible.back().run < part.run);
+    possible.push_back(part);
+  }
+  if (possible.empty()) return Matches();
+  TRY_ASSIGN(in_scope, rows_->open(possible));
+  rows_examined_ += in_scope.size();
+  TRY_ASSIGN(matching, rows_->filter(query_.root(), in_scope));
+  return Matches{.block = rows_.get(), .rows = matching};
 }
 
 Result<std::vector<Offset>> ColumnSearch::find(const Run& run, const SearchScope& scope) {
-  std::vector<Offset> offsets;
-  if (extent_of(run, scope) == MatchExtent::kNone) return offsets;
-  TRY_ASSIGN(located, open(run));
-  TRY_ASSIGN(rows, with_refusal(matching_rows(run, located, scope)));
-  offsets.reserve(rows.size());
-  for (const std::size_t row : rows) offsets.push_back(run.first + (row - located.first_row));
+  const ScopedRun part{.run = &run, .scope = scope};
+  TRY_ASSIGN(found, select({&part, 1}));
+  TRY_ASSIGN(positions, rows_->positions(found.rows));
+  std::vector<Offset> offsets(positions.size());
+  std::ranges::transform(positions, offsets.begin(), &query::RowPosition::offset);
   return offsets;
-}
-
-Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
-                                FunctionRef<bool(const ReadRecord&)> visit) {
-  if (offsets.empty()) return {};
-  TRY_ASSIGN(located, open(run));
-  for (const Offset offset : offsets) {
-    TRY_ASSIGN(record, record_at(run, located, offset));
-    if (!visit(record)) break;
-  }
-  return {};
-}
-
-Result<void> ColumnSearch::read(const Run& run, std::span<const Offset> offsets,
-                                const Projection& projection,
-                                FunctionRef<bool(const ReadRecord&)> visit) {
-  if (offsets.empty() || reader_->head().splitter_version != kSplitterVersion) {
-    return read(run, offsets, visit);
-  }
-  TRY_ASSIGN(located, open(run));
-  TRY_ASSIGN(columns, with_refusal(ProjectedColumns::open(*block_, projection.names)));
-  ReadRecord attributes;
-  RepeatedRows repeated;
-  for (const Offset offset : offsets) {
-    CHECK(offset >= run.first && offset < run.end);
-    const std::size_t row = located.first_row + (offset - run.first);
-    const auto combination = projection.repeat ? columns.combination(row) : std::nullopt;
-    if (repeated.count(combination)) continue;
-    Result<bool> known = columns.read(row, attributes);
-    if (!known) return std::unexpected(with_refusal(std::move(known)).error());
-    if (*known && projection.accept(attributes, columns.values())) {
-      repeated.remember(combination, row);
-      continue;
-    }
-    TRY_ASSIGN(record, record_at(run, located, offset));
-    if (!visit(record)) return {};
-  }
-  if (!projection.repeat) return {};
-  for (const auto& [row, repeats] : repeated.rows()) {
-    if (repeats == 0) continue;
-    TRY(with_refusal(columns.read(row, attributes)));
-    if (!(*projection.repeat)(attributes, columns.values(), repeats)) break;
-  }
-  return {};
-}
-
-Result<ReadRecord> ColumnSearch::record_at(const Run& run, const RunRows& located, Offset offset) {
-  CHECK(offset >= run.first && offset < run.end);
-  TRY_ASSIGN(rebuilt, with_refusal(block_->record(located.first_row + (offset - run.first))));
-  ReadRecord record = as_read_record(*rebuilt, fields_);
-  record.stream_id = run.shard.stream;
-  record.shard = run.shard.shard;
-  record.offset = offset;
-  const auto after = std::ranges::upper_bound(located.batches, offset, {}, &BlockBatch::base);
-  record.append_time = std::prev(after)->append_time;
-  return record;
 }
 
 Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
                                                     std::span<const Offset> offsets) {
   const Offset first = offsets.front();
   CHECK(first >= run.first && first < run.end);
-  TRY_ASSIGN(located, open(run));
+  TRY_ASSIGN(batches, rows_->batches_of(run));
   const BlockBatch& batch =
-      *std::prev(std::ranges::upper_bound(located.batches, first, {}, &BlockBatch::base));
+      *std::prev(std::ranges::upper_bound(batches, first, {}, &BlockBatch::base));
   EntryHeader header{.kind = EntryKind::kBatch,
                      .shard = run.shard,
                      .base_offset = first,
@@ -259,7 +244,7 @@ Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
   for (const Offset offset : offsets) {
     if (offset >= batch.base + batch.rows) break;
     while (first + builder.record_count() < offset) TRY(builder.add_placeholder());
-    TRY_ASSIGN(record, with_refusal(block_->record(batch.first_row + (offset - batch.base))));
+    TRY_ASSIGN(record, rows_->values().block().record(batch.first_row + (offset - batch.base)));
     TRY(builder.add({.timestamp = record->timestamp,
                      .key = record->key,
                      .value = record->value,
@@ -277,138 +262,11 @@ Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
                  .end = batch.base + batch.rows};
 }
 
-Result<Counts> ColumnSearch::count(const Run& run, const CountBy& by, const SearchScope& scope) {
-  const MatchExtent extent = extent_of(run, scope);
-  if (extent == MatchExtent::kNone) return Counts();
-  if (extent == MatchExtent::kAll) {
-    // The precomputed counts are derived data, so the block stands in if they cannot be read.
-    auto counts = count_from_directory(*reader_, run, by);
-    if (!counts) stats_.skipped_corruption = true;
-    if (auto found = std::move(counts).value_or(std::nullopt)) return std::move(*found);
-  }
-  TRY_ASSIGN(located, open(run));
-  TRY_ASSIGN(rows, with_refusal(matching_rows(run, located, scope)));
-  if (rows.empty()) return Counts();
-  if (!counter_ || !same_grouping(counter_->by(), by)) counter_.emplace(*reader_, *block_, by);
-  return with_refusal(counter_->count(rows));
-}
-
 SearchStats ColumnSearch::stats() const {
-  SearchStats stats = stats_;
-  if (block_) stats.decoded_bytes += block_->decoded_bytes();
-  if (filter_.keys().corrupt()) stats.skipped_corruption = true;
+  SearchStats stats = rows_->values().stats();
+  stats.rows_examined = rows_examined_;
+  stats.skipped_corruption = skipped_counts_ || rows_->block_filter().keys().corrupt();
   return stats;
-}
-
-void ColumnSearch::restart(MemoryCheck memory) {
-  close_block();
-  stats_ = {};
-  memory_ = std::move(memory);
-  memory_granted_ = 0;
-}
-
-std::size_t ColumnSearch::retained_bytes() const {
-  return sizeof *this + reader_->memory_bytes() + filter_.memory_bytes();
-}
-
-void ColumnSearch::close_block() {
-  stats_ = stats();
-  counter_.reset();
-  extents_ = {};
-  block_.reset();
-}
-
-MatchExtent ColumnSearch::extent_of(const Run& run, const SearchScope& scope) {
-  const std::vector<Run>& runs = reader_->head().runs;
-  CHECK(std::greater_equal()(&run, runs.data()) && std::less()(&run, runs.data() + runs.size()));
-  CHECK(run.searchable);
-  if (run.end <= scope.from || run.first >= scope.below || run.last_append < scope.since ||
-      run.first_append >= scope.until || (run.levels & scope.level_mask) == 0) {
-    return MatchExtent::kNone;
-  }
-  const bool within = run.first >= scope.from && run.end <= scope.below &&
-                      run.first_append >= scope.since && run.last_append < scope.until &&
-                      (run.levels & ~scope.level_mask) == 0;
-  return std::min(filter_.extent_of(run), within ? MatchExtent::kAll : MatchExtent::kUnknown);
-}
-
-Result<ColumnSearch::RunRows> ColumnSearch::open(const Run& run) {
-  if (!block_ || block_number_ != run.block) {
-    close_block();
-    TRY_ASSIGN(opened, reader_->open_block(run.block));
-    block_ = std::move(opened);
-    block_number_ = run.block;
-    ++stats_.blocks_opened;
-    metadata_bytes_ = reader_->memory_bytes();
-    block_->budget().set_check([this](std::size_t total) {
-      Result<void> checked = check_memory(total);
-      if (!checked) refusal_ = std::move(checked).error();
-      return !refusal_;
-    });
-  }
-  const BlockHeader& header = block_->header();
-  const std::size_t first = header.lower_bound(run.shard, run.first);
-  const auto batches =
-      std::span(header.batches).subspan(first, header.lower_bound(run.shard, run.end) - first);
-  Offset end = run.first;
-  for (const BlockBatch& batch : batches) {
-    if (batch.base != end) return corrupt("run");
-    end = end + batch.rows;
-  }
-  if (end != run.end) return corrupt("run");
-  return RunRows{.batches = batches, .first_row = batches.front().first_row};
-}
-
-Result<void> ColumnSearch::evaluate() {
-  if (!extents_.empty()) return {};
-  TRY_ASSIGN(extents, filter_.extents_of(*block_, block_number_));
-  extents_ = std::move(extents);
-  return {};
-}
-
-Result<std::vector<std::uint32_t>> ColumnSearch::matching_rows(const Run& run,
-                                                               const RunRows& located,
-                                                               const SearchScope& scope) {
-  const bool all_match = filter_.extent_of(run) == MatchExtent::kAll;
-  if (!all_match) TRY(evaluate());
-  const bool all_levels = (run.levels & ~scope.level_mask) == 0;
-  TRY_ASSIGN(shapes, all_levels ? std::span<const std::uint32_t>() : block_->row_shapes());
-  const auto has_level = [&](std::size_t row) {
-    return all_levels || (level_bit(block_->shape(shapes[row]).level()) & scope.level_mask) != 0;
-  };
-  std::vector<std::uint32_t> rows;
-  for (const BlockBatch& batch : located.batches) {
-    if (batch.append_time < scope.since || batch.append_time >= scope.until) continue;
-    const auto row_of = [&batch](Offset offset) {
-      return batch.first_row +
-             (std::clamp(offset, batch.base, batch.base + batch.rows) - batch.base);
-    };
-    for (std::size_t row = row_of(scope.from), end = row_of(scope.below); row < end; ++row) {
-      const MatchExtent extent = all_match ? MatchExtent::kAll : extents_[row];
-      if (extent == MatchExtent::kNone || !has_level(row)) continue;
-      TRY_ASSIGN(matched, extent == MatchExtent::kAll ? Result<bool>(true) : matches(row));
-      if (matched) rows.push_back(static_cast<std::uint32_t>(row));
-    }
-  }
-  return rows;
-}
-
-Result<bool> ColumnSearch::matches(std::size_t row) {
-  TRY_ASSIGN(rebuilt, block_->record(row));
-  const ReadRecord record = as_read_record(*rebuilt, fields_);
-  if (memory_) TRY(check_memory(block_->decoded_bytes() + query::matching_bytes(record)));
-  ++stats_.records_examined;
-  return query_.matches(record);
-}
-
-Result<void> ColumnSearch::check_memory(std::size_t bytes) {
-  if (bytes > kBlockMemoryBytesMax)
-    return fail(Errc::kTooLarge, "column file: the search of a block needs too much memory");
-  bytes += metadata_bytes_;
-  if (!memory_ || bytes <= memory_granted_) return {};
-  TRY(memory_(bytes + bytes / 4));
-  memory_granted_ = bytes + bytes / 4;
-  return {};
 }
 
 }  // namespace lignum::columns

@@ -15,6 +15,7 @@
 #include <functional>
 #include <limits>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -52,6 +53,8 @@ struct ScopedRun {
   SearchScope scope = {};
   // The name of the run's stream. It must stay valid as long as the selected rows are used.
   std::string_view stream = {};
+  // The number that the rows report, if it is not the stored one, as for a shard that has moved.
+  std::optional<ShardNumber> shard = std::nullopt;
 };
 
 // The work of a search so far. It does not depend on time, so it can serve as a budget.
@@ -69,7 +72,8 @@ struct SearchStats {
   bool skipped_corruption = false;
 };
 
-// True if the file was written by the rules of this build. Otherwise searches are correct but slow.
+// True if the file was written by the rules of this build. Otherwise its Bloom filter is not used,
+// or a search that needs a block fails with kUnsupported.
 [[nodiscard]] bool has_current_rules(const Head& head);
 
 // One query on one file. It keeps the last block open, and what it has learned about the file's
@@ -111,8 +115,8 @@ class ColumnSearch {
   // Returns the matching records of distinct runs of one block, which are in the order of
   // Head::runs (CHECKed). Opens the block only if extent_of() leaves a match possible.
   [[nodiscard]] Result<Matches> select(std::span<const ScopedRun> parts);
-  // Like select(), but returns the ascending offsets of the matching records of each run.
-  [[nodiscard]] Result<std::vector<std::vector<Offset>>> find(std::span<const ScopedRun> parts);
+  // Like select() for one run, but returns the ascending offsets of the matching records.
+  [[nodiscard]] Result<std::vector<Offset>> find(const Run& run, const SearchScope& scope = {});
 
   // Returns an excerpt of the batch that has offsets.front(): those of its records that have one of
   // the ascending `offsets`, with placeholders (storage/format/record_erasure.h) between them. Its
@@ -131,6 +135,8 @@ class ColumnSearch {
   const std::shared_ptr<const ColumnReader> reader_;
   const query::Query query_;
   const std::unique_ptr<ColumnRows> rows_;
+  std::uint64_t rows_examined_ = 0;
+  bool skipped_counts_ = false;
 };
 
 }  // namespace lignum::columns

@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <memory>
 #include <ranges>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -30,7 +29,7 @@ namespace lignum::columns {
 namespace {
 
 constexpr std::size_t kNotFound = std::string_view::npos;
-constexpr std::size_t kTermsMax = 63;
+constexpr std::size_t kTermsMax = 62;
 // Shorter literals of a regular expression rule out too little.
 constexpr int kAtomBytesMin = 3;
 constexpr std::size_t kRegexResultsMax = 1024;
@@ -58,6 +57,26 @@ bool may_hide_terms(std::string_view text) {
 
 bool is_ascii_separator(char c) { return is_ascii_byte(c) && !query::is_word_character(c); }
 
+// The entries of a list, each followed by a line break, so that one scan can search them.
+struct JoinedEntries {
+  std::string text;
+  // The position of each entry, and then the size of the text.
+  std::vector<std::uint32_t> starts;
+};
+
+JoinedEntries joined_entries(const VariableList& list) {
+  JoinedEntries joined{.text = {}, .starts = std::vector<std::uint32_t>(list.entry_count() + 1)};
+  for (std::size_t i = 0; i < list.entry_count(); ++i) {
+    const std::size_t needed = joined.starts[i] + list.bytes_max(i) + 1;
+    if (needed > joined.text.size()) joined.text.resize(needed + needed / 2);
+    char* const end = list.write(i, &joined.text[joined.starts[i]]);
+    *end = '\n';
+    joined.starts[i + 1] = static_cast<std::uint32_t>(end + 1 - joined.text.data());
+  }
+  joined.text.resize(joined.starts.back());
+  return joined;
+}
+
 }  // namespace
 
 // ---------------------------------------------------------------- the terms of a condition
@@ -73,6 +92,12 @@ TermMatcher::TermMatcher(const query::Node& leaf) : leaf_(leaf) {
   if (leaf.kind == query::Node::Kind::kField) name_ = add_terms({{.text = leaf.name}});
   if (leaf.written) written_ = add_terms(leaf.written->fragments());
   if (const re2::RE2* const regex = leaf.condition.regex()) add_regex_terms(*regex);
+  for (std::uint8_t kind = 1; kind <= static_cast<std::uint8_t>(kVariableKindLast); ++kind) {
+    for (std::size_t i = 0; i < terms_.size(); ++i) {
+      if (may_be_in(VariableKind{kind}, terms_[i])) possible_[kind] |= TermSet{1} << i;
+    }
+  }
+  possible_[static_cast<std::size_t>(VariableKind::kVerbatim)] |= kMayBeArray;
 }
 
 TermMatcher::~TermMatcher() = default;
@@ -178,6 +203,11 @@ TermSet TermMatcher::terms_in_text(std::string_view text) const {
   return found;
 }
 
+TermSet TermMatcher::terms_in_value(std::string_view text) const {
+  const bool may_be_array = leaf_.kind == query::Node::Kind::kField && text.starts_with('[');
+  return terms_in_text(text) | (may_be_array ? kMayBeArray : 0);
+}
+
 bool TermMatcher::holds_in_fixed_text(const Template& fixed) const {
   const std::string_view text = fixed.text;
   std::size_t begin = 0;
@@ -195,7 +225,7 @@ bool TermMatcher::holds_in_fixed_text(const Template& fixed) const {
 }
 
 TermSet TermMatcher::terms_in(const Template& fixed) {
-  const TermSet found = terms_in_text(fixed.text);
+  const TermSet found = terms_in_value(fixed.text);
   const bool holds = leaf_.condition.is_substring_search() && may_hold(found) &&
                      !fixed.text.contains('\\') && !may_hide_terms(fixed.text) &&
                      holds_in_fixed_text(fixed);
@@ -237,26 +267,44 @@ bool TermMatcher::may_be_in(VariableKind kind, const Term& term) {
   return !is_numeric(kind) || letters <= kUnitLettersMax + 1;
 }
 
-bool TermMatcher::may_be_in(VariableKind kind) const {
-  return std::ranges::any_of(terms_, [kind](const Term& term) { return may_be_in(kind, term); });
+TermSet TermMatcher::possible_in(const VariableList& list) const {
+  TermSet possible = possible_in(list.kind());
+  if (!is_numeric(list.kind())) return possible;
+  // The letters of a number are in its format, so a search for words formats no numbers.
+  const auto letters_of = [](std::string_view text) {
+    std::uint32_t letters = 0;
+    for (const char c : text)
+      letters |= is_letter(c) ? 1U << static_cast<unsigned>(ascii_lower(c) - 'a') : 0;
+    return letters;
+  };
+  std::uint32_t present = 0;
+  for (const VariableList::Format& format : list.formats()) present |= letters_of(format.text);
+  for (std::size_t i = 0; i < terms_.size(); ++i) {
+    if ((letters_of(terms_[i].text) & ~present) != 0) possible &= ~(TermSet{1} << i);
+  }
+  return possible;
 }
 
-std::vector<TermSet> TermMatcher::terms_in(VariableKind kind, const VariableList& list) const {
+std::vector<TermSet> TermMatcher::terms_in(const VariableList& list) const {
   std::vector<TermSet> sets;
   const auto add = [&](std::size_t entry, TermSet found) {
     sets.resize(list.entry_count());
     sets[entry] |= found;
   };
-  if (kind == VariableKind::kVerbatim) {
-    for (std::size_t entry = 0; entry < list.entry_count(); ++entry) {
-      if (const TermSet found = terms_in_text(list.entry(entry)); found != 0) add(entry, found);
+  const TermSet possible = possible_in(list);
+  if (possible == 0) return sets;
+  auto [text, starts] = joined_entries(list);
+  if (list.kind() == VariableKind::kVerbatim) {
+    for (std::size_t i = 0; i < list.entry_count(); ++i) {
+      const auto entry = std::string_view(text).substr(starts[i], starts[i + 1] - starts[i] - 1);
+      if (const TermSet found = terms_in_value(entry); found != 0) add(i, found);
     }
     return sets;
   }
-  const std::string lowercase = ascii_lowercase(list.text());
-  const std::span<const std::uint32_t> starts = list.starts();
+  for (char& c : text) c = ascii_lower(c);
+  const std::string_view lowercase = text;
   for (std::size_t i = 0; i < terms_.size() && query::may_continue(lowercase.size()); ++i) {
-    if (!may_be_in(kind, terms_[i])) continue;
+    if ((possible >> i & 1U) == 0) continue;
     std::size_t next = 0;
     for (std::size_t at = find(terms_[i], lowercase, 0); at != kNotFound;
          at = find(terms_[i], lowercase, starts[next])) {

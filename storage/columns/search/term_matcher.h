@@ -8,6 +8,7 @@
 // however many records share it. A record that lacks a term does not match. The order of the terms
 // is not examined, so a record that has them all may or may not match.
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -30,10 +31,12 @@ class FilteredRE2;
 
 namespace lignum::columns {
 
-// A bit for each term that a text may contain, and kConditionHolds. Sets are combined with OR.
+// A bit for each term that a text may contain, and the two below. Sets are combined with OR.
 using TermSet = std::uint64_t;
 // The condition holds within the fixed text, whatever the variables are.
 inline constexpr TermSet kConditionHolds = TermSet{1} << 63U;
+// The text may be a JSON array. Set only for a condition on a field, which applies to its elements.
+inline constexpr TermSet kMayBeArray = TermSet{1} << 62U;
 
 // Not thread-safe.
 class TermMatcher {
@@ -50,9 +53,11 @@ class TermMatcher {
   // Covers the text of a JSON message other than its values.
   [[nodiscard]] TermSet terms_in(const Shape& shape);
   // Returns a set for each entry of the list, or nothing if no entry has a term.
-  [[nodiscard]] std::vector<TermSet> terms_in(VariableKind kind, const VariableList& list) const;
-  // False if no variable of this kind can contain a term.
-  [[nodiscard]] bool may_be_in(VariableKind kind) const;
+  [[nodiscard]] std::vector<TermSet> terms_in(const VariableList& list) const;
+  // Returns the terms that a variable of this kind can contain.
+  [[nodiscard]] TermSet possible_in(VariableKind kind) const {
+    return possible_[static_cast<std::size_t>(kind)];
+  }
 
   // These return false if a record with only these terms ...
   // ... has no text in which the condition holds.
@@ -78,12 +83,14 @@ class TermMatcher {
     friend bool operator==(const Term&, const Term&) = default;
   };
 
-  // Both return the bits of the new terms. Terms beyond the 63rd are ignored.
+  // Both return the bits of the new terms. Terms beyond the 62nd are ignored.
   TermSet add_term(Term term);
   TermSet add_terms(const std::vector<query::Fragment>& fragments);
   void add_regex_terms(const re2::RE2& regex);
   [[nodiscard]] TermSet all_terms() const { return (TermSet{1} << terms_.size()) - 1; }
   [[nodiscard]] TermSet terms_in_text(std::string_view text) const;
+  [[nodiscard]] TermSet terms_in_value(std::string_view text) const;
+  [[nodiscard]] TermSet possible_in(const VariableList& list) const;
   [[nodiscard]] bool holds_in_fixed_text(const Template& fixed) const;
   [[nodiscard]] static bool may_be_in(VariableKind kind, const Term& term);
   // Returns the first position at or after `from` at which `lowercase` has the term, or npos.
@@ -92,6 +99,8 @@ class TermMatcher {
 
   const query::Node& leaf_;
   std::vector<Term> terms_;
+  // By kind of variable.
+  std::array<TermSet, static_cast<std::size_t>(kVariableKindLast) + 1> possible_{};
   // The terms that the methods above require.
   TermSet condition_ = 0;
   TermSet in_json_ = 0;

@@ -22,7 +22,7 @@ namespace lignum::query {
 struct CountedRows {
   // The sink calls levels().
   bool level = false;
-  // The sink calls text() for this name. Every counted row has a value.
+  // The sink calls text() for this name. A row without a value has the names of its fields.
   std::optional<std::string> field = std::nullopt;
 };
 

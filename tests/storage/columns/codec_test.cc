@@ -128,7 +128,11 @@ void expect_round_trip(VariableKind kind, const std::vector<std::string_view>& d
     const VariableList list = must(VariableList::decode(kind, out.bytes(), budget));
     ASSERT_EQ(list.size(), variables.size());
     EXPECT_EQ(list.entry_count(), distinct.size());
-    for (std::size_t i = 0; i < list.size(); ++i) EXPECT_EQ(list[i], variables[i]);
+    for (std::uint32_t i = 0; i < list.size(); ++i) {
+      std::vector<char> room(list.bytes_max(list.entry_of(i)));
+      EXPECT_EQ(std::string_view(room.data(), list.write(list.entry_of(i), room.data())),
+                variables[i]);
+    }
   }
 }
 

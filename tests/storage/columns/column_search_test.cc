@@ -5,7 +5,6 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -22,9 +21,10 @@
 #include "storage/columns/column_writer.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/key_extractor.h"
-#include "storage/format/decoded_record.h"
 #include "storage/format/record.h"
 #include "storage/query/count_types.h"
+#include "storage/query/exec/count_sink.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 #include "tests/storage/columns/random_records.h"
 #include "tests/storage/columns/search_oracle.h"
@@ -124,6 +124,13 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
       {.message = R"({"a":{"b":"\\n","c":1.5}})", .query = "5E0", .matches = false},
       {.message = "STRA\u1E9EE", .query = "strasse"},
       {.message = "failed (id=7, retry)", .query = "id=7"},
+      {.message = R"(k2="x id=7 y")", .query = "id>0", .matches = false},
+      {.message = "p50=1 p99=7", .query = "p99>5"},
+      {.message = "id=1 a=2 id=7", .query = "id>5"},
+      {.message = "id=7", .query = "id<7.00000000000000000001"},
+      {.message = "id=-7.50", .query = "id<-7.4"},
+      {.message = "id=1 (id=7)", .query = "id=7", .matches = false},
+      {.message = "a _line=7, b", .query = "_line=7"},
       {.message = "ОШИБКА 5", .query = "ошибка"},
   };
   ColumnWriterOptions options = fixture::default_options();
@@ -183,17 +190,17 @@ TEST_F(SearchOfRequests, RebuildsNoRecordForWordsLevelsAndFields) {
   for (const std::string_view query :
        {"refused", "\"connection refused\"", "-done", "*efuse*", "~\"connection ref.sed\"",
         "status", "level:error", "status>=500", "millis:100..200", "\"host\"=a", "note:refused",
-        "absent"}) {
-    EXPECT_EQ(stats_of(query).records_examined, 0U) << query;
+        "absent", "msg:~\"^request a.*d$\"", "\"took 10 ms\"", "host=a", "msg:refused"}) {
+    EXPECT_EQ(stats_of(query).records_rebuilt, 0U) << query;
   }
 }
 
-TEST_F(SearchOfRequests, OpensOneBlockAndExaminesOneRecordForAnId) {
+TEST_F(SearchOfRequests, OpensOneBlockAndRebuildsNoRecordForAnId) {
   ASSERT_GT(reader_->head().blocks.size(), 8U);
   const SearchStats stats = stats_of("a0000abc");
   EXPECT_EQ(oracle_.matches(), 1U);
   EXPECT_EQ(stats.blocks_opened, 1U);
-  EXPECT_EQ(stats.records_examined, 1U);
+  EXPECT_EQ(stats.records_rebuilt, 0U);
 }
 
 TEST_F(SearchOfRequests, OpensNoBlockForAnAbsentWord) {
@@ -213,28 +220,38 @@ TEST_F(SearchOfRequests, CountsByLevelOrFieldWithoutOpeningABlock) {
                             CountBy{.field = "status"}, CountBy{.field = "host"}}) {
     EXPECT_EQ(oracle_.difference(everything, {}, by), std::nullopt);
     ColumnSearch search(reader_, everything);
-    ASSERT_TRUE(search.count(reader_->head().runs.front(), by));
+    query::CountSink sink(by);
+    EXPECT_TRUE(
+        must(search.add_counted({.run = &reader_->head().runs.front()}, sink, fixture::kAnyBytes)));
     EXPECT_EQ(search.stats().blocks_opened, 0U) << by.field;
   }
 }
 
-TEST_F(SearchOfRequests, ReadsRecordsBackwardsUntilTheVisitorStops) {
-  ColumnSearch search(reader_, must(Query::parse("refused")));
-  const columns::Run& run = reader_->head().runs.back();
-  std::vector<Offset> offsets = must(search.find(run));
-  std::ranges::reverse(offsets);
-  ASSERT_GT(offsets.size(), 3U);
-  std::size_t visited = 0;
-  ASSERT_TRUE(search.read(run, offsets, [&](const ReadRecord& record) {
-    const ReadRecord& expected = oracle_.record(run.shard, offsets[visited]);
-    EXPECT_EQ(record.offset, expected.offset);
-    EXPECT_EQ(record.append_time, expected.append_time);
-    EXPECT_EQ(record.event_time, expected.event_time);
-    EXPECT_EQ(record.level, expected.level);
-    EXPECT_EQ(SearchOracle::describe(record), SearchOracle::describe(expected));
-    return ++visited < 3;
-  }));
-  EXPECT_EQ(visited, 3U);
+TEST_F(SearchOfRequests, AppliesTheCheaperConditionFirst) {
+  const std::uint64_t cheap = stats_of("status>600").decompressed_bytes;
+  EXPECT_EQ(stats_of(R"(~"\d\d\d" status>600)").decompressed_bytes, cheap);
+  EXPECT_GT(stats_of(R"(~"\d\d\d")").decompressed_bytes, 2 * cheap);
+}
+
+TEST_F(SearchOfRequests, AgreesWithTheMatcherOnPatternsWithoutLiterals) {
+  // The last one would match across the end of a message.
+  for (const std::string_view query : {R"(~"[7]\d[7] ")", R"(trace:~"f.f")", R"(~"[e]\s[r]")"})
+    stats_of(query);
+  EXPECT_GT(oracle_.matches(), 10U);
+}
+
+TEST_F(SearchOfRequests, StopsAFilterThatIsOverdueOrCancelled) {
+  const auto reader = must(open_bytes(convert(segment_, fixture::default_options())));
+  const Query slow = must(Query::parse(R"(~"\d\d$")"));
+  const columns::Run& run = reader->head().runs.front();
+  const auto late = ColumnSearch(reader, slow, {}, [] { return true; }).find(run);
+  ASSERT_FALSE(late);
+  EXPECT_EQ(late.error().code(), Errc::kTimeout);
+  query::MatchGuard guard([]() -> Result<void> { return fail(Errc::kCancelled, "gone"); });
+  ASSERT_FALSE(guard.poll());
+  const auto cancelled = ColumnSearch(reader, slow).find(run);
+  ASSERT_FALSE(cancelled);
+  EXPECT_EQ(cancelled.error().code(), Errc::kCancelled);
 }
 
 TEST_F(SearchOfRequests, ReturnsTheErrorOfTheMemoryCheck) {

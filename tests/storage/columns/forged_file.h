@@ -21,8 +21,12 @@
 #include "storage/columns/part_codec.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/columns/search/column_search.h"
-#include "storage/format/decoded_record.h"
+#include "storage/query/count_types.h"
+#include "storage/query/exec/count_sink.h"
+#include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
+#include "tests/storage/columns/search_oracle.h"
 #include "tests/storage/columns/segment_builder.h"
 
 namespace lignum::columns::fixture {
@@ -92,6 +96,16 @@ class FileForger {
   Edit edit_;
 };
 
+// Together, these read blocks in every way.
+inline const std::vector<query::Pipeline>& sample_plans() {
+  static const std::vector<query::Pipeline> kPlans = {
+      must(query::Pipeline::parse("* | stats count(), max(b), min(status) by a, _stream")),
+      must(query::Pipeline::parse("* | json | where -b=1 | stats count() by a, id")),
+      must(query::Pipeline::parse("* | patterns")),
+      must(query::Pipeline::parse("* | sort a | limit 3"))};
+  return kPlans;
+}
+
 // Reads, searches and counts a file of any content. Any result is acceptable; a crash is not.
 inline void exercise(const std::shared_ptr<const ColumnReader>& reader) {
   static const query::Query kQuery =
@@ -99,17 +113,17 @@ inline void exercise(const std::shared_ptr<const ColumnReader>& reader) {
   std::vector<std::byte> bytes(std::min<std::uint64_t>(reader->head().segment_bytes, 1 << 20));
   CHECK(ColumnFile(reader).read_at(0, bytes) == bytes.size());
   CHECK(reader->check());
-  ColumnSearch search(reader, kQuery);
-  ColumnSearch everything(reader, must(query::Query::parse("*")));
-  for (const Run& run : reader->head().runs) {
-    if (!run.searchable) continue;
-    if (const auto found = search.find(run)) {
-      (void)search.read(run, *found, [](const ReadRecord& /*record*/) { return true; });
-    }
-    (void)search.count(run, {.interval = kSecond, .level = true, .field = "id", .of = "status"});
-    (void)everything.count(run, {.field = "host"});
-    (void)everything.count(run, {.level = true});
-  }
+  const auto scan = [&reader](const query::Query& filter, auto sink) {
+    ColumnSearch search(reader, filter);
+    for (const auto& [block, parts] : runs_by_block(*reader)) (void)scan_block(search, parts, sink);
+  };
+  const query::Query& everything = sample_plans().front().filter();
+  scan(kQuery,
+       query::CountSink({.interval = kSecond, .level = true, .field = "id", .of = "status"}));
+  scan(everything, query::CountSink(CountBy{.field = "host"}));
+  scan(everything, query::CountSink(CountBy{.level = true}));
+  for (const query::Pipeline& plan : sample_plans())
+    scan(everything, query::PipelineExecutor(plan, {}));
 }
 
 }  // namespace lignum::columns::fixture

@@ -1,0 +1,513 @@
+#include "storage/columns/search/block_values.h"
+
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/function_ref.h"
+#include "raft/base/payload.h"
+#include "storage/columns/block_header.h"
+#include "storage/columns/block_reader.h"
+#include "storage/columns/column_chunk.h"
+#include "storage/columns/column_reader.h"
+#include "storage/columns/dictionary.h"
+#include "storage/columns/search/block_field.h"
+#include "storage/columns/search/column_search.h"
+#include "storage/columns/value_splitter.h"
+#include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
+#include "storage/query/matching.h"
+
+namespace lignum::columns {
+
+using query::Arena;
+using query::Selection;
+using query::Vector;
+
+namespace {
+
+// Collects the entries of a vector.
+class EntryList {
+ public:
+  explicit EntryList(Arena& arena) : arena_(arena) {}
+
+  // These return the code of the new entry. The first one keeps only the view.
+  std::uint32_t add(std::string_view text) {
+    entries_.push_back(text);
+    return static_cast<std::uint32_t>(entries_.size() - 1);
+  }
+  Result<std::uint32_t> add_value(const ChunkReader& chunk, std::size_t value,
+                                  const TemplatePiece& piece) {
+    constexpr std::size_t kRoomBytesMax = std::size_t{32} << 10;
+    if (const std::size_t needed = chunk.bytes_max(value, piece); needed > room_.size()) {
+      const std::size_t bytes = needed + std::min(needed * (entries_.size() - 1), kRoomBytesMax);
+      TRY(query::check_work(bytes));
+      TRY_ASSIGN(room, arena_.allocate<char>(bytes));
+      room_ = room;
+    }
+    const std::string_view text(room_.data(), chunk.write(value, piece, room_.data()));
+    room_ = room_.subspan(text.size());
+    return add(text);
+  }
+  // Returns Vector::kAbsent if the text has no value.
+  Result<std::uint32_t> add_first_value(const FieldSource& source, std::string_view stored) {
+    if (!always_has_value(source.reading))
+      TRY(arena_.reserve(query::matching_bytes({.value = bytes_of(stored)})));
+    Result<std::string_view> first;
+    const bool found = any_value(source, stored, [&](std::string_view value) {
+      const bool is_part = std::greater_equal()(value.data(), stored.data()) &&
+                           std::less()(value.data(), stored.data() + stored.size());
+      first = is_part ? value : arena_.copy(value);
+      return true;
+    });
+    TRY_ASSIGN(value, std::move(first));
+    return found ? add(value) : Vector::kAbsent;
+  }
+
+  Result<Vector> finish(std::span<const std::uint32_t> codes) {
+    // A parser that was cancelled has found nothing, which must not pass for an absent value.
+    TRY(query::check_work(codes.size()));
+    TRY_ASSIGN(entries, query::copy_to(arena_, entries_));
+    return Vector{.codes = codes, .entries = entries};
+  }
+
+ private:
+  Arena& arena_;
+  std::vector<std::string_view> entries_ = {std::string_view()};
+  std::span<char> room_;
+};
+
+// One of `count` alternatives.
+struct Choice {
+  std::uint64_t number = 0;
+  std::uint64_t count = 1;
+};
+
+// A mask (message_pattern.h) hides every word with a digit. What remains of a variable is the
+// punctuation of a clock, and whether it begins with a digit, which makes "Dec" before it a date.
+Choice mask_of(const ChunkReader::Variable& variable, std::string_view before) {
+  const auto& [list, entry] = variable;
+  if (list.kind() == VariableKind::kVerbatim) return {.number = entry, .count = list.entry_count()};
+  if (list.kind() == VariableKind::kClock)
+    return {.number = list.format_of(entry), .count = list.formats().size()};
+  if (is_numeric(list.kind()) || !before.ends_with(' ')) return {};
+  return {.number = list.starts_with_digit(entry) ? 1U : 0U, .count = 2};
+}
+
+// Returns a number that two values of one template share only if they can share an entry. Returns
+// nothing if repetitions are too unlikely to repay a lookup.
+std::optional<std::uint64_t> variant_of(const ChunkReader& chunk, std::size_t value,
+                                        const TemplatePiece& piece, Sampling sampling) {
+  // An escape in a JSON string or a color may consume the digits of a variable.
+  const bool by_mask =
+      sampling == Sampling::kByMask && !piece.text.contains('\\') && !piece.text.contains('\x1b');
+  const std::uint64_t count_max = by_mask ? std::uint64_t{1} << 32U : chunk.size();
+  Choice all;
+  for (std::size_t i = 0; i < piece.variables.size(); ++i) {
+    const ChunkReader::Variable variable = chunk.variable(value, piece, i);
+    Choice choice{.number = variable.entry, .count = variable.list.entry_count()};
+    if (by_mask) {
+      choice = mask_of(variable, piece.text.substr(0, piece.variables[i].position - piece.begin));
+    } else if (choice.count == variable.list.size()) {
+      return std::nullopt;
+    }
+    all = {.number = all.number * choice.count + choice.number, .count = all.count * choice.count};
+    if (all.count > count_max) return std::nullopt;
+  }
+  return all.number;
+}
+
+// Returns 1 or -1 if the piece's value is one numeric variable with that sign, and otherwise 0.
+int sign_of_number(const FieldSource& source, const TemplatePiece& piece) {
+  std::string_view text = piece.text;
+  if (source.reading == Reading::kPairs) {
+    if (!text.starts_with(source.path) || !text.substr(source.path.size()).starts_with('='))
+      return 0;
+    text.remove_prefix(source.path.size() + 1);
+  }
+  const bool negative = text.starts_with('-');
+  if (negative) text.remove_prefix(1);
+  if (text.size() != 1 || piece.variables.size() != 1 || !is_placeholder(text[0]) ||
+      !is_numeric(static_cast<VariableKind>(text[0])))
+    return 0;
+  return negative ? -1 : 1;
+}
+
+std::uint32_t slots_of_column(std::span<const Slot> slots, std::uint16_t column) {
+  return static_cast<std::uint32_t>(std::ranges::count_if(
+      slots, [column](const Slot& slot) { return slot.column == column && slot.has_column(); }));
+}
+
+}  // namespace
+
+// ---------------------------------------------------------------- blocks and memory
+
+BlockValues::BlockValues(const ColumnReader& reader, MemoryCheck memory)
+    : reader_(reader),
+      memory_(std::move(memory)),
+      arena_([this](std::size_t bytes) { return account(arena_bytes_, bytes); }),
+      scratch_([this](std::size_t bytes) { return account(scratch_bytes_, bytes); }) {}
+
+Result<void> BlockValues::account(std::size_t& part, std::size_t bytes) {
+  const std::size_t total = metadata_bytes_ + block_bytes_ + cell_bytes_ + arena_bytes_ +
+                            scratch_bytes_ + filter_bytes_ + field_bytes_ - part + bytes;
+  if (total > kBlockMemoryBytesMax) {
+    return fail(Errc::kTooLarge, "column file: the search of a block needs too much memory");
+  }
+  if (memory_ && total > granted_bytes_) {
+    TRY(memory_(total + total / 4));
+    granted_bytes_ = total + total / 4;
+  }
+  part = bytes;
+  return {};
+}
+
+Result<void> BlockValues::set_filter_bytes(std::size_t bytes) {
+  return account(filter_bytes_, bytes);
+}
+
+Result<const Dictionary*> BlockValues::load_dictionary() {
+  if (dictionary_ != nullptr) return dictionary_;
+  if (reader_.head().splitter_version != kSplitterVersion) {
+    return fail(Errc::kUnsupported, "column file: its records were split by other rules");
+  }
+  TRY_ASSIGN(dictionary, reader_.dictionary());
+  metadata_bytes_ = reader_.memory_bytes();
+  return dictionary_ = dictionary;
+}
+
+Result<void> BlockValues::open(std::uint32_t number) {
+  if (block_ && block_number_ == number) return {};
+  stats_ = stats();
+  block_.reset();
+  levels_.clear();
+  cell_bytes_ = 0;
+  TRY(load_dictionary());
+  TRY_ASSIGN(opened, reader_.open_block(number));
+  opened->budget().set_check([this](std::size_t bytes) { return account(block_bytes_, bytes); });
+  // For the selections of the filter.
+  TRY(opened->budget().reserve(4 * opened->header().rows() * sizeof(query::Row)));
+  block_ = std::move(opened);
+  block_number_ = number;
+  ++stats_.blocks_opened;
+  value_starts_.assign(block_->header().chunks.size(), std::nullopt);
+  return {};
+}
+
+std::span<const std::optional<Level>> BlockValues::shape_levels() {
+  while (levels_.size() < block_->header().shapes.size())
+    levels_.push_back(block_->shape(levels_.size()).level());
+  return levels_;
+}
+
+SearchStats BlockValues::stats() const {
+  SearchStats stats = stats_;
+  if (!block_) return stats;
+  stats.decompressed_bytes += block_->decompressed_bytes();
+  stats.decoded_bytes += block_->decoded_bytes();
+  return stats;
+}
+
+Result<ReadRecord> BlockValues::record(query::Row row) {
+  TRY_ASSIGN(rebuilt, block_->record(row));
+  ++stats_.records_rebuilt;
+  const ReadRecord record = as_read_record(*rebuilt, record_fields_);
+  TRY(query::check_work(record.value.size() + record.fields.size()));
+  return record;
+}
+
+// ---------------------------------------------------------------- locating
+
+BlockValues::Field& BlockValues::field(std::string_view name) {
+  // A query may have thousands of names, and a file thousands of shapes.
+  constexpr std::size_t kFieldBytesMax = std::size_t{4} << 20;
+  if (const auto known = fields_.find(name); known != fields_.end()) return known->second;
+  if (field_bytes_ > kFieldBytesMax) {
+    fields_.clear();
+    field_bytes_ = 0;
+  }
+  auto& [key, added] = *fields_.try_emplace(std::string(name)).first;
+  added.name = key;
+  return added;
+}
+
+std::span<const FieldSource> BlockValues::sources(Field& field, const Shape& shape) {
+  const auto [known, is_new] =
+      field.sources.try_emplace(static_cast<std::uint32_t>(&shape - dictionary_->shapes.data()));
+  if (is_new) {
+    known->second = sources_of(field.name, shape);
+    field_bytes_ += (2 + known->second.capacity()) * sizeof(FieldSource);
+  }
+  return known->second;
+}
+
+Result<std::span<const std::uint32_t>> BlockValues::value_starts(const Slot& slot) {
+  std::optional<std::vector<std::uint32_t>>& known = value_starts_[block_->chunk_of(slot)];
+  if (known) return *known;
+  std::vector<std::uint32_t> by_shape(block_->header().shapes.size());
+  for (std::size_t shape = 0; shape < by_shape.size(); ++shape) {
+    by_shape[shape] = slots_of_column(block_->shape(shape).slots, slot.column);
+  }
+  if (std::ranges::count(by_shape, 1U) == std::ssize(by_shape)) return known.emplace();
+  TRY_ASSIGN(shapes, block_->row_shapes());
+  TRY(query::check_work(shapes.size_bytes()));
+  TRY(block_->budget().reserve(shapes.size_bytes()));
+  std::vector<std::uint32_t>& starts = known.emplace(shapes.size());
+  std::uint32_t values = 0;
+  for (std::size_t row = 0; row < shapes.size(); ++row) {
+    starts[row] = std::exchange(values, values + by_shape[shapes[row]]);
+  }
+  return starts;
+}
+
+// Where the cells of one source of one shape go.
+struct BlockValues::CellTarget {
+  std::size_t group = 0;
+  // As value_starts().
+  std::span<const std::uint32_t> starts = {};
+  // The number of earlier slots of the shape that have the same column.
+  std::uint32_t earlier = 0;
+
+  [[nodiscard]] std::uint32_t value_of(query::Row row) const {
+    return starts.empty() ? row : starts[row] + earlier;
+  }
+};
+
+Result<BlockValues::CellTarget> BlockValues::target_of(const FieldSource& source,
+                                                       const Shape& shape,
+                                                       std::vector<CellGroup>& groups) {
+  const Slot* const slot = source.slot;
+  ChunkReader* const chunk = slot == nullptr ? nullptr : &block_->chunk(block_->chunk_of(*slot));
+  const auto found = std::ranges::find_if(groups, [&](const CellGroup& group) {
+    return group.chunk == chunk && group.source.reading == source.reading &&
+           group.source.path == source.path;
+  });
+  const auto group = static_cast<std::size_t>(found - groups.begin());
+  if (group == groups.size()) groups.push_back({.source = source, .chunk = chunk});
+  if (slot == nullptr) return CellTarget{.group = group};
+  TRY_ASSIGN(starts, value_starts(*slot));
+  return CellTarget{.group = group,
+                    .starts = starts,
+                    .earlier = slots_of_column({shape.slots.data(), slot}, slot->column)};
+}
+
+Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources add_sources) {
+  // The memory for a row's terms, its entry and its place in a hash table.
+  constexpr std::size_t kRowBytes = 64;
+  TRY_ASSIGN(shapes, block_->row_shapes());
+  std::vector<std::uint32_t> uses(block_->header().shapes.size());
+  for (const query::Row row : rows) ++uses[shapes[row]];
+  std::vector<CellGroup> groups;
+  std::vector<std::size_t> sizes;
+  std::size_t cells = 0;
+  // Those of each shape follow each other.
+  std::vector<CellTarget> targets;
+  std::vector<std::uint32_t> first_targets(uses.size() + 1);
+  std::vector<FieldSource> sources;
+  for (std::size_t shape = 0; shape < uses.size(); ++shape) {
+    sources.clear();
+    if (uses[shape] != 0) add_sources(block_->shape(shape), sources);
+    for (const FieldSource& source : sources) {
+      TRY_ASSIGN(target, target_of(source, block_->shape(shape), groups));
+      targets.push_back(target);
+      sizes.resize(groups.size());
+      sizes[target.group] += uses[shape];
+      cells += uses[shape];
+    }
+    first_targets[shape + 1] = static_cast<std::uint32_t>(targets.size());
+  }
+  TRY(query::check_work(rows.size() + cells));
+  if (cells == 0) return groups;
+  TRY(account(cell_bytes_,
+              std::max(cell_bytes_, cells * sizeof(StoredCell) + rows.size() * kRowBytes)));
+  std::vector<StoredCell*> next(groups.size());
+  for (std::size_t i = 0; i < groups.size(); ++i) {
+    groups[i].cells.resize(sizes[i]);
+    next[i] = groups[i].cells.data();
+  }
+  for (std::uint32_t position = 0; position < rows.size(); ++position) {
+    const query::Row row = rows[position];
+    for (std::size_t i = first_targets[shapes[row]], end = first_targets[shapes[row] + 1]; i < end;
+         ++i) {
+      *next[targets[i].group]++ = {.position = position, .value = targets[i].value_of(row)};
+    }
+  }
+  return groups;
+}
+
+// ---------------------------------------------------------------- decoding
+
+// The part of each template of a chunk that a source reads.
+class BlockValues::Pieces {
+ public:
+  // `pairs` is empty unless the source reads logfmt pairs.
+  Pieces(const CellGroup& group, std::span<std::optional<TemplatePiece>> pairs)
+      : templates_(group.chunk->column().templates), name_(group.source.path), pairs_(pairs) {}
+
+  TemplatePiece operator[](std::uint32_t code) {
+    if (pairs_.empty()) return TemplatePiece::of(templates_[code]);
+    std::optional<TemplatePiece>& known = pairs_[code];
+    return known ? *known : known.emplace(piece_with_pairs(templates_[code], name_));
+  }
+
+ private:
+  std::span<const Template> templates_;
+  std::string_view name_;
+  std::span<std::optional<TemplatePiece>> pairs_;
+};
+
+Result<BlockValues::Pieces> BlockValues::pieces_of(const CellGroup& group) {
+  const Reading reading = group.source.reading;
+  if (reading != Reading::kPairs && reading != Reading::kPunctuatedPairs) return Pieces(group, {});
+  auto& pairs = field(group.source.path).pairs[group.chunk->location().column];
+  const std::size_t templates = group.chunk->column().templates.size();
+  TRY(account(field_bytes_, field_bytes_ + (templates - pairs.size()) * sizeof pairs.front()));
+  pairs.resize(templates);
+  return Pieces(group, pairs);
+}
+
+Result<Vector> BlockValues::split_messages(const CellGroup& group, Arena& arena) {
+  TRY_ASSIGN(codes, arena.allocate<std::uint32_t>(group.cells.size()));
+  EntryList entries(arena);
+  for (std::size_t i = 0; i < codes.size(); ++i) {
+    TRY_ASSIGN(message, block_->message(group.cells[i].value));
+    TRY(query::check_work(message.size()));
+    TRY_ASSIGN(copy, arena.copy(message));
+    codes[i] = entries.add(copy);
+  }
+  return entries.finish(codes);
+}
+
+Result<Vector> BlockValues::stored(const CellGroup& group, Arena& arena, Sampling sampling) {
+  if (group.chunk == nullptr) return split_messages(group, arena);
+  ChunkReader& chunk = *group.chunk;
+  TRY_ASSIGN(templates, chunk.load_codes());
+  TRY_ASSIGN(pieces, pieces_of(group));
+  TRY_ASSIGN(codes, arena.allocate<std::uint32_t>(group.cells.size()));
+  EntryList entries(arena);
+  // The entries so far: of templates without variables, and by template and variant_of().
+  std::vector<std::uint32_t> listed(chunk.column().templates.size());
+  boost::unordered_flat_map<std::uint64_t, std::uint32_t> variants;
+  for (std::size_t i = 0; i < codes.size(); ++i) {
+    const std::uint32_t value = group.cells[i].value;
+    const std::uint32_t code = templates[value];
+    codes[i] = listed[code];
+    if (codes[i] != Vector::kAbsent) continue;
+    const TemplatePiece piece = pieces[code];
+    if (piece.variables.empty() || (sampling == Sampling::kTemplate && code != kVerbatimCode)) {
+      codes[i] = listed[code] = entries.add(piece.text);
+      continue;
+    }
+    TRY(chunk.prepare(piece));
+    const std::optional<std::uint64_t> variant = variant_of(chunk, value, piece, sampling);
+    std::uint32_t& entry = variant ? variants[*variant << 32U | code] : codes[i];
+    if (entry == Vector::kAbsent) {
+      TRY_ASSIGN(added, entries.add_value(chunk, value, piece));
+      entry = added;
+    }
+    codes[i] = entry;
+  }
+  return entries.finish(codes);
+}
+
+Result<void> BlockValues::take_numbers(CellGroup& group,
+                                       FunctionRef<bool(std::uint32_t, double)> accept) {
+  constexpr unsigned kDecimalKinds =
+      kind_bit(VariableKind::kInteger) | kind_bit(VariableKind::kDotted);
+  // A smaller number in JSON is read by the JSON parser, which rounds differently.
+  constexpr double kPlainMin = 0.0001;
+  const Reading reading = group.source.reading;
+  if (group.chunk == nullptr || (group.chunk->location().variable_kinds & kDecimalKinds) == 0 ||
+      !(always_has_value(reading) || reading == Reading::kPairs)) {
+    return {};
+  }
+  ChunkReader& chunk = *group.chunk;
+  TRY_ASSIGN(templates, chunk.load_codes());
+  TRY_ASSIGN(pieces, pieces_of(group));
+  // A column of numbers has few templates, so these rarely change.
+  std::uint32_t code = kVerbatimCode;
+  TemplatePiece piece;
+  int sign = 0;
+  std::size_t kept = 0;
+  for (const StoredCell cell : group.cells) {
+    if (templates[cell.value] != code) {
+      code = templates[cell.value];
+      piece = pieces[code];
+      sign = sign_of_number(group.source, piece);
+      if (sign != 0) TRY(chunk.prepare(piece));
+    }
+    if (sign != 0) {
+      const auto [list, entry] = chunk.variable(cell.value, piece, 0);
+      const double size = list.number(entry).value_or(-1);
+      // Adding zero turns -0 into 0, as in query::number_in().
+      if ((size >= kPlainMin || size == 0) && accept(cell.position, sign * size + 0.0)) continue;
+    }
+    group.cells[kept++] = cell;
+  }
+  group.cells.resize(kept);
+  return {};
+}
+
+Result<Vector> BlockValues::first_values(std::span<const CellGroup> groups, std::size_t rows,
+                                         Arena& arena, Sampling sampling) {
+  if (groups.size() == 1 && groups[0].cells.size() == rows &&
+      groups[0].source.reading <= Reading::kField) {
+    return stored(groups[0], arena, sampling);
+  }
+  TRY_ASSIGN(codes, arena.allocate<std::uint32_t>(rows));
+  EntryList entries(arena);
+  for (const CellGroup& group : groups) {
+    if (group.cells.empty()) continue;
+    // What a parser finds in a text may depend on its variables.
+    const bool is_parsed = group.source.reading > Reading::kString;
+    TRY_ASSIGN(texts, stored(group, arena, is_parsed ? Sampling::kNone : sampling));
+    std::vector<std::uint32_t> by_text(texts.entries.size());
+    for (std::size_t i = 1; i < by_text.size(); ++i) {
+      TRY_ASSIGN(code, entries.add_first_value(group.source, texts.entries[i]));
+      by_text[i] = code;
+    }
+    for (std::size_t i = 0; i < group.cells.size(); ++i)
+      codes[group.cells[i].position] = by_text[texts.codes[i]];
+  }
+  return entries.finish(codes);
+}
+
+Result<Vector> BlockValues::text(std::string_view name, Selection rows, Arena& arena,
+                                 Sampling sampling) {
+  Field& named = field(name);
+  std::size_t round = 0;
+  bool has_more = false;
+  const auto add_source = [&](const Shape& shape, std::vector<FieldSource>& out) {
+    const std::span<const FieldSource> all = sources(named, shape);
+    if (round >= all.size()) return;
+    out.push_back(all[round]);
+    has_more = has_more || (round + 1 < all.size() && !always_has_value(all[round].reading));
+  };
+  const auto read = [&](Selection some) -> Result<Vector> {
+    TRY_ASSIGN(groups, locate(some, add_source));
+    return first_values(groups, some.size(), arena, sampling);
+  };
+  // Nearly always the first source has the value, or is the only one. Each further round asks the
+  // next source of the rows that still have none.
+  TRY_ASSIGN(first, read(rows));
+  if (!has_more) return first;
+  query::VectorUnion all(rows);
+  all.insert(rows, first);
+  for (round = 1; std::exchange(has_more, false); ++round) TRY(all.add(all.absent(), read));
+  return all.finish(arena);
+}
+
+}  // namespace lignum::columns

@@ -1,0 +1,319 @@
+#include "storage/columns/search/column_rows.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <numeric>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/columns/block_header.h"
+#include "storage/columns/block_reader.h"
+#include "storage/columns/column_chunk.h"
+#include "storage/columns/dictionary.h"
+#include "storage/columns/file_head.h"
+#include "storage/columns/part_codec.h"
+#include "storage/columns/search/block_field.h"
+#include "storage/columns/search/block_values.h"
+#include "storage/columns/search/column_search.h"
+#include "storage/columns/value_splitter.h"
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/format/record_fields.h"
+#include "storage/query/condition.h"
+#include "storage/query/count_aggregation.h"
+#include "storage/query/exec/arena.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/text/encoding.h"
+
+namespace lignum::columns {
+
+using query::NumberVector;
+using query::Row;
+using query::RowLayout;
+using query::RowPosition;
+using query::Selection;
+using query::Vector;
+
+namespace {
+
+void add_rows_in_scope(const BlockBatch& batch, const SearchScope& scope, std::vector<Row>& rows) {
+  if (batch.append_time < scope.since || batch.append_time >= scope.until) return;
+  const auto row_of = [&batch](Offset offset) {
+    const std::uint64_t before = std::max(offset, batch.base) - batch.base;
+    return batch.first_row + static_cast<Row>(std::min<std::uint64_t>(before, batch.rows));
+  };
+  const Row first = row_of(scope.from);
+  const Row count = std::max(first, row_of(scope.below)) - first;
+  rows.resize(rows.size() + count);
+  std::iota(rows.end() - count, rows.end(), first);
+}
+
+bool is_in_layout(const Slot& slot) { return is_field(slot.kind) || is_member(slot.kind); }
+
+// The text before a member has its name, and those of the objects that begin there.
+bool has_dotted_name(const Slot& slot) { return is_member(slot.kind) && slot.text.contains('.'); }
+
+RowLayout::Slot layout_slot(const Slot& slot) {
+  using Kind = RowLayout::Slot::Kind;
+  if (is_field(slot.kind)) {
+    return {.kind = slot.kind == SlotKind::kField ? Kind::kField : Kind::kNullField,
+            .name = field_name_of(slot)};
+  }
+  if (slot.kind == SlotKind::kString) return {.kind = Kind::kString, .name = slot.name};
+  return {.kind = slot.kind == SlotKind::kLiteral ? Kind::kLiteral : Kind::kComposite,
+          .name = slot.name};
+}
+
+Result<std::span<const RowLayout::Slot>> layout_slots(const Shape& shape, query::Arena& arena) {
+  TRY_ASSIGN(slots, arena.allocate<RowLayout::Slot>(shape.slots.size()));
+  std::size_t count = 0;
+  for (const Slot& slot : shape.slots) {
+    if (is_in_layout(slot)) slots[count++] = layout_slot(slot);
+  }
+  return slots.first(count);
+}
+
+}  // namespace
+
+// ---------------------------------------------------------------- selecting
+
+Result<std::span<const BlockBatch>> ColumnRows::batches_of(const Run& run) {
+  TRY(values_.open(run.block));
+  const BlockHeader& header = values_.block().header();
+  const std::size_t first = header.lower_bound(run.shard, run.first);
+  const auto batches =
+      std::span(header.batches).subspan(first, header.lower_bound(run.shard, run.end) - first);
+  Offset end = run.first;
+  for (const BlockBatch& batch : batches) {
+    if (batch.base != end) return corrupt("run");
+    end = end + batch.rows;
+  }
+  if (end != run.end) return corrupt("run");
+  return batches;
+}
+
+Result<std::vector<Row>> ColumnRows::open(std::span<const ScopedRun> parts) {
+  arena().reset();
+  batches_.clear();
+  bounds_ = *parts.front().run;
+  std::vector<Row> rows;
+  for (const auto& [run, scope, stream, shard] : parts) {
+    CHECK(run->block == bounds_.block);
+    bounds_.earliest = std::min(bounds_.earliest, run->earliest);
+    bounds_.latest = std::max(bounds_.latest, run->latest);
+    bounds_.levels |= run->levels;
+    TRY_ASSIGN(batches, batches_of(*run));
+    std::vector<Row> of_run;
+    of_run.reserve(run->end - run->first);
+    for (const BlockBatch& batch : batches) {
+      batches_.push_back({.batch = &batch,
+                          .stream = stream,
+                          .shard = shard.value_or(run->shard.shard),
+                          .end = batch.first_row + batch.rows});
+      add_rows_in_scope(batch, scope, of_run);
+    }
+    const query::Node levels{.kind = query::Node::Kind::kLevels, .levels = scope.level_mask};
+    TRY_ASSIGN(in_scope, filter_.matches(levels, *run, std::move(of_run)));
+    rows.insert(rows.end(), in_scope.begin(), in_scope.end());
+  }
+  return rows;
+}
+
+Result<Selection> ColumnRows::filter(const query::Node& node, Selection rows) {
+  TRY_ASSIGN(found, filter_.matches(node, bounds_, {rows.begin(), rows.end()}));
+  return query::copy_to(arena(), found);
+}
+
+// ---------------------------------------------------------------- fields
+
+Result<Vector> ColumnRows::text(std::string_view field, Selection rows) {
+  return values_.text(field, rows, arena());
+}
+
+Result<Vector> ColumnRows::pattern_samples(std::string_view field, Selection rows) {
+  return values_.text(field, rows, arena(), Sampling::kByMask);
+}
+
+Result<Vector> ColumnRows::messages(Selection rows) { return text(query::kLineName, rows); }
+
+Result<NumberVector> ColumnRows::numbers(std::string_view field, Selection rows) {
+  BlockValues::Field& named = values_.field(field);
+  bool is_first_enough = true;
+  const auto add_first = [&](const Shape& shape, std::vector<FieldSource>& out) {
+    const std::span<const FieldSource> sources = values_.sources(named, shape);
+    if (!sources.empty()) out.push_back(sources.front());
+    if (sources.size() > 1 && !always_has_value(sources.front().reading)) is_first_enough = false;
+  };
+  TRY_ASSIGN(groups, values_.locate(rows, add_first));
+  if (!is_first_enough) return RowBlock::numbers(field, rows);
+  TRY_ASSIGN(kinds, arena().allocate<NumberVector::Kind>(rows.size()));
+  TRY_ASSIGN(numbers, arena().allocate<double>(rows.size()));
+  const auto set = [&](std::size_t position, std::optional<double> number) {
+    kinds[position] = number ? NumberVector::Kind::kNumber : NumberVector::Kind::kText;
+    numbers[position] = number.value_or(0);
+    return true;
+  };
+  for (CellGroup& group : groups) TRY(values_.take_numbers(group, set));
+  TRY_ASSIGN(rest, values_.first_values(groups, rows.size(), arena()));
+  std::vector<std::optional<double>> by_entry(rest.entries.size());
+  std::ranges::transform(rest.entries, by_entry.begin(), query::number_in);
+  for (std::size_t i = 0; by_entry.size() > 1 && i < rows.size(); ++i) {
+    if (rest.codes[i] != Vector::kAbsent) set(i, by_entry[rest.codes[i]]);
+  }
+  return NumberVector{.kinds = kinds, .values = numbers};
+}
+
+// ---------------------------------------------------------------- attributes
+
+Result<std::span<const TimeMs>> ColumnRows::times(Selection rows) {
+  TRY_ASSIGN(all, values_.block().row_times());
+  if (rows.size() == all.size()) return all;
+  TRY_ASSIGN(times, arena().allocate<TimeMs>(rows.size()));
+  std::ranges::transform(rows, times.begin(), [&](Row row) { return all[row]; });
+  return times;
+}
+
+Result<std::span<const std::uint32_t>> ColumnRows::nanos(Selection rows) {
+  const auto add_nanos = [](const Shape& shape, std::vector<FieldSource>& out) {
+    const auto found = std::ranges::find(shape.slots, SlotKind::kNanos, &Slot::kind);
+    if (found != shape.slots.end()) out.push_back({.slot = &*found});
+  };
+  TRY_ASSIGN(groups, values_.locate(rows, add_nanos));
+  TRY_ASSIGN(nanos, arena().allocate<std::uint32_t>(rows.size()));
+  for (const CellGroup& group : groups) {
+    TRY_ASSIGN(texts, values_.stored(group, arena()));
+    for (std::size_t i = 0; i < group.cells.size(); ++i) {
+      const Bytes digits = bytes_of(texts.entries[texts.codes[i]]);
+      nanos[group.cells[i].position] = nanos_in({.key = kNanosHeader, .value = digits}).value_or(0);
+    }
+  }
+  return nanos;
+}
+
+Result<std::span<const std::optional<Level>>> ColumnRows::levels(Selection rows) {
+  TRY_ASSIGN(shapes, values_.block().row_shapes());
+  TRY_ASSIGN(levels, arena().allocate<std::optional<Level>>(rows.size()));
+  const std::span<const std::optional<Level>> by_shape = values_.shape_levels();
+  std::ranges::transform(rows, levels.begin(), [&](Row row) { return by_shape[shapes[row]]; });
+  return levels;
+}
+
+template <class Visit>
+void ColumnRows::each_batch(Selection rows, const Visit& visit) const {
+  auto batch = batches_.begin();
+  for (std::size_t begin = 0, end = 0; begin < rows.size(); begin = end, ++batch) {
+    if (batch != batches_.end() && batch->end <= rows[begin]) {
+      batch = std::ranges::upper_bound(batch, batches_.end(), rows[begin], {}, &OpenBatch::end);
+    }
+    CHECK(batch != batches_.end());
+    while (end < rows.size() && rows[end] < batch->end) ++end;
+    visit(*batch, begin, end);
+  }
+}
+
+Result<Vector> ColumnRows::streams(Selection rows) {
+  TRY_ASSIGN(codes, arena().allocate<std::uint32_t>(rows.size()));
+  TRY_ASSIGN(entries,
+             arena().allocate<std::string_view>(std::min(rows.size(), batches_.size()) + 1));
+  std::uint32_t code = Vector::kAbsent;
+  each_batch(rows, [&](const OpenBatch& batch, std::size_t begin, std::size_t end) {
+    if (code == Vector::kAbsent || entries[code] != batch.stream) entries[++code] = batch.stream;
+    std::ranges::fill(codes.subspan(begin, end - begin), code);
+  });
+  return Vector{.codes = codes, .entries = entries.first(code + 1)};
+}
+
+Result<std::span<const RowPosition>> ColumnRows::positions(Selection rows) {
+  TRY_ASSIGN(positions, arena().allocate<RowPosition>(rows.size()));
+  each_batch(rows, [&](const OpenBatch& open, std::size_t begin, std::size_t end) {
+    const BlockBatch& batch = *open.batch;
+    for (std::size_t i = begin; i < end; ++i) {
+      positions[i] = {.append_time = batch.append_time,
+                      .stream_id = batch.shard.stream,
+                      .shard = open.shard,
+                      .offset = batch.base + (rows[i] - batch.first_row)};
+    }
+  });
+  return positions;
+}
+
+Result<ReadRecord> ColumnRows::record(Row row) {
+  TRY_ASSIGN(record, values_.record(row));
+  each_batch({&row, 1}, [&](const OpenBatch& open, std::size_t /*begin*/, std::size_t /*end*/) {
+    record.stream = open.stream;
+    record.stream_id = open.batch->shard.stream;
+    record.shard = open.shard;
+    record.offset = open.batch->base + (row - open.batch->first_row);
+    record.append_time = open.batch->append_time;
+  });
+  return record;
+}
+
+// ---------------------------------------------------------------- layouts
+
+RowLayout::Message ColumnRows::message_of(const Shape& shape) {
+  const Slot& slot = shape.slots.back();
+  if (is_member(slot.kind)) return RowLayout::Message::kSplit;
+  if (slot.kind == SlotKind::kUnsplitJson) return RowLayout::Message::kUnknown;
+  // The writer tries to split only a message that starts with a brace, but parsers skip white
+  // space.
+  const ChunkReader& chunk = values_.block().chunk(values_.block().chunk_of(slot));
+  const auto [indented, is_new] = has_indented_json_.try_emplace(slot.column);
+  if (is_new) {
+    indented->second = std::ranges::any_of(chunk.column().templates, [](const Template& each) {
+      return !each.text.starts_with('{') && strip_left(each.text).starts_with('{');
+    });
+  }
+  const bool has_verbatim =
+      (chunk.location().variable_kinds & kind_bit(VariableKind::kVerbatim)) != 0;
+  return indented->second || has_verbatim ? RowLayout::Message::kUnknown
+                                          : RowLayout::Message::kText;
+}
+
+Result<std::span<const RowLayout>> ColumnRows::layouts(Selection rows) {
+  BlockReader& block = values_.block();
+  TRY_ASSIGN(shapes, block.row_shapes());
+  // A counting sort. These are first the sizes, and then the next position for each shape.
+  std::vector<std::uint32_t> next(block.header().shapes.size());
+  for (const Row row : rows) ++next[shapes[row]];
+  TRY_ASSIGN(sorted, arena().allocate<Row>(rows.size()));
+  TRY_ASSIGN(layouts, arena().allocate<RowLayout>(std::min(rows.size(), next.size())));
+  std::size_t count = 0;
+  std::uint32_t position = 0;
+  for (std::size_t shape = 0; shape < next.size(); ++shape) {
+    if (next[shape] == 0) continue;
+    TRY_ASSIGN(slots, layout_slots(block.shape(shape), arena()));
+    layouts[count++] = {
+        .rows = sorted.subspan(position, next[shape]),
+        .slots = slots,
+        .message = message_of(block.shape(shape)),
+        .has_dotted_names = std::ranges::any_of(block.shape(shape).slots, has_dotted_name)};
+    next[shape] = std::exchange(position, position + next[shape]);
+  }
+  for (const Row row : rows) sorted[next[shapes[row]]++] = row;
+  return layouts.first(count);
+}
+
+Result<Vector> ColumnRows::slot_values(std::size_t slot, Selection rows, Sampling sampling) {
+  const auto add_slot = [slot](const Shape& shape, std::vector<FieldSource>& out) {
+    std::size_t number = 0;
+    for (const Slot& each : shape.slots) {
+      if (is_in_layout(each) && number++ == slot) out.push_back({.slot = &each});
+    }
+  };
+  TRY_ASSIGN(groups, values_.locate(rows, add_slot));
+  return values_.first_values(groups, rows.size(), arena(), sampling);
+}
+
+}  // namespace lignum::columns
