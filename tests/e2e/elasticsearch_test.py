@@ -164,6 +164,11 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(self.statuses(body, "/versions/_bulk"), statuses)
         self.assertCountEqual([record["msg"] for record in self.records("versions")], ["a1", "b1", "b2", "b1"])
 
+    def test_document_that_is_changed_back_is_stored(self):
+        statuses = [self.statuses(item_of("index", "a", message), "/reverted/_bulk")[0] for message in "ABABAA"]
+        self.assertEqual(statuses, [201] * 5 + [200])
+        self.assertCountEqual([record["msg"] for record in self.records("reverted")], "ABABA")
+
     def test_index_after_a_conflict_is_stored(self):
         self.statuses(item_of("create", "a", "old"), "/forced/_bulk")
         for action, statuses in ("create", [409, 201]), ("index", [201, 200]):

@@ -58,7 +58,8 @@ namespace {
 //
 // The batches, their IDs and their shard depend only on the records, and a shard deduplicates such
 // batches (docs/design/0015-content-ids.md). So the request may be retried on any node, even while
-// the first attempt is still in progress.
+// the first attempt is still in progress. The exception is a batch that changes a document which
+// this node remembers: only this node recognizes its retry.
 //
 // Used by one thread.
 class ContentAppend {
@@ -99,6 +100,8 @@ class ContentAppend {
     // The number of lines, ending with this one, that are skipped together.
     std::uint32_t parts = 1;
     bool skipped = false;
+    // Identifies the batch with the previous version of the document, or is 0 if none is known.
+    std::uint64_t predecessor = 0;
   };
 
   // Returns the line's key in recent_, or nothing if it is not tracked.
@@ -106,9 +109,10 @@ class ContentAppend {
     if (deduplication_ == Deduplication::kByContent) return line.fingerprint;
     return line.id ? std::optional(line.id->hash) : std::nullopt;
   }
-  // Returns the fingerprint of the record that was last appended with `key`, if it still exists.
-  [[nodiscard]] Result<std::optional<std::uint64_t>> find_stored(std::uint64_t key, Client& client,
-                                                                 const std::string& name);
+  // Returns the position of the record that was last appended with `key`, if it still exists.
+  [[nodiscard]] Result<std::optional<RecentLines::Position>> find_stored(std::uint64_t key,
+                                                                         Client& client,
+                                                                         const std::string& name);
 
   const KnownStream stream_;
   RecentLines& recent_;
@@ -144,6 +148,11 @@ std::uint64_t fingerprint_of(StreamId stream, const PushRecord& sent) {
   return XXH3_64bits_withSeed(all.data(), all.size(), sent.id ? sent.id->hash : 0);
 }
 
+std::uint64_t hash_of_position(const RecentLines::Position& position) {
+  const auto offset = position.offset.value();
+  return XXH3_64bits_withSeed(&offset, sizeof(offset), position.shard.value());
+}
+
 void ContentAppend::add(PushRecord record) {
   std::uint64_t fingerprint = fingerprint_of(stream_.id, record);
   if (lines_.empty())
@@ -158,8 +167,9 @@ void ContentAppend::add(PushRecord record) {
   lines_.back().parts = static_cast<std::uint32_t>(lines_.size() - first);
 }
 
-Result<std::optional<std::uint64_t>> ContentAppend::find_stored(std::uint64_t key, Client& client,
-                                                                const std::string& name) {
+Result<std::optional<RecentLines::Position>> ContentAppend::find_stored(std::uint64_t key,
+                                                                        Client& client,
+                                                                        const std::string& name) {
   const auto position = recent_.find(stream_.id, key);
   if (!position) return std::nullopt;
   if (!description_) {
@@ -172,7 +182,7 @@ Result<std::optional<std::uint64_t>> ContentAppend::find_stored(std::uint64_t ke
                         return shard.number == position->shard && !shard.unavailable &&
                                shard.start <= position->offset;
                       });
-  return exists ? std::optional(position->content) : std::nullopt;
+  return exists ? position : std::nullopt;
 }
 
 Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
@@ -181,16 +191,19 @@ Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
   // stored.
   std::map<std::uint64_t, std::uint64_t> added;
   for (std::size_t i = 0; i < lines_.size(); ++i) {
-    const Line& line = lines_[i];
+    Line& line = lines_[i];
     const std::optional<std::uint64_t> key = key_of(line);
     if (!key) continue;
-    TRY_ASSIGN(earlier, find_stored(*key, client, name));
+    TRY_ASSIGN(stored, find_stored(*key, client, name));
+    std::optional<std::uint64_t> earlier =
+        stored.transform([](const auto& at) { return at.content; });
     if (const auto found = added.find(*key); found != added.end()) earlier = found->second;
     if (earlier == line.fingerprint || (earlier && line.id && line.id->must_be_new)) {
       for (Line& part : std::span(lines_).first(i + 1).last(line.parts)) part.skipped = true;
       if (line.id) duplicates.push_back(line.id->item);
     } else if (line.id) {
       added[*key] = line.fingerprint;
+      line.predecessor = stored.transform(hash_of_position).value_or(0);
     }
   }
   description_.reset();
@@ -207,9 +220,10 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
     for (std::size_t bytes = 0; end_ < lines_.size() && bytes < kBatchBytes; ++end_) {
       const Line& line = lines_[end_];
       if (!line.skipped) TRY(add_record(builder, line.record));
-      // An index action does not repeat a create action, which may have been skipped.
+      // An index action does not repeat a create action, which may have been skipped. Nor does a
+      // document that is changed back repeat the request that first stored it.
       fingerprints.push_back(line.id && line.id->must_be_new ? ~line.fingerprint
-                                                             : line.fingerprint);
+                                                             : line.fingerprint ^ line.predecessor);
       bytes += bytes_of(line.record);
     }
   }
