@@ -51,16 +51,6 @@ Result<void> check_may_own(const std::string& owner, const RuleSet& rules,
                     "administrator to allow it with 'logctl alerts restrict'",
                     owner));
   }
-  // Such a rule could only fail, but would page its receivers with labels of the user's choice.
-  const auto user = users.find(owner);
-  if (user != users.end() && std::ranges::none_of(user->second.rules, [](const Rule& rule) {
-        return rule.permission == Permission::kRead || rule.permission == Permission::kAdmin;
-      })) {
-    return fail(Errc::kPermissionDenied,
-                fmt::format("the rule's owner '{}' may not read any stream; an administrator can "
-                            "allow that with '{} --read STREAM'",
-                            owner, user->second.grant_command()));
-  }
   return {};
 }
 

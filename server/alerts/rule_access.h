@@ -22,7 +22,7 @@ namespace lignum::server::alerts {
                                                       const RuleSet& rules,
                                                       const AccessTable& users);
 
-// Checks that `owner` may read some stream, and is not excluded by RuleSet::owners.
+// Checks that `owner` is not excluded by RuleSet::owners.
 [[nodiscard]] Result<void> check_may_own(const std::string& owner, const RuleSet& rules,
                                          const AccessTable& users);
 [[nodiscard]] Result<void> check_may_notify(const std::string& owner,

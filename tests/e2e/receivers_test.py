@@ -78,9 +78,10 @@ class Restrictions(AlertsCase):
         cls.logctl("streams", "create", "app")
         cls.admin = re.search(r":(lgn_[^@]+)@", cls.logctl("users", "add", "ada", "--admin"))[1]
 
-    def test_user_who_may_read_nothing_cannot_store_rules(self):
+    def test_rule_can_be_stored_before_its_owner_may_read(self):
         writer, _ = self.add_user("writer", "--write", "app")
-        self.refused(4, "may not read any stream", "alerts", "add", "fake", "*", login=writer)
+        self.logctl("alerts", "add", "early", "*", login=writer)
+        self.logctl("alerts", "rm", "early", "--yes", login=writer)
 
     def test_receiver_is_notified_only_for_allowed_owners(self):
         bob, _ = self.add_user("bob", "--read", "app")
