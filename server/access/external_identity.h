@@ -92,6 +92,9 @@ struct ExternalIdentity {
   // When the provider issued the claims, or the epoch if that is unknown. Nullopt in what was
   // stored below kSsoExtensionsLevel.
   std::optional<WallTime> issued{};
+  // While an older token with fewer roles has set `claims`, these are the claims that were issued
+  // at `issued`, which limit the roles of all older tokens. Otherwise empty. Sorted.
+  std::vector<Claim> newest_claims{};
 
   // Returns the first claim that satisfies `match`, or null.
   [[nodiscard]] const Claim* find_claim(const RoleMatch& match) const;

@@ -104,13 +104,11 @@ Result<std::vector<Claim>> claims_to_store(const AccessTable& users,
   return std::move(user.identity.claims);
 }
 
-// Returns the claims that the stored user must have for a JWT or a proxy's statement to be
-// accepted. They are empty if it must be refused.
-std::vector<Claim> expected_claims(const AccessTable& users, const ExternalIdentity& identity) {
-  const Result<bool> superseded = check_superseded(users, identity);
-  if (!superseded) return {};
-  return *superseded ? users.find_external(identity)->identity.claims
-                     : users.matched_claims(identity);
+// Returns the identity that the stored user must have for a JWT or a proxy's statement to be
+// accepted. It has no claims if that must be refused.
+ExternalIdentity expected_identity(const AccessTable& users, ExternalIdentity identity) {
+  identity.claims = users.matched_claims(identity);
+  return identity_after_login(users, std::move(identity)).value_or(ExternalIdentity());
 }
 
 // Calls `start` with a callback, and waits for its argument. Returns nullopt on timeout.
@@ -376,13 +374,15 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
   const Now now = node_.router.now();
   const auto users = node_.router.users();
   const User* const user = users->find_external(verified.identity);
-  std::vector<Claim> claims = expected_claims(*users, verified.identity);
-  const bool is_stored = user != nullptr && !claims.empty() && user->identity.claims == claims;
+  ExternalIdentity expected = expected_identity(*users, verified.identity);
+  const bool is_stored = user != nullptr && !expected.claims.empty() &&
+                         user->identity.claims == expected.claims &&
+                         user->identity.newest_claims == expected.newest_claims;
   net::Login login{.user = {}, .external_user = is_stored ? user->name : std::string()};
   if (!is_stored || now.wall - user->last_login >= kLastLoginStep) {
     TRY_ASSIGN(reply, store_user(verified, /*wants_key=*/false));
     login.external_user = reply.users(0).name();
-    claims = expected_claims(*node_.router.users(), verified.identity);
+    expected = expected_identity(*node_.router.users(), verified.identity);
   }
   if (!verified.issuer.empty()) {
     login.jwt_expires = verified.expires;
@@ -396,7 +396,8 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
     cache_.erase(next == cache_.end() ? cache_.begin() : next);
   }
   cache_.insert_or_assign(
-      key, CachedLogin{.login = shared, .claims = std::move(claims), .cached_at = now.monotonic});
+      key, CachedLogin{
+               .login = shared, .claims = std::move(expected.claims), .cached_at = now.monotonic});
   return shared;
 }
 
@@ -410,18 +411,22 @@ Result<wire::UsersReply> SsoService::store_user(const VerifiedIdentity& verified
   TRY(await_current_users());
   const auto users = node_.router.users();
   const auto claims = claims_to_store(*users, verified);
-  // The state machine checks this again. Here it keeps an old token from causing writes.
-  const Result<bool> superseded =
-      wants_key ? Result<bool>(false) : check_superseded(*users, verified.identity);
+  const bool superseded = !wants_key && is_superseded(*users, verified.identity);
   if (!claims) {
     const User* const known = users->find_external(verified.identity);
-    if (known != nullptr && !known->identity.claims.empty() && !superseded.value_or(true)) {
+    if (known != nullptr && !known->identity.claims.empty() && !superseded) {
       const auto demoted = commit(login_request_of(verified, {}, wants_key));
       if (!demoted && !net::is_refusal(demoted.error())) return std::unexpected(demoted.error());
     }
     return std::unexpected(claims.error());
   }
-  if (!superseded) return std::unexpected(superseded.error());
+  if (superseded) {
+    // The state machine checks this again. Here it keeps a refused token from causing writes.
+    ExternalIdentity matched = verified.identity;
+    matched.claims = *claims;
+    const auto accepted = identity_after_login(*users, std::move(matched));
+    if (!accepted) return std::unexpected(accepted.error());
+  }
   TRY(check_room_for(*users, verified.identity, node_.router.now().wall));
   TRY_ASSIGN(reply, commit(login_request_of(verified, *claims, wants_key)));
   if (reply.users_size() == 1) return reply;

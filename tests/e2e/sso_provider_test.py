@@ -156,7 +156,16 @@ class Logins(ProviderCase):
         self.expect(403, "the limit is", self.log_in(groups=[letter * 1000 for letter in "abcde"]))
         self.assertEqual(self.call("/v1/whoami", session).status, 401)
 
-    def test_older_token_neither_changes_nor_gains_roles(self):
+    def test_older_tokens_keep_their_roles_after_a_promotion(self):
+        shop, billing, both, newest = (bearer(self.token(sub="pods", age=age, groups=groups)) for age, groups in (
+            (60, ["shop"]), (50, ["billing"]), (40, ["shop", "billing"]), (30, ["shop", "billing"])))
+        for token, streams in ((newest, ["billing-db", "shop-web"]), (shop, ["shop-web"]), (billing, ["billing-db"]),
+                               (both, ["billing-db", "shop-web"]), (shop, ["shop-web"])):
+            self.assertEqual(self.visible(token), streams)
+        self.assertEqual(self.visible(bearer(self.token(sub="pods", age=20, groups=["shop"]))), ["shop-web"])
+        self.assertEqual(self.visible(newest), ["shop-web"], "a demotion to the roles in use is recorded too")
+
+    def test_older_token_gains_no_roles(self):
         both, billing, none = (bearer(self.token(age=60, groups=groups))
                                for groups in (["shop", "billing"], ["billing"], []))
         self.assertEqual(self.visible(both), ["billing-db", "shop-web"])

@@ -103,16 +103,28 @@ Result<User> read_role(const schema::UserSettings& settings) {
   return role;
 }
 
+void drop_matching_claims(const User& role, ExternalIdentity& identity) {
+  for (const RoleMatch& match : role.matches) {
+    while (const Claim* const claim = identity.find_claim(match)) {
+      identity.claims.erase(identity.claims.begin() + (claim - identity.claims.data()));
+    }
+  }
+}
+
 void put_identity(const ExternalIdentity& identity, schema::IdentityRecord& out) {
   out.set_provider(identity.provider);
   out.set_subject(identity.subject);
   out.set_display_name(identity.display_name);
   if (identity.issued) out.set_issued_us(to_micros(*identity.issued));
-  for (const Claim& claim : identity.claims) {
-    schema::IdentityRecord::Claim& record = *out.add_claims();
-    record.set_name(claim.name);
-    record.set_value(claim.value);
-  }
+  const auto put_claims = [](const std::vector<Claim>& claims, auto& records) {
+    for (const Claim& claim : claims) {
+      schema::IdentityRecord::Claim& record = *records.Add();
+      record.set_name(claim.name);
+      record.set_value(claim.value);
+    }
+  };
+  put_claims(identity.claims, *out.mutable_claims());
+  put_claims(identity.newest_claims, *out.mutable_newest_claims());
 }
 
 ExternalIdentity read_identity(const schema::IdentityRecord& record) {
@@ -124,6 +136,10 @@ ExternalIdentity read_identity(const schema::IdentityRecord& record) {
     identity.claims.push_back({.name = claim.name(), .value = claim.value()});
   }
   std::ranges::sort(identity.claims);
+  for (const auto& claim : record.newest_claims()) {
+    identity.newest_claims.push_back({.name = claim.name(), .value = claim.value()});
+  }
+  std::ranges::sort(identity.newest_claims);
   if (record.has_issued_us()) identity.issued = wall_time(record.issued_us());
   return identity;
 }
@@ -357,15 +373,30 @@ Error no_role_error(const ExternalIdentity& identity, std::string_view reason) {
                       identity.provider)};
 }
 
-Result<bool> check_superseded(const AccessTable& users, const ExternalIdentity& identity) {
+bool is_superseded(const AccessTable& users, const ExternalIdentity& identity) {
   const User* const user = users.find_external(identity);
-  if (user == nullptr || !identity.issued || identity.issued >= user->identity.issued) return false;
+  return user != nullptr && identity.issued && identity.issued < user->identity.issued;
+}
+
+Result<ExternalIdentity> identity_after_login(const AccessTable& users, ExternalIdentity identity) {
+  const User* const user = users.find_external(identity);
+  if (user == nullptr || !is_superseded(users, identity)) return identity;
   // The pods of one service account present tokens of many ages, so age alone is no reason to
   // refuse.
-  const auto is_matched = [&](const std::string& role) {
-    return role_matches(users.at(role), identity);
-  };
-  if (!user->roles.empty() && std::ranges::all_of(user->roles, is_matched)) return true;
+  ExternalIdentity newest = user->identity;
+  if (!newest.newest_claims.empty()) newest.claims = std::exchange(newest.newest_claims, {});
+  bool has_all_roles = true;
+  ExternalIdentity allowed = identity;
+  for (const User* const role : users.roles()) {
+    if (role_matches(*role, newest)) {
+      has_all_roles = has_all_roles && role_matches(*role, identity);
+    } else {
+      drop_matching_claims(*role, allowed);
+    }
+  }
+  if (!has_all_roles)
+    newest.newest_claims = std::exchange(newest.claims, std::move(allowed.claims));
+  if (!users.matched_claims(newest).empty()) return newest;
   return fail(
       Errc::kUnauthenticated,
       fmt::format(
@@ -577,8 +608,8 @@ Result<void> UserTable::log_in(const schema::LogIn& command, WallTime now) {
                             .keys = {},
                             .kind = UserKind::kExternal}
                      : *known;
-  TRY_ASSIGN(is_superseded, check_superseded(users_, identity));
-  if (!is_superseded) user.identity = std::move(identity);
+  TRY_ASSIGN(stored, identity_after_login(users_, std::move(identity)));
+  user.identity = std::move(stored);
   user.last_login = now;
   derive_from_roles(users_.roles(), user);
   if (!is_new && user.identity.issued && user.identity.claims.empty()) {

@@ -93,11 +93,14 @@ inline constexpr Duration kLastLoginStep = kDay;
 // The error of a login that matches no role. `reason` describes the claims, and may be empty.
 [[nodiscard]] Error no_role_error(const ExternalIdentity& identity, std::string_view reason = {});
 
-// Returns true if the user of a JWT has claims that were issued later than `identity`, and must
-// therefore keep them. Fails with kUnauthenticated if those claims grant no role, or one that
-// `identity` does not match.
-[[nodiscard]] Result<bool> check_superseded(const AccessTable& users,
-                                            const ExternalIdentity& identity);
+// Returns true if the user of a JWT has claims that were issued later than `identity`.
+[[nodiscard]] bool is_superseded(const AccessTable& users, const ExternalIdentity& identity);
+
+// Returns what a login with `identity` stores. That is `identity` itself unless it is superseded,
+// in which case it gets only roles that the newest claims grant too. Fails with kUnauthenticated if
+// that leaves none.
+[[nodiscard]] Result<ExternalIdentity> identity_after_login(const AccessTable& users,
+                                                            ExternalIdentity identity);
 
 class UserTable {
  public:
