@@ -128,7 +128,8 @@ class Bulk(ElasticsearchCase):
                                        (("POST", "/_bulk", body), "wrong", (401, "security_exception")),
                                        (("POST", "/_bulk", body), slow, (429, "es_rejected_execution_exception"))]:
             status, reply = self.send(*request, key=key)
-            self.assertEqual(reply["code"], "overloaded" if key == slow else "unauthenticated")
+            self.assertCountEqual(reply, ["error", "status"])
+            self.assertEqual(reply["error"]["code"], "overloaded" if key == slow else "unauthenticated")
             self.assertEqual((status, reply["error"]["type"]), expected)
             self.assertEqual(reply["status"], status)
         helper = {"User-Agent": "elasticsearch-js/8.19.0", "X-Elastic-Client-Meta": "es=8.19.0,h=bp"}

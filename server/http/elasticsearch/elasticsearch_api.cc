@@ -258,9 +258,10 @@ bool retries_only_items(const Request& request) {
 
 Reply elasticsearch_error(const Error& error) {
   Reply reply = reply_to(error);
-  // Clients show the reason in "root_cause". They ignore "code", which is that of reply_to().
+  // Clients show the reason in "root_cause". "code" is that of reply_to(). It is inside "error",
+  // because the Java client cannot read a reply with other members at the top.
   reply.body =
-      fmt::format(R"({{"error":{{"root_cause":[{{{0}}}],{0}}},"status":{1},"code":"{2}"}})",
+      fmt::format(R"({{"error":{{"root_cause":[{{{0}}}],{0},"code":"{2}"}},"status":{1}}})",
                   elastic_cause(error), reply.status, json_error_code(error.code())) +
       "\n";
   return with_product_header(std::move(reply));
