@@ -375,7 +375,10 @@ std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time,
                              [time](const ShardEntry& batch) { return batch.append_time < time; });
     return at == batches.end() ? std::nullopt : std::optional(at->base);
   };
-  for (const SegmentPtr& segment : segments) {
+  const auto recent = std::ranges::partition_point(segments, [time](const SegmentPtr& segment) {
+    return segment->record().sealed && segment->record().after.append_time < time;
+  });
+  for (const SegmentPtr& segment : std::span(recent, segments.end())) {
     const auto summary = segment->shards().find(shard);
     if (!segment->record().sealed || summary == segment->shards().end() ||
         summary->second.last_time < time) {
@@ -403,19 +406,32 @@ std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offse
     const ShardEntry& batch = *std::prev(after);
     return offset < batch.base + batch.count ? std::optional(batch.append_time) : std::nullopt;
   };
-  for (const SegmentPtr& segment : segments) {
-    const auto summary = segment->shards().find(shard);
-    if (!segment->record().sealed || summary == segment->shards().end() ||
-        offset < summary->second.first || offset >= summary->second.end) {
-      continue;
+  const SegmentPtr& segment = segments[segment_of(shard, offset)];
+  if (segment == active()) return time_in(active_index.find(shard));
+  const ShardSummary& summary = segment->shards().at(shard);
+  // Searches often continue here, and then need no footer.
+  if (offset.next() == summary.end) return summary.last_time;
+  if (offset == summary.first) return summary.first_time;
+  const auto index = loaded.find(segment, footers);
+  return index == nullptr ? std::nullopt : time_in(index->find(shard));
+}
+
+std::size_t LogContents::segment_of(ShardKey shard, Offset offset) const {
+  const std::size_t sealed = segments.size() - 1;
+  const std::vector<ShardEntry>* const newest = active_index.find(shard);
+  if (newest != nullptr && !newest->empty() && newest->front().base <= offset) return sealed;
+  // A shard may be absent from most segments, which rules out a binary search. But a request looks
+  // up all its shards at about the same append time, so the search spreads from the last result.
+  for (std::size_t step = 0; step < sealed; ++step) {
+    const std::size_t at =
+        (last_found_ + (step % 2 == 0 ? step / 2 : sealed - 1 - step / 2)) % sealed;
+    const auto& summaries = segments[at]->shards();
+    const auto found = summaries.find(shard);
+    if (found != summaries.end() && found->second.first <= offset && offset < found->second.end) {
+      return last_found_ = at;
     }
-    // Searches often continue here, and then need no footer.
-    if (offset.next() == summary->second.end) return summary->second.last_time;
-    if (offset == summary->second.first) return summary->second.first_time;
-    const auto index = loaded.find(segment, footers);
-    return index == nullptr ? std::nullopt : time_in(index->find(shard));
   }
-  return time_in(active_index.find(shard));
+  return sealed;
 }
 
 std::vector<ShardSegment> LogContents::segments_of(ShardKey shard) const {

@@ -110,6 +110,11 @@ struct LogContents {
 
  private:
   [[nodiscard]] RetainedSource retained_source() const;
+  // Returns the index of the sealed segment that has the offset, or else that of the active one.
+  [[nodiscard]] std::size_t segment_of(ShardKey shard, Offset offset) const;
+
+  // Where segment_of() begins to look. Any value is valid.
+  mutable std::size_t last_found_ = 0;
 };
 
 }  // namespace lignum::storage
