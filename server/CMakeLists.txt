@@ -46,7 +46,6 @@ lignum_library(lignum_group
     group/data/compactor.cc
     group/data/data_group.cc
     group/data/erase_admission.cc
-    group/data/erasing_collector.cc
     group/data/evictor.cc
     group/data/load_meter.cc
     group/data/log_maintenance.cc
@@ -96,11 +95,10 @@ lignum_library(lignum_group
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
     lignum_text lignum_wire lignum_wire_schema fmt::fmt)
 
-# Queries and counts on the records of a shard, using search indexes where they exist.
+# Queries and counts on the records of shards, using search indexes where they exist.
 lignum_library(lignum_search
   SOURCES
-    search/filter_and_count.cc
-    search/index_search.cc
+    search/scan.cc
   PUBLIC lignum_log lignum_column_search lignum_pipeline lignum_query)
 
 # LogQL, for the HTTP front end, for alerts and for the searches of a node.

@@ -407,7 +407,8 @@ void AuditLog::commit(schema::AuditEvent event, Duration limit, Reply<Done> repl
 Respond AuditLog::track_search(const Call& call, Respond respond) {
   // The front end has recorded the searches of an internal client.
   if (!is_active() || is_internal_client(*router_.users(), call.caller)) return respond;
-  std::set<std::uint64_t> ids;
+  const auto& scanned = call.request.bulk().scan().streams();
+  std::set<std::uint64_t> ids(scanned.begin(), scanned.end());
   for (const wire::BulkShard& shard : call.request.bulk().shards()) ids.insert(shard.stream());
   const StreamId first(ids.empty() ? call.request.read().stream() : *ids.begin());
   return [this, caller = call.caller, first, streams = ids.size(),

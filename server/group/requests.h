@@ -36,7 +36,7 @@
 
 namespace lignum::server {
 
-class SearchStep;
+class SearchJob;
 
 // Totals appended to this node's data groups since the process started. Thread-safe.
 //
@@ -154,8 +154,6 @@ struct ReadRequest {
   // Append time of the record before `from`, if the reader knows it. The group compares it with its
   // own record, to detect that the shard's history differs from what the reader has seen.
   std::optional<WallTime> after = std::nullopt;
-  // For a search: set by the group once it has found no such difference.
-  bool after_matches = false;
   // The size limit for the batches of the reply.
   std::size_t bytes_max = 0;
   // If no committed record exists at `from` yet, the read waits for one until this time. A time in
@@ -164,9 +162,11 @@ struct ReadRequest {
   // One bit per log severity. Batches without a record of these severities are skipped.
   std::uint32_t level_mask = kLevelMaskAll;
   // A search that selects the batches to return. Null for a plain read.
-  std::shared_ptr<SearchStep> search = {};
+  std::shared_ptr<SearchJob> search = {};
   // A search ends before the first batch that begins at or after this offset.
   std::optional<Offset> stop = std::nullopt;
+  // A count ignores the records from this offset on.
+  Offset ignored_from{UINT64_MAX};
   // If set, a waiting read also ends, even without records, once the group's closed time has
   // reached this time.
   std::optional<WallTime> close;
@@ -201,11 +201,26 @@ struct ReadOutcome {
   WallTime closed_time{};
 };
 
-// A read that has not been answered yet.
-struct PendingRead {
-  ReadRequest request;
-  Reply<ReadOutcome> reply;
+// One job of a search, for distinct shards of a group. It does not wait for records.
+struct SearchRequest {
+  struct Part {
+    // The group lowers `below` to the watermark, and sets `erased`.
+    storage::SearchedShard shard;
+    // As in ReadRequest.
+    std::optional<WallTime> after = std::nullopt;
+  };
+  std::shared_ptr<SearchJob> job;
+  std::vector<Part> parts = {};
+  storage::SearchOptions options = {};
+  // As in ReadRequest.
+  std::shared_ptr<net::Grant> memory = {};
+  std::string account{};
 };
+
+// One element for each part. If the job has postponed it, ReadOutcome::next is the offset at which
+// it began. It is nullopt if the part cannot be searched; a plain read then tells why. The job has
+// counted nothing of either kind.
+using SearchOutcome = std::vector<std::optional<ReadOutcome>>;
 
 // Asks for the bounds of a shard and, optionally, for one offset in it.
 struct OffsetsRequest {

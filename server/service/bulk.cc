@@ -1,4 +1,4 @@
-// The services for readers of many shards: bulk offsets, bulk reads and watches
+// The services for readers of many shards: bulk offsets, bulk reads, scans and watches
 // (docs/design/0029-many-streams.md; declared in request_handlers.h).
 //
 // A bulk request serves only the common case: the newest section of a shard that the caller may
@@ -13,6 +13,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -26,6 +27,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/base/env.h"
@@ -43,6 +45,7 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "storage/log/footer_set.h"
+#include "storage/log/log.h"
 
 namespace lignum::server {
 
@@ -51,13 +54,14 @@ namespace {
 // The reads of a request run in waves. A wave of plain reads is twice as large as the one before,
 // up to this.
 constexpr std::size_t kWaveMax = 32;
-// A wave of searches has up to this many jobs, each with up to this many shards.
+// A wave of searches has up to this many jobs.
 constexpr std::size_t kJobsMax = 8;
-constexpr std::size_t kJobShardsMax = 64;
 // No wave starts after this time, so that slow searches do not run into the deadline.
 constexpr Duration kBulkRead = 100 * kMillisecond;
-// Limits for all results of a reply but the first, well below those of a message.
-constexpr std::size_t kBulkHeaderBytesMax = std::size_t{192} << 10;
+// Limits for a reply, which only its first read or job may exceed. The header of a message has 256
+// KiB. A batch takes up to 40 bytes of it, and a shard up to 80, or 160 in a scan.
+constexpr std::size_t kBulkBatchesMax = 4096;
+constexpr std::size_t kScanBatchesMax = 2048;
 constexpr std::size_t kBulkPayloadBytesMax = std::size_t{8} << 20;
 
 // A checksum of the caller's rules. It is the same on all nodes that know the same rules.
@@ -89,10 +93,13 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         reply_(*result_.response.mutable_bulk()) {}
 
   void begin() {
+    for (int i = 0; i < request_.shards_size(); ++i) reply_.add_results();
     const auto sent = context_.router.on_group(
         GroupId(request_.group()), [self = shared_from_this()](DataGroup& group) {
-          if (self->request_.has_read()) return self->begin_reads(group);
-          if (!self->request_.offsets().linearizable()) return self->find_offsets(group);
+          const wire::BulkRequest& request = self->request_;
+          if (!request.has_scan() && !request.offsets().linearizable()) {
+            return request.has_read() ? self->begin_reads(group) : self->find_offsets(group);
+          }
           group.when_confirmed(self->call_.deadline,
                                [self, &group](const std::expected<Done, Refusal>& confirmed) {
                                  if (confirmed) return self->find_offsets(group);
@@ -109,6 +116,19 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     const Shard* state = nullptr;
     // Reading it may need the leader's confirmation (ShardReader::kCompactedStalenessMax).
     bool compacted = false;
+  };
+
+  struct Unread {
+    // Index into the shards of the request and the results of the reply.
+    int index = 0;
+    ShardKey stored;
+  };
+
+  // A plain read of one shard, or a job that searches one or more.
+  struct Task {
+    std::span<const Unread> shards;
+    std::shared_ptr<PooledSearchJob> job = nullptr;
+    std::expected<SearchOutcome, Refusal> outcome = {};
   };
 
   // Returns nothing if the shard must be declined. Names its group in `result` if that is another.
@@ -130,13 +150,16 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   }
 
   void find_offsets(DataGroup& group) {
-    for (int i = 0; i < request_.shards_size(); ++i) reply_.add_results();
     group.footer_loader().for_each(
         static_cast<std::size_t>(request_.shards_size()),
         [this, &group](std::size_t index, storage::FooterSet& footers) {
           add_offsets(group, static_cast<int>(index), footers);
         },
-        finisher(), call_.account.name);
+        [self = shared_from_this(), &group](const Result<void>& outcome) {
+          if (!outcome) return self->respond_(failure(outcome.error()));
+          self->request_.has_scan() ? self->begin_reads(group) : self->finish();
+        },
+        call_.account.name);
   }
 
   void add_offsets(const DataGroup& group, int index, storage::FooterSet& footers) {
@@ -147,6 +170,11 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (!section || net::section_of(section->stored) > 0) return;
     OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
     if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
+    const wire::BulkScan& scan = request_.scan();
+    if (scan.has_at_us()) request.at = wall_time(scan.at_us());
+    if (scan.has_event_lead_max_us() &&
+        to_micros(section->state->event_time_lead) > scan.event_lead_max_us())
+      return;
     // The offsets of a compacted shard do not tell its number of records.
     if (section->state->compaction &&
         (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
@@ -156,24 +184,30 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (footers.incomplete()) return;
     // As in add_next_time().
     footers = {};
-    encode_offsets(outcome, context_.router.now().wall, *result.mutable_offsets());
-  }
-
-  // Returns the completion of a FooterLoader loop. It keeps this request alive for the steps.
-  WorkDone finisher() {
-    return [self = shared_from_this()](const Result<void>& outcome) {
-      if (!outcome) return self->respond_(failure(outcome.error()));
-      self->finish();
-    };
+    encode_offsets(
+        outcome, context_.router.now().wall,
+        request_.has_scan() ? *result.mutable_scan_offsets() : *result.mutable_offsets());
+    if (!request_.has_scan()) return;
+    // From here on, a scan is a bulk read of these offsets.
+    const Offset from =
+        request.at ? outcome.offset.value_or(outcome.bounds.next) : outcome.bounds.start;
+    wire::BulkShard& shard = *call_.request.mutable_bulk()->mutable_shards(index);
+    shard.set_from_offset(from.value());
+    shard.set_below_offset(outcome.bounds.next.value());
+    result.set_stream_shards(outcome.bounds.stream_shards);
+    if (from == outcome.bounds.next) result.set_unchanged(true);
   }
 
   void begin_reads(DataGroup& group) {
     reply_.set_closed_time_us(to_micros(group.changes().position()));
     group_alive_ = group.alive();
     stop_at_ = context_.router.now().monotonic + kBulkRead;
+    // A job has one position in each shard, so a shard that is listed again is declined.
+    std::unordered_set<ShardKey> searched;
     for (int i = 0; i < request_.shards_size(); ++i) {
       const wire::BulkShard& shard = request_.shards(i);
-      wire::BulkResult& result = *reply_.add_results();
+      wire::BulkResult& result = *reply_.mutable_results(i);
+      if (request_.has_scan() && (!result.has_scan_offsets() || result.unchanged())) continue;
       const auto section = find(group, shard, result);
       if (!section) continue;
       const Shard& state = *section->state;
@@ -182,7 +216,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (from == state.next && shard.has_after_us() == (state.last_append != WallTime()) &&
           wall_time(shard.after_us()) == state.last_append) {
         result.set_unchanged(true);
-      } else if (from >= state.start && from <= state.next && !section->compacted) {
+      } else if (from >= state.start && from <= state.next && !section->compacted &&
+                 (!call_.search || searched.insert(section->stored).second)) {
         result.set_postponed(true);
         unread_.push_back({.index = i, .stored = section->stored});
       }
@@ -195,15 +230,12 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     const std::size_t budget = std::min<std::size_t>(request_.bytes_max(), kBulkPayloadBytesMax);
     while (next_ < unread_.size()) {
       const bool late = context_.router.now().monotonic >= stop_at_;
-      if (next_ > 0 && (full_ || postponed_ || late || payload_bytes_ >= budget)) break;
-      const std::size_t shards_max = call_.search ? jobs_per_wave() * kJobShardsMax : wave_size_;
-      wave_.assign(std::min(shards_max, unread_.size() - next_), {});
-      // One more than the reads, so that none of them continues while this loop runs.
-      open_reads_ = wave_.size() + 1;
-      call_.search ? start_searches(group, budget - std::min(budget, payload_bytes_))
-                   : start_reads(group);
-      if (--open_reads_ > 0) return;
-      if (!collect_wave()) return;
+      if (next_ > 0 && (full_ || late || payload_bytes_ >= budget)) break;
+      plan_wave();
+      // One more than the tasks, so that none of them continues while this loop runs.
+      open_tasks_ = wave_.size() + 1;
+      for (Task& task : wave_) start(group, task, budget - payload_bytes_);
+      if (--open_tasks_ > 0 || !collect_wave()) return;
     }
     if (net::is_count(request_.read())) return finish();
     group.footer_loader().for_each(
@@ -211,15 +243,11 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         [this, &group](std::size_t index, storage::FooterSet& footers) {
           add_next_time(group, index, footers);
         },
-        finisher(), call_.account.name);
-  }
-
-  void start_reads(DataGroup& group) {
-    wave_size_ = std::min(2 * wave_size_, kWaveMax);
-    for (std::size_t slot = 0; slot < wave_.size(); ++slot) {
-      PendingRead read = read_of(group, slot, nullptr);
-      group.read(read.request, std::move(read.reply));
-    }
+        [self = shared_from_this()](const Result<void>& outcome) {
+          if (!outcome) return self->respond_(failure(outcome.error()));
+          self->finish();
+        },
+        call_.account.name);
   }
 
   // The client asks all groups at once, so together they use every slot. More jobs would only
@@ -229,75 +257,118 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     return std::clamp<std::size_t>(context_.budgets.searches.options().units / groups, 1, kJobsMax);
   }
 
-  void start_searches(DataGroup& group, std::size_t reply_bytes) {
-    const std::size_t jobs = std::min(jobs_per_wave(), wave_.size());
-    for (std::size_t first = 0; first < jobs; ++first) {
-      const auto job = std::make_shared<PooledSearchJob>(call_.search, reply_bytes / jobs);
-      std::vector<PendingRead> reads;
-      for (std::size_t slot = first; slot < wave_.size(); slot += jobs) {
-        reads.push_back(read_of(group, slot, job));
-      }
-      group.search(std::move(reads));
+  void plan_wave() {
+    // A job has one state, so a client that needs the counts of each shard gets a job for each.
+    const bool shares_jobs = call_.search && (request_.merge_counts() || !call_.search->counts());
+    const std::size_t tasks = shares_jobs ? jobs_per_wave() : wave_size_;
+    wave_size_ = std::min(2 * wave_size_, call_.search ? kJobsMax : kWaveMax);
+    wave_.clear();
+    for (std::size_t left = std::min(tasks, unread_.size() - next_); left > 0; --left) {
+      const std::size_t shards = shares_jobs ? (unread_.size() - next_) / left : 1;
+      wave_.push_back({.shards = std::span(unread_).subspan(next_, shards)});
+      next_ += shards;
     }
   }
 
-  PendingRead read_of(DataGroup& group, std::size_t slot,
-                      const std::shared_ptr<PooledSearchJob>& job) {
-    const Unread& unread = unread_[next_ + slot];
+  [[nodiscard]] SearchRequest::Part part_of(const Unread& unread) const {
     const wire::BulkShard& shard = request_.shards(unread.index);
-    wire::ReadRequest& read = *call_.request.mutable_bulk()->mutable_read();
-    read.set_stream(shard.stream());
-    read.set_shard(unread.stored.shard.value());
-    read.set_from_offset(shard.from_offset());
-    read.clear_after_us();
-    read.clear_stop_offset();
-    if (shard.has_after_us()) read.set_after_us(shard.after_us());
-    if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
-    if (read.has_aggregate()) read.mutable_aggregate()->set_below_offset(shard.below_offset());
-    PendingRead pending = prepare_read(
-        read, job, call_.memory, [self = shared_from_this(), &group, slot](ServiceReply response) {
-          self->wave_[slot] = std::move(response);
-          if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
-        });
-    pending.request.account = call_.account.name;
-    pending.request.abandoned = call_.closed;
-    return pending;
+    SearchRequest::Part part{.shard = {.key = unread.stored,
+                                       .from = Offset(shard.from_offset()),
+                                       .below = Offset(UINT64_MAX)}};
+    if (shard.has_after_us()) part.after = wall_time(shard.after_us());
+    if (request_.has_scan() || net::is_count(request_.read())) {
+      part.shard.ignored_from = Offset(shard.below_offset());
+      if (part.shard.ignored_from > part.shard.from) part.shard.below = part.shard.ignored_from;
+    }
+    return part;
+  }
+
+  // The tasks of the wave share `reply_bytes`.
+  void start(DataGroup& group, Task& task, std::size_t reply_bytes) {
+    auto done = [self = shared_from_this(), &group,
+                 &task](std::expected<SearchOutcome, Refusal> outcome) {
+      task.outcome = std::move(outcome);
+      if (--self->open_tasks_ == 0 && self->collect_wave()) self->run_waves(group);
+    };
+    const wire::ReadRequest& read = request_.read();
+    if (!call_.search) {
+      const auto [shard, after] = part_of(task.shards.front());
+      return group.read({.shard = shard.key,
+                         .from = shard.from,
+                         .after = after,
+                         .bytes_max = read.bytes_max(),
+                         .level_mask = level_mask_of(read),
+                         .memory = call_.memory,
+                         .account = call_.account.name,
+                         .abandoned = call_.closed},
+                        [done](std::expected<ReadOutcome, Refusal> outcome) {
+                          if (!outcome) return done(std::unexpected(std::move(outcome).error()));
+                          done(SearchOutcome{*std::move(outcome)});
+                        });
+    }
+    if (call_.search->counts()) reply_bytes = std::min(reply_bytes, kUncountedBytesMax);
+    task.job = std::make_shared<PooledSearchJob>(call_.search, wave_.size());
+    SearchRequest search{.job = task.job,
+                         .options = {.shard_bytes_max = read.bytes_max(),
+                                     .bytes_max = reply_bytes / wave_.size(),
+                                     .batches_max = batches_max_ / wave_.size(),
+                                     .level_mask = level_mask_of(read),
+                                     .until = call_.search->until()},
+                         .memory = call_.memory,
+                         .account = call_.account.name};
+    for (const Unread& unread : task.shards) search.parts.push_back(part_of(unread));
+    group.search(std::move(search), std::move(done));
   }
 
   // Adds the results of a wave to the reply. Returns false if it has failed the request instead,
   // because the group has stopped and must not be used any more.
   bool collect_wave() {
-    const bool stopped = std::ranges::any_of(wave_, [](const ServiceReply& response) {
-      return static_cast<Errc>(response.response.failure().code()) == Errc::kShuttingDown;
+    const bool stopped = std::ranges::any_of(wave_, [](const Task& task) {
+      return !task.outcome && task.outcome.error().error.code() == Errc::kShuttingDown;
     });
     if (stopped || !*group_alive_) {
       respond_(failure(Error(Errc::kShuttingDown, "the replica has stopped; retry")));
       return false;
     }
-    for (ServiceReply& response : wave_) {
-      const int index = unread_[next_++].index;
-      wire::BulkResult& result = *reply_.mutable_results(index);
-      if (response.response.has_failure()) {
-        result.clear_outcome();
-        continue;
+    // A state and the offsets of all its shards are accepted or discarded together. The client asks
+    // again for a shard without a result, and would otherwise count its records twice.
+    for (Task& task : wave_) {
+      Payload counts = task.job ? task.job->counts() : Payload();
+      if (!task.outcome) {
+        for (const Unread& unread : task.shards)
+          reply_.mutable_results(unread.index)->clear_outcome();
+      } else if (reserve(*task.outcome, counts.size())) {
+        accept(task, std::move(counts));
       }
-      if (call_.search &&
-          response.response.read().next_offset() == request_.shards(index).from_offset()) {
-        postponed_ = true;
-        continue;
-      }
-      std::size_t bytes = 0;
-      for (const Payload& buffer : response.payload) bytes += buffer.size();
-      const std::size_t header_bytes = response.response.ByteSizeLong();
-      full_ = full_ || (header_bytes_ > 0 && (header_bytes_ + header_bytes > kBulkHeaderBytesMax ||
-                                              payload_bytes_ + bytes > kBulkPayloadBytesMax));
-      if (full_) continue;
-      header_bytes_ += header_bytes;
-      payload_bytes_ += bytes;
-      result.mutable_read()->Swap(response.response.mutable_read());
-      for (Payload& buffer : response.payload) result_.payload.push_back(std::move(buffer));
     }
     return true;
+  }
+
+  // Returns false if the reply has no space for the results of a task.
+  bool reserve(const SearchOutcome& outcome, std::size_t counts_bytes) {
+    const bool is_first = payload_bytes_ == 0;
+    payload_bytes_ += counts_bytes;
+    for (const std::optional<ReadOutcome>& read : outcome) {
+      if (!read) continue;
+      batches_ += read->batches.size();
+      for (const Entry& batch : read->batches) payload_bytes_ += batch.payload.size();
+    }
+    full_ = batches_ > batches_max_ || payload_bytes_ > kBulkPayloadBytesMax;
+    return is_first || !full_;
+  }
+
+  void accept(Task& task, Payload counts) {
+    if (request_.merge_counts() && !counts.empty()) states_.push_back(std::exchange(counts, {}));
+    for (std::size_t i = 0; i < task.shards.size(); ++i) {
+      const int index = task.shards[i].index;
+      wire::BulkResult& result = *reply_.mutable_results(index);
+      std::optional<ReadOutcome>& read = (*task.outcome)[i];
+      if (!read) {
+        result.clear_outcome();
+      } else if (!task.job || read->next.value() != request_.shards(index).from_offset()) {
+        encode_read(*std::move(read), counts, *result.mutable_read(), result_.payload);
+      }
+    }
   }
 
   // With the time of its next batch, the client can merge a shard without holding that batch.
@@ -319,20 +390,48 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     result.set_stream_shards(static_cast<std::uint32_t>(state->announced.groups.size()));
   }
 
+  // True if the client of a scan needs to know nothing about the shard (BulkReply.scanned).
+  [[nodiscard]] bool is_settled(const wire::BulkShard& shard,
+                                const wire::BulkResult& result) const {
+    const wire::ReadReply& read = result.read();
+    const bool is_done =
+        result.unchanged() ||
+        (result.has_read() && (read.next_offset() >= shard.below_offset() ||
+                               wall_time(read.next_after_us()) >= call_.search->until()));
+    // Records from `at_us` on may have been trimmed, which the client reports.
+    const bool follows_trim = request_.scan().has_at_us() && shard.from_offset() > 0 &&
+                              shard.from_offset() == result.scan_offsets().start_offset();
+    return is_done && !follows_trim && read.batches().empty() && read.counts_bytes() == 0 &&
+           result.stream_shards() == 0 && read.stream_shards() == 0;
+  }
+
+  void remove_settled() {
+    auto& results = *reply_.mutable_results();
+    int kept = 0;
+    for (int i = 0; i < results.size(); ++i) {
+      wire::BulkResult& result = results[i];
+      if (is_settled(request_.shards(i), result)) continue;
+      if (result.outcome_case() == wire::BulkResult::OUTCOME_NOT_SET) result.clear_scan_offsets();
+      result.set_scan_index(static_cast<std::uint32_t>(i));
+      results.SwapElements(i, kept++);
+    }
+    results.DeleteSubrange(kept, results.size() - kept);
+    reply_.set_scanned(true);
+  }
+
   void finish() {
     if (access_version(context_, call_.caller) != access_) {
       return respond_(
           failure(Error(Errc::kUnavailable, "the user's permissions have changed; retry")));
     }
     reply_.set_access_version(access_);
+    if (request_.has_scan()) remove_settled();
+    for (Payload& state : states_) {
+      reply_.add_state_bytes(static_cast<std::uint32_t>(state.size()));
+      result_.payload.push_back(std::move(state));
+    }
     respond_(std::move(result_));
   }
-
-  struct Unread {
-    // Index into the shards of the request and the results of the reply.
-    int index = 0;
-    ShardKey stored;
-  };
 
   const ServiceContext& context_;
   Call call_;
@@ -347,17 +446,18 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   // The remaining members serve reads only.
   std::shared_ptr<const bool> group_alive_;
   std::vector<Unread> unread_;
-  // The first of unread_ in the current wave.
+  // The first of unread_ after the current wave.
   std::size_t next_ = 0;
-  std::vector<ServiceReply> wave_;
+  std::vector<Task> wave_;
   std::size_t wave_size_ = 1;
-  std::size_t open_reads_ = 0;
+  std::size_t open_tasks_ = 0;
   MonotonicTime stop_at_;
-  std::size_t header_bytes_ = 0;
+  std::vector<Payload> states_;
+  const std::size_t batches_max_ = request_.has_scan() ? kScanBatchesMax : kBulkBatchesMax;
+  // These two include the tasks that did not fit.
+  std::size_t batches_ = 0;
   std::size_t payload_bytes_ = 0;
   bool full_ = false;
-  // True if a job has not searched all its shards.
-  bool postponed_ = false;
 };
 
 ServiceReply encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
@@ -377,13 +477,25 @@ ServiceReply encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
 }  // namespace
 
 void serve_bulk(const ServiceContext& context, Call call, Respond respond) {
-  const wire::BulkRequest& request = call.request.bulk();
+  wire::BulkRequest& request = *call.request.mutable_bulk();
+  const wire::BulkScan& scan = request.scan();
   if (request.what_case() == wire::BulkRequest::WHAT_NOT_SET ||
-      std::cmp_greater(request.shards_size(), net::kBulkShardsMax)) {
+      std::cmp_greater(request.shards_size() + scan.shards_size(), net::kBulkShardsMax)) {
     return respond(
         failure(Error(Errc::kInvalidArgument,
                       fmt::format("a bulk request needs 'offsets' or 'read', and at most {} shards",
                                   net::kBulkShardsMax))));
+  }
+  if (request.has_scan() &&
+      (!call.search || !request.shards().empty() || scan.streams_size() != scan.shards_size())) {
+    return respond(failure(Error(
+        Errc::kInvalidArgument,
+        "a scan needs a query or a count, a number for each of its streams, and no other shards")));
+  }
+  for (int i = 0; i < scan.shards_size(); ++i) {
+    wire::BulkShard& shard = *request.add_shards();
+    shard.set_stream(scan.streams(i));
+    shard.set_shard(scan.shards(i));
   }
   std::make_shared<Bulk>(context, std::move(call), std::move(respond))->begin();
 }

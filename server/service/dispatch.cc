@@ -15,6 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/request_account.h"
 #include "net/wire/resource_budget.h"
+#include "net/wire/search_request_detection.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -55,8 +56,19 @@ void serve_alerts(const ServiceContext& context, Call call, Respond respond) {
   respond(failure(Error(Errc::kUnsupported, "this server does not support alerts")));
 }
 
+Respond with_search_stats(const Call& call, Respond respond) {
+  if (!call.search || !net::read_in(call.request).with_stats()) return respond;
+  return [search = call.search, respond = std::move(respond)](ServiceReply reply) mutable {
+    // The read of an older section may have been relayed to another node, which reports its own.
+    if (!reply.response.has_search_stats())
+      *reply.response.mutable_search_stats() = search->stats();
+    respond(std::move(reply));
+  };
+}
+
 void call_service(const ServiceContext& context, Call call, Respond respond) {
   call.search = Search::of(context, call);
+  respond = with_search_stats(call, std::move(respond));
   const Router& router = context.router;
   using Body = wire::Request::BodyCase;
   switch (call.request.body_case()) {

@@ -9,13 +9,12 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
-#include "net/wire/resource_budget.h"
-#include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -27,46 +26,17 @@
 #include "server/group/meta/meta_group.h"  // IWYU pragma: keep
 #include "server/group/requests.h"
 #include "server/group/router.h"
-#include "server/search/filter_and_count.h"
 #include "server/service/call.h"
 #include "server/service/node_handlers.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
 #include "server/state/meta/stream_config.h"
 #include "storage/format/feature_level.h"
-#include "storage/query/count_types.h"
 
 namespace lignum::server {
 
-namespace {
-
-// Returns nothing if the read does not ask for counts.
-std::optional<RecordCounter::Scope> count_in(const wire::ReadRequest& request) {
-  if (!net::is_count(request)) return std::nullopt;
-  const wire::CountSpec& requested =
-      request.has_aggregate() ? request.aggregate() : request.count();
-  const bool knows_stages =
-      requested.stages_version() == kPipelineStateVersion && !requested.stages().empty();
-  if (request.has_aggregate() && !knows_stages) return std::nullopt;
-  RecordCounter::Scope params{.by = {.interval = Duration(requested.interval_us()),
-                                     .level = requested.level(),
-                                     .field = requested.field(),
-                                     .second_field = requested.second_field(),
-                                     .of = requested.of(),
-                                     .origin = wall_time(requested.origin_us()),
-                                     .stages = request.aggregate().stages()},
-                              .from = Offset(request.from_offset())};
-  if (request.level_mask() != 0) params.level_mask = request.level_mask();
-  if (requested.has_below_offset()) params.below = Offset(requested.below_offset());
-  if (requested.has_since_us()) params.since = wall_time(requested.since_us());
-  if (requested.has_until_us()) params.until = wall_time(requested.until_us());
-  return params;
-}
-
-ServiceReply encode(ReadOutcome outcome) {
-  ServiceReply result;
-  wire::ReadReply& reply = *result.response.mutable_read();
-  result.payload.reserve(outcome.batches.size());
+void encode_read(ReadOutcome outcome, Payload counts, wire::ReadReply& reply,
+                 std::vector<Payload>& payload) {
   for (Entry& entry : outcome.batches) {
     wire::BatchInfo& info = *reply.add_batches();
     info.set_base_offset(entry.header.base_offset.value());
@@ -74,7 +44,7 @@ ServiceReply encode(ReadOutcome outcome) {
     info.set_append_time_us(to_micros(entry.header.append_time));
     info.set_level_mask(entry.header.level_mask);
     info.set_bytes(static_cast<std::uint32_t>(entry.payload.size()));
-    result.payload.push_back(std::move(entry.payload));
+    payload.push_back(std::move(entry.payload));
   }
   reply.set_next_offset(outcome.next.value());
   reply.set_start_offset(outcome.bounds.start.value());
@@ -83,14 +53,12 @@ ServiceReply encode(ReadOutcome outcome) {
   reply.set_stream_shards(outcome.bounds.stream_shards);
   if (outcome.next_after) reply.set_next_after_us(to_micros(*outcome.next_after));
   if (outcome.bounds.compacted) reply.set_compacted_below(outcome.bounds.dirty_from().value());
-  return result;
+  if (counts.empty()) return;
+  reply.set_counts_bytes(static_cast<std::uint32_t>(counts.size()));
+  payload.push_back(std::move(counts));
 }
 
-void add_counts(Payload message, ServiceReply& result) {
-  if (message.empty()) return;
-  result.response.mutable_read()->set_counts_bytes(static_cast<std::uint32_t>(message.size()));
-  result.payload.push_back(std::move(message));
-}
+namespace {
 
 ServiceReply encode(const OffsetsOutcome& outcome, WallTime now) {
   ServiceReply result;
@@ -121,36 +89,23 @@ void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsRe
   }
 }
 
-PendingRead prepare_read(const wire::ReadRequest& wanted,
-                         const std::shared_ptr<PooledSearchJob>& job,
-                         const std::shared_ptr<net::Grant>& memory, Respond respond) {
+void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
+                const ReadContext& context, MonotonicTime deadline, Respond respond) {
+  const auto job = context.search ? std::make_shared<PooledSearchJob>(context.search) : nullptr;
   ReadRequest request{
       .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
       .from = Offset(wanted.from_offset()),
       .bytes_max = wanted.bytes_max(),
-      .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask(),
-      .memory = memory};
+      .level_mask = level_mask_of(wanted),
+      .search = job,
+      .memory = context.memory};
   if (wanted.has_after_us()) request.after = wall_time(wanted.after_us());
   if (wanted.has_stop_offset()) request.stop = Offset(wanted.stop_offset());
-  std::shared_ptr<PooledSearchStep> step;
-  if (job) step = std::make_shared<PooledSearchStep>(job, request.shard.stream, count_in(wanted));
-  request.search = step;
-  return {.request = std::move(request),
-          .reply = [step, respond = std::move(respond)](
-                       std::expected<ReadOutcome, Refusal> outcome) mutable {
-            if (!outcome) return respond(failure(outcome.error()));
-            ServiceReply result = encode(std::move(*outcome));
-            if (step) add_counts(step->counts(), result);
-            respond(std::move(result));
-          }};
-}
-
-void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                const ReadContext& context, MonotonicTime deadline, Respond respond) {
-  const auto job = context.search ? std::make_shared<PooledSearchJob>(context.search) : nullptr;
-  const auto read =
-      std::make_shared<PendingRead>(prepare_read(wanted, job, context.memory, std::move(respond)));
-  ReadRequest& request = read->request;
+  if (job && context.search->counts()) {
+    const wire::CountSpec& spec = wanted.has_aggregate() ? wanted.aggregate() : wanted.count();
+    if (spec.has_below_offset()) request.ignored_from = Offset(spec.below_offset());
+    request.bytes_max = std::min(request.bytes_max, kUncountedBytesMax);
+  }
   const MonotonicTime waits_until = router.now().monotonic + wanted.wait_ms() * kMillisecond;
   request.deadline = std::min(waits_until, deadline);
   request.linearizable = wanted.linearizable();
@@ -160,10 +115,19 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
   request.canceled = context.cancelled;
   request.abandoned = context.closed;
   if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
-  const auto sent = router.on_group(group, [read](DataGroup& data_group) {
-    data_group.read(read->request, std::move(read->reply));
-  });
-  if (!sent) read->reply(std::unexpected(sent.error()));
+  const auto back = std::make_shared<Reply<ReadOutcome>>(
+      [job, respond = std::move(respond)](std::expected<ReadOutcome, Refusal> outcome) mutable {
+        if (!outcome) return respond(failure(outcome.error()));
+        ServiceReply result;
+        encode_read(*std::move(outcome), job ? job->counts() : Payload(),
+                    *result.response.mutable_read(), result.payload);
+        respond(std::move(result));
+      });
+  const auto sent =
+      router.on_group(group, [request = std::move(request), back](DataGroup& data_group) {
+        data_group.read(request, std::move(*back));
+      });
+  if (!sent) (*back)(std::unexpected(sent.error()));
 }
 
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,

@@ -4,13 +4,16 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "net/proto/client.pb.h"
 #include "net/proto/counts.pb.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
@@ -18,35 +21,56 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "raft/entry.h"
 #include "server/logql/range_pushdown.h"
-#include "server/search/filter_and_count.h"
-#include "server/search/index_search.h"
+#include "server/search/scan.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
 #include "storage/log/log.h"
 #include "storage/query/count_types.h"
-#include "storage/query/match_cancellation.h"
+#include "storage/query/exec/count_sink.h"
+#include "storage/query/exec/sink.h"
+#include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/pushdown.h"
+#include "storage/query/pipeline/stage.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {
 
 namespace {
 
-// After this time in one step, the client gets the current batch and runs the stages on it.
-constexpr Duration kStagesTimeMax = 2 * kSecond;
-// An upper bound for the bytes that describe a batch in a reply, scaled from the limit for those
-// bytes to the limit for the batches (bulk.cc).
-constexpr std::size_t kBatchInfoWeight = 2048;
+const wire::CountSpec& count_spec(const wire::ReadRequest& read) {
+  return read.has_aggregate() ? read.aggregate() : read.count();
+}
+
+std::optional<CountBy> grouping_of(const wire::ReadRequest& read) {
+  const wire::CountSpec& spec = count_spec(read);
+  const bool knows_stages =
+      spec.stages_version() == kPipelineStateVersion && !spec.stages().empty();
+  if (read.has_aggregate() ? !knows_stages : !read.has_count()) return std::nullopt;
+  return CountBy{.interval = Duration(spec.interval_us()),
+                 .level = spec.level(),
+                 .field = spec.field(),
+                 .second_field = spec.second_field(),
+                 .of = spec.of(),
+                 .origin = wall_time(spec.origin_us()),
+                 .stages = read.aggregate().stages(),
+                 .stream = spec.stream(),
+                 .encoded = spec.stages_version() == kPipelineStateVersion};
+}
+
+WallTime until_of(const wire::Request& request) {
+  const auto limit = [](const auto& message) {
+    return message.has_until_us() ? wall_time(message.until_us()) : WallTime::max();
+  };
+  return std::min(limit(request.bulk().scan()), limit(count_spec(net::read_in(request))));
+}
 
 void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
   out.set_sum(numbers.sum);
@@ -58,7 +82,7 @@ void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
   }
 }
 
-Payload encode(const Counts& counts) {
+Payload encode(Counts counts) {
   wire::Counts message;
   for (const auto& [key, records] : counts.records) {
     wire::Counts::Group& group = *message.add_groups();
@@ -66,12 +90,13 @@ Payload encode(const Counts& counts) {
     if (key.level) group.set_level(static_cast<std::uint32_t>(*key.level));
     if (key.value) group.set_value(*key.value);
     if (key.second_value) group.set_second_value(*key.second_value);
+    if (!key.stream.empty()) group.set_stream(key.stream);
     group.set_records(records);
     const auto numbers = counts.numbers.find(key);
     if (numbers != counts.numbers.end()) encode(numbers->second, *group.mutable_numbers());
   }
   for (const std::string& name : counts.other_fields) message.add_other_fields(name);
-  message.set_state(counts.state);
+  message.set_state(std::move(counts.state));
   const std::string text = message.SerializeAsString();
   return Payload::copy_of(std::as_bytes(std::span(text)));
 }
@@ -94,7 +119,10 @@ Search::Search(const ServiceContext& context, const Call& call)
       account_{.name = search_account(context, call)},
       cancelled_(call.cancelled),
       deadline_(call.deadline),
-      text_(net::read_in(call.request).query()),
+      arrival_(context.router.now().monotonic),
+      read_(net::read_in(call.request)),
+      by_(grouping_of(read_)),
+      until_(until_of(call.request)),
       query_is_charged_(identify(context.router, context.access, call.caller).kind !=
                         net::Identity::Kind::kInternal) {}
 
@@ -107,19 +135,63 @@ Result<void> Search::check() const {
 std::optional<query::Query> Search::query() {
   const MutexLock lock(mutex_);
   if (std::exchange(parsed_, true)) return query_;
-  if (!query_is_charged_ && text_.contains('~')) {
+  if (!query_is_charged_ && read_.query().contains('~')) {
     auto memory = working_memory(*this);
-    if (!memory || !memory->grow(query::Query::memory_bound(text_))) return std::nullopt;
+    if (!memory || !memory->grow(query::Query::memory_bound(read_.query()))) return std::nullopt;
     query_memory_ = *std::move(memory);
   }
-  if (auto parsed = query::Query::parse(text_)) query_ = *std::move(parsed);
+  if (auto parsed = query::Query::parse(read_.query())) query_ = *std::move(parsed);
   return query_;
 }
 
-std::optional<query::Pipeline> Search::pipeline(std::string_view stages) {
+std::unique_ptr<query::Sink> Search::make_sink(net::MemoryMeter& memory) {
+  if (!by_) return nullptr;
+  if (by_->stages.empty()) return std::make_unique<query::CountSink>(*by_);
+  // LogQL charges its memory to the job, so each job parses it.
+  if (logql::is_range_request(by_->stages)) return logql::make_range_sink(by_->stages, memory);
   const MutexLock lock(mutex_);
-  if (!std::exchange(parsed_stages_, true)) pipeline_ = query::parse_pushed_stages(stages);
-  return pipeline_;
+  if (!std::exchange(parsed_stages_, true)) pipeline_ = query::parse_pushed_stages(by_->stages);
+  if (!pipeline_) return nullptr;
+  // The stages never drop groups. Instead, the scan limits their state.
+  return std::make_unique<query::PipelineExecutor>(
+      *pipeline_, query::PipelineOptions{.resolution = by_->interval,
+                                         .bytes_max = std::numeric_limits<std::size_t>::max()});
+}
+
+ScanOptions Search::scan_options(net::MemoryMeter& memory) const {
+  ScanOptions options{.scope = {.until = until_},
+                      .memory = [&memory](std::size_t bytes) { return memory.scratch(bytes); },
+                      .check = [this] { return check(); },
+                      .now = [this] { return context_.router.now().monotonic; }};
+  if (read_.level_mask() != 0) options.scope.level_mask = read_.level_mask();
+  if (count_spec(read_).has_since_us())
+    options.scope.since = wall_time(count_spec(read_).since_us());
+  if (!net::is_count(read_) && !read_.logql().empty()) {
+    options.row_filter = logql::make_line_filter(read_.logql(), memory);
+  }
+  // Jobs that were queued before their user ran out of CPU time do as little as they can.
+  if (charge_search_cpu(context_, account_.name, Duration::zero()) > Duration::zero()) {
+    options.slice = Duration::zero();
+  }
+  return options;
+}
+
+void Search::add_stats(const ScanStats& work, Duration cpu_time) {
+  const MutexLock lock(mutex_);
+  stats_.set_segments_read(stats_.segments_read() + work.segments_read);
+  stats_.set_segments_skipped(stats_.segments_skipped() + work.segments_skipped);
+  stats_.set_blocks_read(stats_.blocks_read() + work.blocks_read);
+  stats_.set_blocks_skipped(stats_.blocks_skipped() + work.blocks_skipped);
+  stats_.set_bytes_decompressed(stats_.bytes_decompressed() + work.bytes_decompressed);
+  stats_.set_rows_examined(stats_.rows_examined() + work.rows_examined);
+  stats_.set_cpu_us(stats_.cpu_us() + to_micros(cpu_time));
+}
+
+wire::SearchStats Search::stats() {
+  const MutexLock lock(mutex_);
+  stats_.set_node(context_.info.node_id);
+  stats_.set_elapsed_us(to_micros(context_.router.now().monotonic - arrival_));
+  return stats_;
 }
 
 bool PooledSearchJob::admit(std::move_only_function<void()> wake) {
@@ -133,87 +205,47 @@ bool PooledSearchJob::admit(std::move_only_function<void()> wake) {
   return slot_->ready();
 }
 
-void PooledSearchJob::run(FunctionRef<void()> steps) {
+Result<std::vector<storage::SearchResult>> PooledSearchJob::run(
+    storage::SearchPlan plan, std::span<const storage::SearchedShard> shards) {
   const auto slot = std::exchange(slot_, std::nullopt);
   const ServiceContext& context = search_->context();
-  // Jobs that were queued before their user ran out of CPU time do as little as they can.
-  const Duration wait = charge_search_cpu(context, search_->account().name, Duration::zero());
-  slice_ = wait > Duration::zero() ? Duration::zero() : kSlice;
   const Duration cpu_before = context.thread_cpu_time();
-  if (auto grant = working_memory(*search_); grant && reply_bytes_max_) {
-    net::MemoryMeter meter(*grant, {});
-    IdleSearches idle([&meter](std::size_t bytes) { return meter.scratch(bytes); });
-    idle_searches_ = &idle;
-    steps();
-    idle_searches_ = nullptr;
-  } else {
-    steps();
-  }
-  charge_search_cpu(context, search_->account().name, context.thread_cpu_time() - cpu_before);
+  ScanStats stats;
+  auto results = scan(std::move(plan), shards, stats);
+  const Duration cpu_time = context.thread_cpu_time() - cpu_before;
+  charge_search_cpu(context, search_->account().name, cpu_time);
+  search_->add_stats(stats, cpu_time);
+  return results;
 }
 
-bool PooledSearchJob::is_exhausted() const {
-  return reply_bytes_ >= reply_bytes_max_.value_or(0) || is_slice_over();
-}
-
-bool PooledSearchJob::is_slice_over() const {
-  const MonotonicTime now = search_->context().router.now().monotonic;
-  if (!slice_end_) slice_end_ = now + slice_;
-  return now >= *slice_end_;
-}
-
-PooledSearchStep::PooledSearchStep(std::shared_ptr<PooledSearchJob> job, StreamId stream,
-                                   std::optional<RecordCounter::Scope> count)
-    : job_(std::move(job)), stream_(stream), count_(std::move(count)) {}
-
-Result<storage::SearchResult> PooledSearchStep::run(storage::SearchPlan& plan) {
-  Search& search = job_->search();
-  query::MatchGuard guard([&search] { return search.check(); });
-  TRY(guard.poll());
-  const std::optional<query::Query> query = search.query();
-  // The client applies the query anyway.
-  if (!query) return storage::SearchResult();
-  TRY_ASSIGN(grant, working_memory(search));
+Result<std::vector<storage::SearchResult>> PooledSearchJob::scan(
+    storage::SearchPlan plan, std::span<const storage::SearchedShard> shards, ScanStats& stats) {
+  TRY(search_->check());
+  std::optional<query::Query> query = search_->query();
+  // Results without progress lead to plain reads. The client applies the query anyway.
+  if (!query) return std::vector<storage::SearchResult>(shards.size());
+  TRY_ASSIGN(grant, working_memory(*search_));
   net::MemoryMeter meter(grant, {});
-  const auto memory = [&meter](std::size_t bytes) { return meter.scratch(bytes); };
-  IdleSearches* const idle = job_->idle_searches();
-  RecordFilter filter(*query, memory, idle);
-  std::optional<RecordCounter> counter;
-  std::optional<RecordAggregator> aggregator;
-  collector_ = &filter;
-  if (count_ && count_->by.stages.empty()) {
-    collector_ = &counter.emplace(*query, *count_, memory, idle);
-  } else if (auto pipeline = count_ ? pipeline_for(count_->by.stages, meter) : std::nullopt) {
-    // A request that misses its deadline is retried from the same batch, and would never finish.
-    const auto now = [&search] { return search.context().router.now().monotonic; };
-    const auto is_overdue = [now, end = now() + kStagesTimeMax] { return now() >= end; };
-    collector_ =
-        &aggregator.emplace(*query, *std::move(pipeline), *count_, memory, is_overdue, idle);
+  ScanOptions options = search_->scan_options(meter);
+  // A smaller share might not hold the groups of one block.
+  constexpr std::size_t kStateSharesMax = 3;
+  options.state_bytes_max /= std::min(jobs_, kStateSharesMax);
+  const auto table = search_->context().router.table();
+  std::unique_ptr<query::Sink> sink;
+  // Stages may read the name of a stream. If this node does not know it, the client runs them.
+  if (std::ranges::all_of(
+          shards, [&](const auto& shard) { return table->find(shard.key.stream) != nullptr; })) {
+    options.stream_name = [&table](StreamId id) { return std::string_view(table->find(id)->name); };
+    sink = search_->make_sink(meter);
+    options.sink = sink.get();
+  } else {
+    options.row_filter = nullptr;
   }
-  storage::SearchResult result = plan();
-  collector_ = nullptr;
-  TRY(guard.status());
-  if (counter) counts_ = encode(counter->counts());
-  if (aggregator) counts_ = encode(aggregator->counts());
-  job_->add_reply_bytes(counts_.size());
-  for (const Entry& batch : result.wanted) {
-    job_->add_reply_bytes(std::max(batch.payload.size(), kBatchInfoWeight));
-  }
-  return result;
-}
-
-std::optional<query::Pipeline> PooledSearchStep::pipeline_for(std::string_view stages,
-                                                              net::MemoryMeter& memory) const {
-  if (!http::is_range_request(stages)) return job_->search().pipeline(stages);
-  // LogQL needs the stream's name, and charges its memory to the step, so each step parses it.
-  const auto table = job_->search().context().router.table();
-  const auto* const stream = table->find(stream_);
-  if (stream == nullptr) return std::nullopt;
-  return http::range_pipeline(stages, stream->name, memory);
-}
-
-bool PooledSearchStep::full() const {
-  return !query::may_continue(0) || job_->is_slice_over() || collector_->full();
+  Scan scanner(*std::move(query), std::move(options));
+  auto results = scanner.run(std::move(plan));
+  stats = scanner.stats();
+  if (results && sink) counts_ = encode(sink->state());
+  return results;
 }
 
 }  // namespace lignum::server

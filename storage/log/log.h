@@ -91,8 +91,6 @@ enum class SpaceStatus : std::uint8_t {
   kFailed,     // preallocation failed for another reason; handle it as kNoSpace
 };
 
-class OpenSearchIndexes;
-
 struct ShardReadOptions {
   Offset from;
   // Entries that begin at or above this offset are not returned. Callers pass the watermark, the
@@ -104,8 +102,6 @@ struct ShardReadOptions {
   // of these levels are skipped. The caller then cannot tell a skipped batch from a missing one, so
   // the read stops at the first missing offset below `below`, with ReadError::missing.
   std::uint32_t level_mask = kLevelMaskAll;
-  // For Log::search_shard(). Set if one thread searches several shards, one after the other.
-  std::shared_ptr<OpenSearchIndexes> open_indexes = nullptr;
 };
 
 // The part of a shard that one sealed segment has.
@@ -144,9 +140,34 @@ struct Scrubbed {
 using ScrubStep = std::move_only_function<Result<Scrubbed>()>;
 using PositionSearch = std::move_only_function<Result<std::optional<LogPosition>>()>;
 
-// The result of a search (log_search.h).
+// The records of one shard that a search (log_search.h) covers.
+struct SearchedShard {
+  ShardKey key;
+  // As in ShardReadOptions.
+  Offset from;
+  Offset below;
+  // For the BatchCollector, which ignores the records from this offset on, and the erased ones.
+  Offset ignored_from{UINT64_MAX};
+  OffsetSet erased = {};
+};
+
+// Maximum number of batches that a search returns.
+inline constexpr std::size_t kSearchBatchesMax = 4096;
+
+struct SearchOptions {
+  // The search leaves a shard once it has this many bytes of its batches, and ends once it has
+  // `bytes_max` or `batches_max` for all shards together. The last batch may exceed the sizes.
+  std::size_t shard_bytes_max = 1 << 20;
+  std::size_t bytes_max = 1 << 20;
+  std::size_t batches_max = kSearchBatchesMax;
+  // Batches without these levels are skipped, and so are those appended at or after `until`.
+  std::uint32_t level_mask = kLevelMaskAll;
+  WallTime until = WallTime::max();
+};
+
+// The result of a search for one shard.
 struct SearchResult {
-  // The batches selected by the BatchCollector, the caller's filter in Log::search_shard().
+  // The batches selected by the BatchCollector, which is the caller's filter.
   std::vector<Entry> wanted;
   // The offset after the last batch that the search processed, and that batch's append time. `last`
   // is nullopt if the search made no progress.
@@ -155,10 +176,16 @@ struct SearchResult {
     WallTime append_time{};
   };
   std::optional<Last> last;
+  // Without `last`: true if the other shards have used up the limits of the search, and false if
+  // the first batch is missing or unreadable.
+  bool postponed = false;
 };
-// The deferred search that Log::search_shard() returns. It may run on any thread, is called once,
-// and keeps the segments that it needs open.
-using SearchPlan = std::move_only_function<SearchResult()>;
+
+class BatchCollector;
+
+// The deferred search that Log::search_shards() returns, with one result for each shard. It may run
+// on any thread, is called once, and keeps the segments that it needs open.
+using SearchPlan = std::move_only_function<std::vector<SearchResult>(BatchCollector*)>;
 
 // Low-priority work on one segment: compresses it, builds its search index (idle_jobs.h), or
 // rewrites it without deleted records (log_cleaner.h). Accesses no reactor state, and may outlive
@@ -251,7 +278,6 @@ struct SpaceForecast {
   std::uint64_t cost = 0;
 };
 
-class BatchCollector;
 class StagedLog;
 
 class Log {
@@ -335,10 +361,10 @@ class Log {
   // returned.
   [[nodiscard]] virtual std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                              const ShardReadOptions& options) = 0;
-  // Searches the entries that read_shard() would read. `collector` is the caller's filter: it
-  // decides which batches are read and returned (log_search.h).
-  [[nodiscard]] virtual SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
-                                                std::shared_ptr<BatchCollector> collector) = 0;
+  // Searches distinct shards, one segment after the other (log_search.h). Within a segment, the
+  // earlier ones of `shards` come first.
+  [[nodiscard]] virtual SearchPlan search_shards(std::span<const SearchedShard> shards,
+                                                 const SearchOptions& options) = 0;
   // Returns the parts of the shard in sealed segments, oldest first. Reads no file.
   [[nodiscard]] virtual std::vector<ShardSegment> segments_of(ShardKey shard) const = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "raft/base/time.h"
@@ -74,11 +75,10 @@ struct LogContents {
   // Reads the batches of one shard by offset.
   [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                      const ShardReadOptions& options) const;
-  // Like read_shard(), but returns only the batches that `collector` selects. `metadata` may be
-  // null. In log_search.cc.
-  [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
-                                        std::shared_ptr<BatchCollector> collector,
-                                        std::shared_ptr<columns::ColumnCache> metadata) const;
+  // `metadata` may be null. In log_search.cc.
+  [[nodiscard]] SearchPlan search_shards(std::span<const SearchedShard> shards,
+                                         const SearchOptions& options,
+                                         std::shared_ptr<columns::ColumnCache> metadata) const;
   // Lookups by append time, the time at which the leader accepted an entry: the shard's first
   // offset at or after `time`, the time of an offset, and the first batch after `time`.
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time,

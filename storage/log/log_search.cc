@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -15,6 +16,7 @@
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/column_cache.h"
@@ -40,7 +42,7 @@ constexpr std::size_t kBatchedReadBytes = std::size_t{1} << 20;
 constexpr std::size_t kPassedBatchBytes = 128;
 // The cost charged for opening a search index.
 constexpr std::size_t kOpenedSearchIndexBytes = std::size_t{8} << 10;
-// Unless the segment is compressed, a block is decoded only for a run that has at least this
+// Unless the segment is compressed, a block is decoded only for runs that have at least this
 // fraction of its records. The batches of the active segment are cheaper to read, because they are
 // not behind a footer.
 constexpr std::uint64_t kSealedRunDivisor = 16;
@@ -48,6 +50,12 @@ constexpr std::uint64_t kActiveRunDivisor = 4;
 // Limits on what the reactor thread copies into one plan.
 constexpr std::size_t kPlannedSegmentsMax = 1024;
 constexpr std::size_t kPlannedBatchesMax = 32'768;
+// After more sealed segments than this, the active one is left to the next search, because few
+// searches would reach it.
+constexpr std::size_t kSegmentsBeforeActiveMax = 16;
+// The work budget grows with the number of shards up to this factor, because each further request
+// has to list all of them again.
+constexpr std::size_t kWorkFactorMax = 8;
 
 // A segment and its state when the search was planned.
 struct SearchedSegment {
@@ -56,8 +64,7 @@ struct SearchedSegment {
   std::optional<Hash128> search_index;
   bool compressed = false;
   std::vector<Payload> in_memory_indexes;
-  // Active segment only: the batches to search. Sealed segments list them in their footers.
-  std::optional<std::vector<ShardEntry>> batches;
+  bool active = false;
 };
 
 SearchedSegment searched_of(const SegmentPtr& segment) {
@@ -65,7 +72,7 @@ SearchedSegment searched_of(const SegmentPtr& segment) {
                            .search_index = {},
                            .compressed = segment->extras().compressed_bytes.has_value(),
                            .in_memory_indexes = {},
-                           .batches = {}};
+                           .active = !segment->record().sealed};
   if (segment->has_search_index()) {
     searched.search_index = search_index_key(*segment);
   } else {
@@ -74,116 +81,215 @@ SearchedSegment searched_of(const SegmentPtr& segment) {
   return searched;
 }
 
-std::uint64_t records_in_block(const columns::Head& head, std::uint32_t block) {
-  std::uint64_t records = 0;
-  for (const columns::Run& run :
-       std::ranges::equal_range(head.runs, block, {}, &columns::Run::block)) {
-    records += run.end - run.first;
-  }
-  return records;
+// Returns the runs around `run`, an element of head.runs, that are in its block.
+std::span<const columns::Run> runs_in_block(const columns::Head& head, const columns::Run& run) {
+  auto first = head.runs.begin() + (&run - head.runs.data());
+  auto end = first;
+  while (first != head.runs.begin() && std::prev(first)->block == run.block) --first;
+  while (end != head.runs.end() && end->block == run.block) ++end;
+  return {first, end};
 }
 
-// One search. Methods that return a bool return false if the search must stop.
-class ShardSearch {
+// Removes the batches that end at or before `offset`.
+std::span<const ShardEntry> batches_from(const std::vector<ShardEntry>* all, Offset offset) {
+  if (all == nullptr) return {};
+  const auto is_before = [offset](const ShardEntry& batch) {
+    return batch.base + batch.count <= offset;
+  };
+  return {std::ranges::partition_point(*all, is_before), all->end()};
+}
+
+// The progress of a search in one shard.
+struct ShardCursor : ShardBatches {
+  explicit ShardCursor(ShardBatches source) : ShardBatches(std::move(source)), next(shard.from) {}
+
+  // The batches to search in the active segment, unless they are in memory. Sealed segments list
+  // them in their footers.
+  std::vector<ShardEntry> active_batches;
+  SearchResult result;
+  std::size_t wanted_bytes = 0;
+  // The first offset that is not decided.
+  Offset next;
+  bool stopped = false;
+
+  // Where the search of the current segment ends.
+  Offset end;
+  // The first records in that segment, as far as all of them are too old for the collector.
+  std::optional<EventTimeBound> old;
+  bool extends_old = false;
+};
+
+// One search.
+class LogSearch {
  public:
-  ShardSearch(const ShardReadOptions& options, BatchCollector& collector)
-      : options_(options), collector_(collector), next_(options.from) {}
-
-  [[nodiscard]] SearchResult take() { return std::move(result_); }
-
-  bool add(Entry entry) {
-    const EntryHeader& header = entry.header;
-    if (header.base_offset > next_) return false;
-    next_ = header.base_offset + header.record_count;
-    if ((header.level_mask & options_.level_mask) != 0) return collect(std::move(entry));
-    result_.last = {.end = next_, .append_time = header.append_time};
-    return true;
+  LogSearch(std::vector<ShardCursor> cursors, const SearchOptions& options,
+            BatchCollector& collector)
+      : cursors_(std::move(cursors)), options_(options), collector_(collector) {
+    for (ShardCursor& cursor : cursors_) CHECK(by_key_.emplace(cursor.shard.key, &cursor).second);
   }
 
-  bool add(const SearchedSegment& searched, FooterCache& footers,
-           const std::shared_ptr<columns::ColumnCache>& metadata, ShardKey shard) {
+  void search_segment(const SearchedSegment& searched, FooterCache& footers,
+                      const std::shared_ptr<columns::ColumnCache>& metadata) {
+    if (full_) return;
     searched_ = &searched;
     footers_ = &footers;
-    shard_ = shard;
     index_.reset();
     file_.reset();
-    skip_old_records();
-    const Offset end = searched.batches ? options_.below : searched.segment->shards().at(shard).end;
-    if (next_ >= end) return true;
-    const bool continues = use_indexes(searched, metadata) && walk(end);
-    if (old_) searched.segment->add_event_time_bound(shard, *old_);
-    return continues;
+    bool is_in_range = false;
+    for (ShardCursor& cursor : cursors_) is_in_range = enter(cursor) || is_in_range;
+    if (!is_in_range) return;
+    if (std::ranges::any_of(cursors_, [this](const auto& cursor) { return is_open(cursor); })) {
+      use_indexes(metadata);
+    }
+    for (ShardCursor& cursor : cursors_) {
+      walk(cursor, cursor.end);
+      if (cursor.old) searched.segment->add_event_time_bound(cursor.shard.key, *cursor.old);
+    }
+    if (searched.active) search_memory();
+    collector_.end_segment();
+  }
+
+  void search_memory() {
+    for (ShardCursor& cursor : cursors_) {
+      for (Entry& batch : cursor.batches) {
+        const EntryHeader& header = batch.header;
+        const bool is_missing = header.base_offset > cursor.next && !cursor.compacted;
+        const bool is_beyond = header.base_offset >= cursor.shard.below && cursor.result.last;
+        if (full_ || cursor.stopped || is_missing || is_beyond) break;
+        if (may_match(header.level_mask, header.append_time)) {
+          collect(cursor, std::move(batch), false);
+        } else {
+          skip(cursor, last_of(header));
+        }
+      }
+    }
+  }
+
+  [[nodiscard]] std::vector<SearchResult> take() {
+    std::vector<SearchResult> results;
+    results.reserve(cursors_.size());
+    for (ShardCursor& cursor : cursors_) {
+      if (full_) cursor.result.postponed = true;
+      results.push_back(std::move(cursor.result));
+    }
+    return results;
   }
 
  private:
-  // After one record with a timestamp far in the future, every search by event time starts at the
-  // beginning of the shard (storage/format/event_time_lead.h). Only the first of them has to open
-  // the old segments.
-  void skip_old_records() {
-    old_.reset();
-    extends_old_ = true;
-    const auto known = searched_->segment->event_time_bound(shard_);
-    if (!known || next_ < known->from || next_ >= known->end || known->end > options_.below ||
-        !collector_.ignores_until(known->latest)) {
-      return;
-    }
-    old_ = known;
-    next_ = known->end;
-    result_.last = {.end = next_, .append_time = known->last_append};
+  using Last = SearchResult::Last;
+  using RunRange = BatchCollector::RunRange;
+  using Action = BatchCollector::Verdict::Action;
+
+  // True if the shard has more to search in the current segment.
+  [[nodiscard]] bool is_open(const ShardCursor& cursor) const {
+    return !full_ && !cursor.stopped && cursor.next < cursor.end;
   }
 
-  // Adds the records from `from` to `last` to old_, if they continue it and are too old as well.
-  void note_event_times(Offset from, const SearchResult::Last& last, TimeMs latest) {
-    if (!extends_old_ || (old_ && last.end <= old_->end)) return;
-    // The event times of a batch that was skipped for its levels are unknown, so a gap ends the
-    // range.
-    extends_old_ = (!old_ || from <= old_->end) && collector_.ignores_until(latest);
-    if (!extends_old_) return;
-    old_ = {.from = old_ ? old_->from : from,
-            .end = last.end,
-            .last_append = last.append_time,
-            .latest = old_ ? std::max(old_->latest, latest) : latest};
+  [[nodiscard]] bool may_match(std::uint32_t levels, WallTime first_append) const {
+    return (levels & options_.level_mask) != 0 && first_append < options_.until;
   }
 
-  bool use_indexes(const SearchedSegment& searched,
-                   const std::shared_ptr<columns::ColumnCache>& metadata) {
-    if (searched.search_index) {
-      const auto reader =
-          open_once(*searched.search_index, [&] { return open_search_index(metadata); });
-      if (reader && (*reader)->key() == *searched.search_index) {
-        if (!use(*reader)) return false;
-      } else if (reader || !is_shortage(reader.error())) {
-        searched.segment->lose_search_index();
+  void advance(ShardCursor& cursor, const Last& last) {
+    cursor.next = last.end;
+    cursor.result.last = last;
+    has_progress_ = true;
+  }
+
+  // Ends the search if it has reached a limit. Every search processes at least one batch.
+  void add_work(std::size_t bytes) {
+    work_ += bytes;
+    const std::size_t work_max = (wanted_batches_ == 0 ? kSearchBytesMax : options_.bytes_max) *
+                                 std::min(cursors_.size(), kWorkFactorMax);
+    if (!has_progress_ || full_) return;
+    full_ = work_ >= work_max || wanted_bytes_ >= options_.bytes_max ||
+            wanted_batches_ >= options_.batches_max || collector_.full();
+  }
+
+  void skip(ShardCursor& cursor, const Last& last) {
+    advance(cursor, last);
+    add_work(kPassedBatchBytes);
+  }
+
+  void keep(ShardCursor& cursor, Entry batch) {
+    ++wanted_batches_;
+    wanted_bytes_ += batch.payload.size();
+    cursor.wanted_bytes += batch.payload.size();
+    cursor.stopped = cursor.wanted_bytes >= options_.shard_bytes_max;
+    cursor.result.wanted.push_back(std::move(batch));
+  }
+
+  // Prepares the cursor for the current segment. Returns false if it has no records there.
+  bool enter(ShardCursor& cursor) {
+    cursor.old.reset();
+    cursor.extends_old = true;
+    cursor.end = {};
+    if (cursor.stopped || cursor.next >= cursor.shard.below) return false;
+    if (searched_->active) {
+      if (cursor.active_batches.empty()) return !cursor.batches.empty();
+      cursor.end = cursor.shard.below;
+    } else {
+      const auto& summaries = searched_->segment->shards();
+      const auto found = summaries.find(cursor.shard.key);
+      if (found == summaries.end() || cursor.next >= found->second.end) return false;
+      const ShardSummary& summary = found->second;
+      cursor.end = std::min(summary.end, cursor.shard.below);
+      if (summary.first_time >= options_.until && summary.first <= cursor.next &&
+          summary.end == cursor.end) {
+        advance(cursor, {.end = summary.end, .append_time = summary.last_time});
+        return false;
       }
     }
-    for (const Payload& in_memory : searched.in_memory_indexes) {
-      const auto reader = open_once(in_memory.bytes().data(), [&] {
-        return columns::ColumnReader::open(std::make_unique<columns::MemoryFile>(in_memory),
-                                           metadata);
-      });
-      if (reader && !use(*reader)) return false;
-    }
+    skip_old_records(cursor);
     return true;
   }
 
-  [[nodiscard]] bool has_capacity() const {
-    const std::size_t most = result_.wanted.empty() ? kSearchBytesMax : options_.bytes_max;
-    const bool few = result_.wanted.size() < kSearchBatchesMax;
-    // Every search processes at least one batch.
-    return !result_.last || (work_ < most && few && !collector_.full());
+  // After one record with a timestamp far in the future, every search by event time starts at the
+  // beginning of the shard (storage/format/event_time_lead.h). Only the first of them has to open
+  // the old segments.
+  void skip_old_records(ShardCursor& cursor) {
+    const auto known = searched_->segment->event_time_bound(cursor.shard.key);
+    if (!known || cursor.next < known->from || cursor.next >= known->end ||
+        known->end > cursor.shard.below || !collector_.ignores_until(known->latest)) {
+      return;
+    }
+    cursor.old = known;
+    advance(cursor, {.end = known->end, .append_time = known->last_append});
   }
 
-  using OpenedIndex = Result<std::shared_ptr<const columns::ColumnReader>>;
-
-  OpenedIndex open_once(const OpenSearchIndexes::Id& id, FunctionRef<OpenedIndex()> open) const {
-    if (options_.open_indexes == nullptr) return open();
-    if (auto kept = options_.open_indexes->find(id)) return kept;
-    TRY_ASSIGN(reader, open());
-    options_.open_indexes->add(id, reader);
-    return reader;
+  // Adds the records from `from` to `last` to the old ones, if they continue them and are too old
+  // as well.
+  void note_event_times(ShardCursor& cursor, Offset from, const Last& last, TimeMs latest) const {
+    std::optional<EventTimeBound>& old = cursor.old;
+    if (!cursor.extends_old || (old && last.end <= old->end)) return;
+    // The event times of a batch that was skipped for its levels are unknown, so a gap ends the
+    // range.
+    cursor.extends_old = (!old || from <= old->end) && collector_.ignores_until(latest);
+    if (!cursor.extends_old) return;
+    old = {.from = old ? old->from : from,
+           .end = last.end,
+           .last_append = last.append_time,
+           .latest = old ? std::max(old->latest, latest) : latest};
   }
 
-  OpenedIndex open_search_index(const std::shared_ptr<columns::ColumnCache>& cache) {
+  void use_indexes(const std::shared_ptr<columns::ColumnCache>& metadata) {
+    if (const std::optional<Hash128> key = searched_->search_index) {
+      const auto reader = open_search_index(metadata);
+      if (reader && (*reader)->key() == *key) {
+        use(*reader);
+      } else if (reader || !is_shortage(reader.error())) {
+        searched_->segment->lose_search_index();
+      }
+    }
+    for (const Payload& in_memory : searched_->in_memory_indexes) {
+      if (full_) return;
+      const auto reader =
+          columns::ColumnReader::open(std::make_unique<columns::MemoryFile>(in_memory), metadata);
+      if (reader) use(*reader);
+    }
+  }
+
+  Result<std::shared_ptr<const columns::ColumnReader>> open_search_index(
+      const std::shared_ptr<columns::ColumnCache>& cache) {
     if (!searched_->compressed) {
       TRY_ASSIGN(file, searched_->segment->open_search_index());
       return columns::ColumnReader::open(std::move(file), cache);
@@ -194,189 +300,208 @@ class ShardSearch {
     return fail(Errc::kCorrupt, "the segment is not a column file");
   }
 
-  bool use(const std::shared_ptr<const columns::ColumnReader>& search_index) {
-    const std::span<const columns::Run> runs = search_index->head().runs_of(shard_, next_);
-    if (runs.empty()) return true;
-    if (!collector_.begin(search_index)) {
-      searched_->segment->lose_search_index();
-      return true;
+  void use(const std::shared_ptr<const columns::ColumnReader>& search_index) {
+    const columns::Head& head = search_index->head();
+    const auto runs_of = [&](const ShardCursor& cursor) {
+      return is_open(cursor) ? head.runs_of(cursor.shard.key, cursor.next)
+                             : std::span<const columns::Run>();
+    };
+    if (std::ranges::all_of(cursors_, [&](const auto& cursor) { return runs_of(cursor).empty(); }))
+      return;
+    if (!collector_.begin(search_index)) return searched_->segment->lose_search_index();
+    // This follows the order of the request, and not that of the file. A reader that merges shards
+    // by time would otherwise have to buffer a whole segment to get the batch that it waits for.
+    for (ShardCursor& cursor : cursors_) {
+      for (const columns::Run& run : runs_of(cursor)) {
+        // The search index may lack the batches before the run.
+        walk(cursor, run.searchable ? run.first : run.end);
+        if (run.searchable && is_open(cursor)) search_block(runs_in_block(head, run));
+      }
     }
-    const bool continues = std::ranges::all_of(
-        runs, [&](const columns::Run& run) { return search_run(search_index->head(), run); });
     if (!collector_.end()) searched_->segment->lose_search_index();
-    work_ += kOpenedSearchIndexBytes;
-    return continues && has_capacity();
+    add_work(kOpenedSearchIndexBytes);
   }
 
-  bool search_run(const columns::Head& head, const columns::Run& run) {
-    // The search index may lack the batches before the run.
-    if (!walk(run.first) || next_ >= options_.below) return false;
-    if (!run.searchable) return walk(run.end);
-    const std::optional<SearchResult::Last> last = last_of(run);
-    if (!last) return false;
-    note_event_times(next_, *last, run.latest);
-    BatchCollector::Selection selection{.offsets = std::vector<Offset>()};
-    if ((run.levels & options_.level_mask) != 0) {
-      const std::uint64_t divisor = searched_->batches ? kActiveRunDivisor : kSealedRunDivisor;
-      selection = collector_.select(
-          {.run = run,
-           .from = next_,
-           .below = last->end,
-           .compressed = searched_->compressed,
-           .may_open_block = searched_->compressed ||
-                             (run.end - run.first) * divisor >= records_in_block(head, run.block)});
+  // Searches those of the runs of a block that their shards have reached.
+  void search_block(std::span<const columns::Run> runs) {
+    std::vector<RunRange> ranges;
+    std::vector<std::pair<ShardCursor*, Last>> ends;
+    std::uint64_t all_records = 0;
+    std::uint64_t records = 0;
+    for (const columns::Run& run : runs) {
+      all_records += run.end - run.first;
+      const auto found = by_key_.find(run.shard);
+      if (found == by_key_.end() || !run.searchable) continue;
+      ShardCursor& cursor = *found->second;
+      if (!is_open(cursor) || cursor.next < run.first || cursor.next >= run.end) continue;
+      const std::optional<Last> last = last_of(cursor, run);
+      cursor.stopped = !last;
+      if (!last) continue;
+      note_event_times(cursor, cursor.next, *last, run.latest);
+      records += run.end - run.first;
+      ranges.push_back(
+          {.shard = &cursor.shard, .run = &run, .from = cursor.next, .below = last->end});
+      ends.emplace_back(&cursor, *last);
     }
-    if (selection.excerpt && !take_excerpts(selection)) return false;
-    if (selection.offsets && (selection.offsets->empty() || selection.offsets->back() < next_)) {
-      // This needs no footer, which with small batches is far larger than the columns of one shard.
-      next_ = last->end;
-      result_.last = last;
-    } else if (!walk(last->end, selection.offsets)) {
-      return false;
+    if (ranges.empty()) return;
+    const std::uint64_t divisor = searched_->active ? kActiveRunDivisor : kSealedRunDivisor;
+    const std::size_t bytes =
+        collector_.select(ranges, searched_->compressed || records * divisor >= all_records);
+    for (std::size_t i = 0; i < ranges.size(); ++i) {
+      finish_run(*ends[i].first, ranges[i], ends[i].second);
     }
-    // Charged afterwards, so that it does not end the search at the first match of the run.
-    work_ += kPassedBatchBytes + selection.bytes;
-    return next_ >= run.end && has_capacity();
+    // Charged afterwards, so that it does not end the search at the first match of the block.
+    add_work(ranges.size() * kPassedBatchBytes + bytes);
   }
 
-  // Advances past the batches that have an excerpt.
-  bool take_excerpts(const BatchCollector::Selection& selection) {
-    CHECK(selection.offsets.has_value());
-    for (std::span<const Offset> rest = *selection.offsets; !rest.empty();) {
-      std::optional<BatchCollector::Excerpt> excerpt = selection.excerpt(rest);
+  void finish_run(ShardCursor& cursor, const RunRange& range, const Last& last) {
+    if (!range.offsets) {
+      // The collector may have refused the block because it is full.
+      add_work(0);
+      return walk(cursor, last.end);
+    }
+    std::span<const Offset> rest = *range.offsets;
+    while (searched_->compressed && !rest.empty() && is_open(cursor)) {
+      std::optional<BatchCollector::Excerpt> excerpt = collector_.excerpt(*range.run, rest);
       if (!excerpt) break;
-      next_ = excerpt->end;
-      rest = {std::ranges::lower_bound(rest, next_), rest.end()};
-      result_.last = {.end = next_, .append_time = excerpt->batch.header.append_time};
-      work_ += kPassedBatchBytes + excerpt->batch.payload.size();
-      result_.wanted.push_back(std::move(excerpt->batch));
-      if (!has_capacity()) return false;
+      advance(cursor, {.end = excerpt->end, .append_time = excerpt->batch.header.append_time});
+      rest = {std::ranges::lower_bound(rest, cursor.next), rest.end()};
+      const std::size_t bytes = excerpt->batch.payload.size();
+      keep(cursor, std::move(excerpt->batch));
+      add_work(kPassedBatchBytes + bytes);
     }
-    return true;
+    // The shard advances even if the search is full, because the collector may have counted the
+    // run. This needs no footer, which with small batches is far larger than the columns.
+    if (rest.empty()) return advance(cursor, last);
+    walk(cursor, last.end, rest);
+  }
+
+  [[nodiscard]] static Last last_of(const EntryHeader& batch) {
+    return {.end = batch.base_offset + batch.record_count, .append_time = batch.append_time};
   }
 
   // Returns the last batch of the run that begins below the limit of the search, or nothing if that
   // batch is not known.
-  [[nodiscard]] std::optional<SearchResult::Last> last_of(const columns::Run& run) {
-    if (run.end <= options_.below) return {{.end = run.end, .append_time = run.last_append}};
-    const std::span<const ShardEntry> all = batches();
-    const auto after = std::ranges::lower_bound(all, options_.below, {}, &ShardEntry::base);
-    if (after == all.begin()) return std::nullopt;
+  [[nodiscard]] std::optional<Last> last_of(const ShardCursor& cursor, const columns::Run& run) {
+    if (run.end <= cursor.shard.below) return {{.end = run.end, .append_time = run.last_append}};
+    const std::span<const ShardEntry> rest = batches_of(cursor);
+    const auto after = std::ranges::lower_bound(rest, cursor.shard.below, {}, &ShardEntry::base);
+    if (after == rest.begin()) return std::nullopt;
     const ShardEntry& batch = *std::prev(after);
-    const Offset end = batch.base + batch.count;
-    if (end <= next_ || end > run.end) return std::nullopt;
-    return {{.end = end, .append_time = batch.append_time}};
+    if (batch.base + batch.count > run.end) return std::nullopt;
+    return {{.end = batch.base + batch.count, .append_time = batch.append_time}};
   }
 
-  // Empty if the footer cannot be read.
-  [[nodiscard]] std::span<const ShardEntry> batches() {
-    if (searched_->batches) return *searched_->batches;
-    if (index_ == nullptr) {
+  // Returns the remaining batches of the shard in the segment, or none if the footer is unreadable.
+  [[nodiscard]] std::span<const ShardEntry> batches_of(const ShardCursor& cursor) {
+    if (searched_->active) return batches_from(&cursor.active_batches, cursor.next);
+    if (!index_) {
       index_ = footers_->get(*searched_->segment).value_or(nullptr);
-      // Searches of many shards then stay close together, and find the footers in the cache.
+      // Concurrent searches then stay close together, and find the footers in the cache.
       work_ += FooterCache::kFootersMax * searched_->segment->record().footer_bytes;
     }
-    const auto* const found = index_ == nullptr ? nullptr : index_->find(shard_);
-    if (found == nullptr) return {};
-    return *found;
+    return batches_from(*index_ ? (*index_)->find(cursor.shard.key) : nullptr, cursor.next);
   }
 
-  // Goes through the batches from next_ to `end`. Reads those that have one of `offsets`, or all.
-  bool walk(Offset end, const std::optional<std::vector<Offset>>& offsets = std::nullopt) {
-    end = std::min(end, options_.below);
-    if (next_ >= end) return true;
-    const std::span<const ShardEntry> all = batches();
-    auto at = std::ranges::partition_point(
-        all, [this](const ShardEntry& batch) { return batch.base + batch.count <= next_; });
-    const auto is_selected = [&offsets](const ShardEntry& batch) {
-      if (!offsets) return true;
-      const auto found = std::ranges::lower_bound(*offsets, batch.base);
-      return found != offsets->end() && *found < batch.base + batch.count;
+  // Goes through the batches up to `end`. Reads those that have one of the `matches`, or all if
+  // that list is empty.
+  void walk(ShardCursor& cursor, Offset end, std::span<const Offset> matches = {}) {
+    end = std::min(end, cursor.end);
+    if (!is_open(cursor) || cursor.next >= end) return;
+    const auto is_read = [&](const ShardEntry& batch) {
+      if (matches.empty()) return may_match(batch.level_mask, batch.append_time);
+      const auto found = std::ranges::lower_bound(matches, batch.base);
+      return found != matches.end() && *found < batch.base + batch.count;
     };
-    for (; at != all.end() && next_ < end && at->base <= next_; ++at) {
-      next_ = at->base + at->count;
-      const bool wanted = (at->level_mask & options_.level_mask) != 0 && is_selected(*at);
-      if (!(wanted ? gather(*at) : skip(*at))) return false;
+    std::span<const ShardEntry> rest = batches_of(cursor);
+    rest = {rest.begin(), std::ranges::lower_bound(rest, end, {}, &ShardEntry::base)};
+    std::vector<Entry> ahead;
+    for (; !rest.empty() && is_open(cursor) && rest.front().base <= cursor.next;
+         rest = rest.subspan(1)) {
+      const ShardEntry& batch = rest.front();
+      if (!is_read(batch)) {
+        skip(cursor, {.end = batch.base + batch.count, .append_time = batch.append_time});
+        continue;
+      }
+      if (ahead.empty()) ahead = read_ahead(rest, is_read);
+      if (ahead.empty()) break;
+      collect(cursor, std::move(ahead.back()), !matches.empty());
+      ahead.pop_back();
     }
-    return read_gathered() && next_ >= end;
+    if (cursor.next < end) cursor.stopped = true;
   }
 
-  bool gather(const ShardEntry& batch) {
-    gathered_.push_back({.position = batch.position, .bytes = batch.bytes});
-    gathered_bytes_ += batch.bytes;
-    return gathered_bytes_ < std::min(kBatchedReadBytes, options_.bytes_max) || read_gathered();
-  }
-
-  bool skip(const ShardEntry& batch) {
-    work_ += kPassedBatchBytes;
-    (gathered_.empty() ? result_.last : after_gathered_) = {.end = next_,
-                                                            .append_time = batch.append_time};
-    return !gathered_.empty() || has_capacity();
-  }
-
-  bool read_gathered() {
-    if (gathered_.empty()) return true;
+  // Reads the first of the selected batches, up to an unreadable one. Returns them in reverse
+  // order.
+  std::vector<Entry> read_ahead(std::span<const ShardEntry> batches,
+                                FunctionRef<bool(const ShardEntry&)> is_read) {
+    std::vector<Location> locations;
+    std::size_t bytes = 0;
+    for (const ShardEntry& batch : batches) {
+      if (!is_read(batch)) continue;
+      locations.push_back({.position = batch.position, .bytes = batch.bytes});
+      bytes += batch.bytes;
+      if (bytes >= std::min(kBatchedReadBytes, options_.shard_bytes_max)) break;
+    }
     const Segment& segment = *searched_->segment;
     if (file_ == nullptr) file_ = segment.open().value_or(nullptr);
-    if (file_ == nullptr) return false;
-    Segment::Reading reading = segment.read(*file_, gathered_, gathered_bytes_);
-    for (Entry& entry : reading.entries) {
-      if (!collect(std::move(entry))) return false;
-    }
-    if (reading.entries.size() < gathered_.size()) return false;
-    if (after_gathered_ && after_gathered_->end == next_) result_.last = after_gathered_;
-    gathered_.clear();
-    gathered_bytes_ = 0;
-    return true;
+    if (file_ == nullptr) return {};
+    std::vector<Entry> entries = segment.read(*file_, locations, bytes).entries;
+    std::ranges::reverse(entries);
+    return entries;
   }
 
-  bool collect(Entry entry) {
-    const EntryHeader& header = entry.header;
-    const BatchCollector::Verdict verdict = collector_.collect(entry);
-    work_ += kPassedBatchBytes + std::max(verdict.bytes, entry.payload.size());
-    result_.last = {.end = header.base_offset + header.record_count,
-                    .append_time = header.append_time};
-    note_event_times(header.base_offset, *result_.last, header.event_time_max);
-    if (verdict.wanted) result_.wanted.push_back(std::move(entry));
-    return has_capacity();
+  void collect(ShardCursor& cursor, Entry batch, bool has_match) {
+    const Last last = last_of(batch.header);
+    note_event_times(cursor, batch.header.base_offset, last, batch.header.event_time_max);
+    const BatchCollector::Verdict verdict = collector_.collect(cursor.shard, batch, has_match);
+    const std::size_t bytes = std::max(verdict.bytes, batch.payload.size());
+    cursor.stopped = verdict.action == Action::kStop;
+    if (!cursor.stopped) advance(cursor, last);
+    if (verdict.action == Action::kReturn) keep(cursor, std::move(batch));
+    add_work(kPassedBatchBytes + bytes);
   }
 
-  const ShardReadOptions options_;
+  std::vector<ShardCursor> cursors_;
+  std::unordered_map<ShardKey, ShardCursor*> by_key_;
+  const SearchOptions options_;
   BatchCollector& collector_;
-  SearchResult result_;
-  // The first offset that is not decided. Batches before it may still wait in gathered_.
-  Offset next_;
   std::size_t work_ = 0;
+  std::size_t wanted_bytes_ = 0;
+  std::size_t wanted_batches_ = 0;
+  bool has_progress_ = false;
+  bool full_ = false;
 
   // The segment that is being searched. Its footer and its file are loaded when they are needed.
   const SearchedSegment* searched_ = nullptr;
   FooterCache* footers_ = nullptr;
-  ShardKey shard_;
-  std::shared_ptr<const SegmentIndex> index_;
+  std::optional<std::shared_ptr<const SegmentIndex>> index_;
   std::shared_ptr<const File> file_;
-  // Its first records, as far as all of them are too old for the collector.
-  std::optional<EventTimeBound> old_;
-  bool extends_old_ = false;
-  std::vector<Location> gathered_;
-  std::size_t gathered_bytes_ = 0;
-  // The last batch that was skipped while others were gathered.
-  std::optional<SearchResult::Last> after_gathered_;
 };
 
-}  // namespace
-
-std::shared_ptr<const columns::ColumnReader> OpenSearchIndexes::find(const Id& id) const {
-  const auto found = std::ranges::find(readers_, id, [](const auto& each) { return each.first; });
-  return found == readers_.end() ? nullptr : found->second;
-}
-
-void OpenSearchIndexes::add(const Id& id, std::shared_ptr<const columns::ColumnReader> reader) {
-  std::size_t bytes = reader->memory_bytes();
-  for (const auto& [other, kept] : readers_) bytes += kept->memory_bytes();
-  if (readers_.size() < kIndexesMax && bytes <= kBytesMax) {
-    readers_.emplace_back(id, std::move(reader));
+// Gives the cursor its first batches in the active segment, and returns their number.
+std::size_t plan_active(const LogContents& log, ShardCursor& cursor, std::size_t batches_max,
+                        std::size_t bytes_max) {
+  const SearchedShard& shard = cursor.shard;
+  const auto cached = [&](std::size_t bytes) {
+    return log.cache.read(shard.key, {.from = shard.from, .below = shard.below, .bytes_max = bytes})
+        .value_or(std::vector<Entry>());
+  };
+  // Querying a search index is faster than scanning records, even in memory.
+  const Index indexed_until = std::max(log.active()->record().before.id.index,
+                                       log.active()->extras().in_memory_indexed_until);
+  if (const auto first = cached(1); !first.empty() && first.front().header.index > indexed_until) {
+    cursor.batches = cached(bytes_max);
+    if (!cursor.batches.empty()) return cursor.batches.size();
   }
+  auto batches = batches_from(log.active_index.find(shard.key), shard.from);
+  batches = batches.first(std::min(batches.size(), batches_max));
+  cursor.active_batches.assign(
+      batches.begin(), std::ranges::lower_bound(batches, shard.below, {}, &ShardEntry::base));
+  return cursor.active_batches.size();
 }
+
+}  // namespace
 
 Hash128 search_index_key(const Segment& segment) {
   const SegmentRecord& record = segment.record();
@@ -390,56 +515,47 @@ Hash128 search_index_key(const Segment& segment) {
   return group_chain(bytes);
 }
 
-SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& options,
-                                     std::shared_ptr<BatchCollector> collector,
-                                     std::shared_ptr<columns::ColumnCache> metadata) const {
-  ShardReadOptions all_levels = options;
-  all_levels.level_mask = kLevelMaskAll;
-  auto cached = cache.read(shard, all_levels);
-  // Querying a search index is faster than scanning records, even in memory.
-  const Index indexed_until =
-      std::max(active()->record().before.id.index, active()->extras().in_memory_indexed_until);
-  if (cached && (cached->empty() || cached->front().header.index > indexed_until)) {
-    return [entries = std::move(*cached), options, collector = std::move(collector)]() mutable {
-      return search_entries(std::move(entries), options, *collector);
-    };
+SearchPlan LogContents::search_shards(std::span<const SearchedShard> shards,
+                                      const SearchOptions& options,
+                                      std::shared_ptr<columns::ColumnCache> metadata) const {
+  const std::size_t sealed = segments.size() - 1;
+  std::size_t first = sealed;
+  std::vector<std::size_t> starts;
+  for (const SearchedShard& shard : shards) {
+    first = std::min(first, starts.emplace_back(segment_of(shard.key, shard.from)));
   }
-  const std::size_t segments_max =
-      options.open_indexes ? OpenSearchIndexes::kIndexesMax : kPlannedSegmentsMax;
+  const bool with_active = sealed - first <= kSegmentsBeforeActiveMax;
+  const std::size_t end = with_active ? sealed + 1 : std::min(sealed, first + kPlannedSegmentsMax);
   std::vector<SearchedSegment> searched;
-  for (const SegmentPtr& segment : segments) {
-    if (searched.size() == segments_max || !segment->record().sealed) break;
-    const auto found = segment->shards().find(shard);
-    if (found != segment->shards().end() && options.from < found->second.end &&
-        found->second.first < options.below) {
-      searched.push_back(searched_of(segment));
-    }
+  searched.reserve(end - first);
+  for (std::size_t i = first; i < end; ++i) searched.push_back(searched_of(segments[i]));
+
+  std::vector<ShardCursor> cursors;
+  cursors.reserve(shards.size());
+  std::size_t batches_left = with_active ? kPlannedBatchesMax : 0;
+  for (std::size_t i = 0; i < shards.size(); ++i) {
+    ShardCursor& cursor = cursors.emplace_back(ShardBatches{.shard = shards[i]});
+    cursor.result.postponed = starts[i] == sealed ? batches_left == 0 : starts[i] >= end;
+    if (batches_left == 0) continue;
+    batches_left -=
+        std::min(batches_left, plan_active(*this, cursor, batches_left, options.bytes_max));
   }
-  // If there are other segments, leave the active one to the next search: few searches reach it.
-  const std::vector<ShardEntry>* const newest = active_index.find(shard);
-  if (searched.empty() && newest != nullptr) {
-    const auto from = std::ranges::partition_point(
-        *newest, [&](const ShardEntry& batch) { return batch.base + batch.count <= options.from; });
-    const auto count = std::min<std::ptrdiff_t>(newest->end() - from, kPlannedBatchesMax);
-    searched.push_back(searched_of(active()));
-    searched.back().batches.emplace(from, from + count);
-  }
-  return [searched = std::move(searched), footers = footers, metadata = std::move(metadata), shard,
-          options, collector = std::move(collector)] {
-    ShardSearch search(options, *collector);
-    for (const SearchedSegment& segment : searched) {
-      if (!search.add(segment, *footers, metadata, shard)) break;
-    }
+  return [searched = std::move(searched), cursors = std::move(cursors), footers = footers,
+          metadata = std::move(metadata), options](BatchCollector* collector) mutable {
+    LogSearch search(std::move(cursors), options, *collector);
+    for (const SearchedSegment& segment : searched)
+      search.search_segment(segment, *footers, metadata);
     return search.take();
   };
 }
 
-SearchResult search_entries(std::vector<Entry> entries, const ShardReadOptions& options,
-                            BatchCollector& collector) {
-  ShardSearch search(options, collector);
-  for (Entry& entry : entries) {
-    if (!search.add(std::move(entry))) break;
-  }
+std::vector<SearchResult> search_entries(std::vector<ShardBatches> shards,
+                                         const SearchOptions& options, BatchCollector& collector) {
+  std::vector<ShardCursor> cursors;
+  cursors.reserve(shards.size());
+  for (ShardBatches& shard : shards) cursors.emplace_back(std::move(shard));
+  LogSearch search(std::move(cursors), options, collector);
+  search.search_memory();
   return search.take();
 }
 

@@ -6,16 +6,17 @@
 // batches as columns, and lists them in runs of consecutive batches of one shard. server/search
 // implements BatchCollector for queries and counts.
 //
-// A search never fails. It stops before the first missing or unreadable batch. If it makes no
-// progress, the caller falls back to Log::read_shard, which reports the error.
+// A search visits each segment once for all its shards, and passes the runs that share a block to
+// the collector together. Every shard still advances in the order of its offsets.
+//
+// A search never fails. A shard stops before its first missing or unreadable batch. If it has made
+// no progress, the caller falls back to Log::read_shard, which reports the error.
 
 #include <cstddef>
-#include <functional>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
-#include <utility>
-#include <variant>
 #include <vector>
 
 #include "raft/base/types.h"
@@ -30,11 +31,11 @@ struct Run;
 
 namespace lignum::storage {
 
-// Decides what a search does with each batch. Serves one read; used by one thread at a time.
+// Decides what a search does with each batch. Serves one search; used by one thread at a time.
 //
-// Every batch up to SearchResult::last is skipped for its levels or event times, settled by
-// select(), or passed to collect(). No later batch is settled or passed, so a collector can count
-// records exactly.
+// Every batch up to SearchResult::last is skipped for its levels or times, settled by
+// select(), or accepted by collect(). No later batch is settled or accepted, so a collector can
+// count records exactly.
 class BatchCollector {
  public:
   virtual ~BatchCollector() = default;
@@ -45,85 +46,75 @@ class BatchCollector {
   // Called after a successful begin(). Releases the search index, and returns false if it was found
   // to be corrupt.
   [[nodiscard]] virtual bool end() = 0;
+  // Called after each segment that has records in the range of the search.
+  virtual void end_segment() = 0;
 
   // The records [from, below) of a searchable run.
   struct RunRange {
-    const columns::Run& run;
+    const SearchedShard* shard = nullptr;
+    const columns::Run* run = nullptr;
     Offset from;
     Offset below;
-    // True if reading the run's batches means rebuilding them from the same columns.
-    bool compressed = false;
-    // False if the run is such a small share of its block that reading its batches costs less than
-    // decoding the block.
-    bool may_open_block = true;
+    // The result of select(): the ascending offsets of the matches. The batches without one are
+    // settled. A collector that has counted the matches sets an empty list. If there is no list,
+    // all batches are passed to collect().
+    std::optional<std::vector<Offset>> offsets = std::nullopt;
   };
+  // Examines ranges of distinct shards in one block, which are in the order of their runs, and
+  // returns the number of bytes decoded. `may_open_block` is false if they are such a small share
+  // of the block that reading their batches costs less than decoding it.
+  [[nodiscard]] virtual std::size_t select(std::span<RunRange> ranges, bool may_open_block) = 0;
+
   // Stands in for a batch in the result: a shorter batch that has all its matching records.
   struct Excerpt {
     Entry batch;
     // The end of the whole batch.
     Offset end;
   };
-  struct Selection {
-    // The batches that have these ascending offsets must be read; all batches if this is not set.
-    // The others are settled. A collector that counts may do so only if the list is empty.
-    std::optional<std::vector<Offset>> offsets = std::nullopt;
-    // Number of bytes decoded.
-    std::size_t bytes = 0;
-    // If set, the search calls this instead of reading a batch, with the rest of `offsets` from the
-    // batch's first one on. If it returns nothing, the batches are read. Valid until the next call
-    // of the collector.
-    std::function<std::optional<Excerpt>(std::span<const Offset>)> excerpt = nullptr;
-  };
-  [[nodiscard]] virtual Selection select(const RunRange& range) = 0;
+  // In a compressed segment, the search calls this instead of rebuilding a whole batch, with the
+  // rest of RunRange::offsets from the batch's first one on. Without a result, it reads the batch.
+  [[nodiscard]] virtual std::optional<Excerpt> excerpt(const columns::Run& run,
+                                                       std::span<const Offset> offsets) = 0;
 
   struct Verdict {
-    // True if the search should return the batch.
-    bool wanted = true;
+    enum class Action : std::uint8_t {
+      kSkip,
+      kReturn,
+      kStop,  // the batch is not accepted, and the search of its shard ends before it
+    };
+    Action action = Action::kSkip;
     // Number of bytes examined.
     std::size_t bytes = 0;
   };
-  // Examines the records of a batch that was read.
-  [[nodiscard]] virtual Verdict collect(const Entry& batch) = 0;
+  // Examines a batch that was read, and replaces its erased records by placeholders. `has_match` is
+  // true if select() has found one in it.
+  [[nodiscard]] virtual Verdict collect(const SearchedShard& shard, Entry& batch,
+                                        bool has_match) = 0;
   // True if the collector ignores every record whose event time is `latest` or earlier.
-  [[nodiscard]] virtual bool ignores_until(TimeMs /*latest*/) const { return false; }
-  // True if the search should stop.
-  [[nodiscard]] virtual bool full() const { return false; }
+  [[nodiscard]] virtual bool ignores_until(TimeMs latest) const = 0;
+  // True if the search should stop. Not called before the search has made progress.
+  [[nodiscard]] virtual bool full() = 0;
 };
 
-// The search indexes that one thread keeps open while it searches several shards. With many small
-// shards, opening an index for each of them would take longer than searching it. Not thread-safe.
-class OpenSearchIndexes {
- public:
-  // Limits for what is kept. Each of the searches covers at most kIndexesMax segments, so that the
-  // next shard finds the same ones.
-  static constexpr std::size_t kIndexesMax = 16;
-  static constexpr std::size_t kBytesMax = std::size_t{8} << 20;
-
-  // The key of an index on disk, or the address of one in memory, which its reader keeps alive.
-  using Id = std::variant<Hash128, const std::byte*>;
-
-  // Returns null if the index is not kept.
-  [[nodiscard]] std::shared_ptr<const columns::ColumnReader> find(const Id& id) const;
-  // Keeps the index, unless a limit is reached.
-  void add(const Id& id, std::shared_ptr<const columns::ColumnReader> reader);
-
- private:
-  std::vector<std::pair<Id, std::shared_ptr<const columns::ColumnReader>>> readers_;
-};
-
-// A search stops after it has read and examined this many bytes, even if it has found nothing. Once
-// it has a match, ShardReadOptions::bytes_max is the limit. The budget is in bytes rather than
-// time, so that simulations are deterministic.
+// A search of one shard stops after it has read and examined this many bytes, even if it has found
+// nothing. Once it has a match, SearchOptions::bytes_max is the limit. A search of several shards
+// has up to eight times as much. The budget is in bytes rather than time, so that simulations are
+// deterministic.
 inline constexpr std::size_t kSearchBytesMax = std::size_t{32} << 20;
-// Maximum number of batches that a search returns.
-inline constexpr std::size_t kSearchBatchesMax = 4096;
 
 // Returns the key of a sealed segment's search index, which changes if any of its entries does.
 [[nodiscard]] Hash128 search_index_key(const Segment& segment);
 
-// Searches batches that are in memory: all those of one shard from options.from on.
-[[nodiscard]] SearchResult search_entries(std::vector<Entry> entries,
-                                          const ShardReadOptions& options,
-                                          BatchCollector& collector);
+// The batches of a shard from SearchedShard::from on, whatever their levels.
+struct ShardBatches {
+  SearchedShard shard;
+  std::vector<Entry> batches = {};
+  // True if a gap between them is the work of compaction, and not a missing batch.
+  bool compacted = false;
+};
+// Searches batches that are in memory.
+[[nodiscard]] std::vector<SearchResult> search_entries(std::vector<ShardBatches> shards,
+                                                       const SearchOptions& options,
+                                                       BatchCollector& collector);
 
 }  // namespace lignum::storage

@@ -182,10 +182,9 @@ class SegmentedLog final : public Log {
                                                      const ShardReadOptions& options) override {
     return contents_.read_shard(shard, options);
   }
-  [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
-                                        std::shared_ptr<BatchCollector> collector) override {
-    return contents_.search_shard(shard, options, std::move(collector),
-                                  files_.options.column_cache);
+  [[nodiscard]] SearchPlan search_shards(std::span<const SearchedShard> shards,
+                                         const SearchOptions& options) override {
+    return contents_.search_shards(shards, options, files_.options.column_cache);
   }
   [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const override {
     return contents_.segments_of(shard);

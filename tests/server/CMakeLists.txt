@@ -120,7 +120,8 @@ lignum_test(server_consumer_tests
     state/consumer_table_test.cc
   LIBRARIES lignum_group fmt::fmt LABELS unit stress)
 lignum_test(server_search_tests
-  SOURCES search/search_test.cc LIBRARIES lignum_search lignum_sim fmt::fmt LABELS "unit;stress")
+  SOURCES search/scan_test.cc search/search_test.cc
+  LIBRARIES lignum_search lignum_sim fmt::fmt LABELS "unit;stress")
 lignum_test(server_space_tests
   SOURCES group/resource_exhaustion_test.cc group/size_retention_test.cc
     group/space_reclamation_test.cc

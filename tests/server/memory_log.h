@@ -109,13 +109,17 @@ class MemoryLog final : public storage::Log {
     for (Index i = from; i <= to; i = i.next()) plan->entries.push_back(entries_[i.value() - 1]);
     return plan;
   }
-  [[nodiscard]] storage::SearchPlan search_shard(
-      ShardKey shard, const storage::ShardReadOptions& options,
-      std::shared_ptr<storage::BatchCollector> judge) override {
-    storage::ShardReadOptions all_levels = options;
-    all_levels.level_mask = kLevelMaskAll;
-    return [plan = read_shard(shard, all_levels), options, judge = std::move(judge)] {
-      return storage::search_entries(plan->run().value_or(std::vector<Entry>()), options, *judge);
+  [[nodiscard]] storage::SearchPlan search_shards(std::span<const storage::SearchedShard> shards,
+                                                  const storage::SearchOptions& options) override {
+    std::vector<storage::ShardBatches> all;
+    for (const storage::SearchedShard& shard : shards) {
+      const auto plan = read_shard(
+          shard.key,
+          {.from = shard.from, .below = shard.below, .bytes_max = options.shard_bytes_max});
+      all.push_back({.shard = shard, .batches = plan->run().value_or(std::vector<Entry>())});
+    }
+    return [all = std::move(all), options](storage::BatchCollector* collector) {
+      return storage::search_entries(all, options, *collector);
     };
   }
   [[nodiscard]] std::unique_ptr<storage::ReadPlan> read_shard(

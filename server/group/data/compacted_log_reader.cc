@@ -140,31 +140,16 @@ CompactedRead::Batches CompactedRead::read() {
   return found;
 }
 
-storage::SearchPlan CompactedRead::search(storage::Log& log, ShardKey shard,
+storage::SearchPlan CompactedRead::search(storage::Log& log, storage::SearchedShard shard,
                                           const ShardBounds& bounds,
-                                          const storage::ShardReadOptions& options,
-                                          std::shared_ptr<storage::BatchCollector> collector) {
-  // As much as other searches read at once.
-  constexpr std::size_t kStepBytes = std::size_t{1} << 20;
-  storage::ShardReadOptions step = options;
-  step.bytes_max = kStepBytes;
-  return [read = CompactedRead(log, shard, bounds, step), options,
-          filter = std::move(collector)]() mutable {
-    storage::SearchResult result;
-    std::size_t bytes = 0;
-    for (Entry& batch : read.unpack().batches) {
-      // Every search processes at least one batch.
-      if (result.last && batch.header.base_offset >= options.below) break;
-      result.last = last_batch(batch);
-      if ((batch.header.level_mask & options.level_mask) != 0 && filter->collect(batch).wanted) {
-        bytes += batch.payload.size();
-        result.wanted.push_back(std::move(batch));
-      }
-      const bool enough =
-          bytes >= options.bytes_max || result.wanted.size() == storage::kSearchBatchesMax;
-      if (enough || filter->full()) break;
-    }
-    return result;
+                                          const storage::SearchOptions& options) {
+  // Compaction has removed the erased records.
+  shard.erased = {};
+  return [read = CompactedRead(log, shard.key, bounds, {.from = shard.from, .below = shard.below}),
+          shard, options](storage::BatchCollector* collector) mutable {
+    return storage::search_entries(
+        {{.shard = shard, .batches = read.unpack().batches, .compacted = true}}, options,
+        *collector);
   };
 }
 

@@ -39,10 +39,10 @@ class CompactedRead {
   // Returns about `options.bytes_max` bytes, and at most kSearchBatchesMax batches.
   [[nodiscard]] Batches read();
 
-  // Like Log::search_shard(). A compacted log has no search index, so every batch is examined.
-  [[nodiscard]] static storage::SearchPlan search(
-      storage::Log& log, ShardKey shard, const ShardBounds& bounds,
-      const storage::ShardReadOptions& options, std::shared_ptr<storage::BatchCollector> collector);
+  // Like Log::search_shards(). A compacted log has no search index, so every batch is examined.
+  [[nodiscard]] static storage::SearchPlan search(storage::Log& log, storage::SearchedShard shard,
+                                                  const ShardBounds& bounds,
+                                                  const storage::SearchOptions& options);
 
  private:
   // Returns all batches of the planned chunks, and no `last`.

@@ -126,8 +126,10 @@ class DataGroup final : public Group {
   // Appends one batch. Replies with its offset once it is applied, or with a refusal.
   void append(AppendRequest request, Reply<AppendOutcome> reply);
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
-  // As ShardReader::search(). The reads must not be linearizable.
-  void search(std::vector<PendingRead> reads) { reader_.search(std::move(reads)); }
+  // As ShardReader::search().
+  void search(SearchRequest request, Reply<SearchOutcome> reply) {
+    reader_.search(std::move(request), std::move(reply));
+  }
   // Replies to the canceled reads that wait for new records of a shard (ReadRequest::canceled).
   void wake_reads(ShardKey shard) { reader_.wake(shard); }
   // Replies with the offset range of a shard. If the request names a time or an offset, also finds

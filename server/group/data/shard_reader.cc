@@ -23,8 +23,7 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/group/data/compacted_log_reader.h"
-#include "server/group/data/erasing_collector.h"
-#include "server/group/data/search_step.h"
+#include "server/group/data/search_job.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
@@ -32,7 +31,6 @@
 #include "storage/format/record_erasure.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
-#include "storage/log/log_search.h"
 
 namespace lignum::server {
 
@@ -78,14 +76,16 @@ std::unexpected<Refusal> shutting_down() {
   return refuse(Errc::kShuttingDown, "the node is shutting down");
 }
 
+std::size_t limit_read_bytes(std::size_t bytes) {
+  if (buggify(Buggify::kServerShortRead)) return 1;
+  return std::clamp<std::size_t>(bytes, 1, ShardReader::kReadBytesMax);
+}
+
 storage::ShardReadOptions read_options(const ReadRequest& request, const ShardBounds& bounds) {
-  return {
-      .from = request.from,
-      .below = bounds.next,
-      .bytes_max = buggify(Buggify::kServerShortRead)
-                       ? 1
-                       : std::clamp<std::size_t>(request.bytes_max, 1, ShardReader::kReadBytesMax),
-      .level_mask = request.level_mask};
+  return {.from = request.from,
+          .below = bounds.next,
+          .bytes_max = limit_read_bytes(request.bytes_max),
+          .level_mask = request.level_mask};
 }
 
 // For a read at or beyond the end of a sealed section.
@@ -332,12 +332,7 @@ void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply, net
 
 void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                         Reply<ReadOutcome> reply) {
-  if (request.search) {
-    std::vector<PendingRead> alone;
-    alone.push_back({.request = request, .reply = std::move(reply)});
-    alone.front().request.after_matches = true;
-    return admit_search(std::move(alone));
-  }
+  if (request.search) return fetch_matches(request, std::move(reply));
   if (request.from < bounds.dirty_from()) return fetch_compacted(request, bounds, std::move(reply));
   storage::ShardReadOptions options = read_options(request, bounds);
   std::size_t reserved = 0;
@@ -415,133 +410,136 @@ void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds&
       request.account);
 }
 
-void ShardReader::search(std::vector<PendingRead> reads) {
-  const auto pending = std::make_shared<std::vector<PendingRead>>(std::move(reads));
-  footer_loader_.for_each(
-      pending->size(),
-      [this, pending](std::size_t index, storage::FooterSet& footers) {
-        ReadRequest& request = (*pending)[index].request;
-        const auto bounds = bounds_of_(request.shard);
-        request.after_matches =
-            bounds && continues(request, *bounds, footers) && !footers.incomplete();
-        // Footers are charged to no account, so a search must not collect those of all its shards.
-        if (!footers.incomplete()) footers = {};
-      },
-      [this, pending](const Result<void>& compared) {
-        if (compared) return admit_search(std::move(*pending));
-        for (PendingRead& read : *pending) read.reply(refuse(compared.error()));
-      },
-      pending->front().request.account);
+struct ShardReader::PendingSearch {
+  SearchRequest request;
+  Reply<SearchOutcome> reply;
+  // The shards of the plan, and the index of each in the request.
+  std::vector<storage::SearchedShard> shards = {};
+  std::vector<std::size_t> parts = {};
+};
+
+void ShardReader::fetch_matches(ReadRequest request, Reply<ReadOutcome> reply) {
+  const Offset stop = request.stop.value_or(Offset());
+  // try_read() has compared `after` already.
+  SearchRequest alone{.job = std::exchange(request.search, nullptr),
+                      .parts = {{.shard = {.key = request.shard,
+                                           .from = request.from,
+                                           .below = stop > request.from ? stop : Offset(UINT64_MAX),
+                                           .ignored_from = request.ignored_from}}},
+                      .options = {.shard_bytes_max = request.bytes_max,
+                                  .bytes_max = request.bytes_max,
+                                  .level_mask = request.level_mask},
+                      .memory = request.memory,
+                      .account = request.account};
+  search(std::move(alone), [this, request = std::move(request), reply = std::move(reply)](
+                               std::expected<SearchOutcome, Refusal> outcome) mutable {
+    if (!outcome) return reply(std::unexpected(std::move(outcome).error()));
+    if (auto& found = outcome->front()) return reply(*std::move(found));
+    if (stopping_) return reply(shutting_down());
+    read(request, std::move(reply));
+  });
 }
 
-void ShardReader::admit_search(std::vector<PendingRead> reads) {
-  if (stopping_) {
-    for (PendingRead& read : reads) read.reply(shutting_down());
-    return;
-  }
+void ShardReader::search(SearchRequest request, Reply<SearchOutcome> reply) {
+  const auto pending = std::make_shared<PendingSearch>(std::move(request), std::move(reply));
+  footer_loader_.for_each(
+      pending->request.parts.size(),
+      [this, pending](std::size_t index, storage::FooterSet& footers) {
+        auto& [shard, after] = pending->request.parts[index];
+        const auto bounds = after ? bounds_of_(shard.key) : std::nullopt;
+        if (!bounds) return;
+        const bool matches =
+            continues({.shard = shard.key, .from = shard.from, .after = after}, *bounds, footers);
+        if (footers.incomplete()) return;
+        // An empty range is left to a plain read.
+        if (!matches) shard.below = shard.from;
+        // Footers are charged to no account, so a search must not collect those of all its shards.
+        footers = {};
+      },
+      [this, pending](const Result<void>& compared) {
+        if (compared) return admit_search(pending);
+        pending->reply(refuse(compared.error()));
+      },
+      pending->request.account);
+}
+
+void ShardReader::admit_search(const SearchPtr& search) {
+  if (stopping_) return search->reply(shutting_down());
   const std::uint64_t ticket = next_search_ticket_++;
-  const bool admitted = reads.front().request.search->job().admit(
-      [this, &env = env_, alive = lifetime_.flag(), ticket] {
+  const bool admitted =
+      search->request.job->admit([this, &env = env_, alive = lifetime_.flag(), ticket] {
         env.post([this, alive, ticket] {
           if (*alive) resume_search(ticket);
         });
       });
   if (!admitted) {
-    queued_searches_.emplace(ticket, std::move(reads));
+    queued_searches_.emplace(ticket, search);
     return;
   }
-  const auto steps = std::make_shared<std::vector<PlannedSearch>>(plan_job(std::move(reads)));
-  if (steps->empty()) return;
-  env_.run(
+  using Results = Result<std::vector<storage::SearchResult>>;
+  storage::SearchPlan plan = plan_search(*search);
+  env_.run<Results>(
       Pool::kSearch,
-      [steps]() -> Result<void> {
-        run_job(*steps);
-        return {};
+      // The job destroys the plan. That may close and delete files, which must not delay the
+      // reactor.
+      [job = search->request.job, shards = search->shards, plan = std::move(plan)]() mutable {
+        return job->run(std::move(plan), shards);
       },
-      [this, alive = lifetime_.flag(), steps](const Result<void>& outcome) {
-        for (PlannedSearch& step : *steps) {
-          if (!outcome) {
-            step.read.reply(refuse(outcome.error()));
-          } else if (!*alive || replica_.retired()) {
-            step.read.reply(shutting_down());
-          } else {
-            finish_search(step);
-          }
-        }
-        // The pool's thread may hold the last reference to the vector.
-        steps->clear();
+      [this, alive = lifetime_.flag(), search](Result<Results> results) {
+        if (!results) return search->reply(refuse(results.error()));
+        if (!*alive || replica_.retired()) return search->reply(shutting_down());
+        if (!*results) return search->reply(refuse(results->error()));
+        auto outcome = finish_search(*search, **std::move(results));
+        if (!outcome) return search->reply(refuse(outcome.error()));
+        search->reply(*std::move(outcome));
       });
 }
 
-std::vector<ShardReader::PlannedSearch> ShardReader::plan_job(std::vector<PendingRead> reads) {
-  const auto open_indexes =
-      reads.size() > 1 ? std::make_shared<storage::OpenSearchIndexes>() : nullptr;
-  std::vector<PlannedSearch> steps;
-  for (PendingRead& each : reads) {
-    ReadRequest& request = each.request;
-    auto bounds = bounds_of_(request.shard);
+storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
+  storage::SearchOptions options = search.request.options;
+  options.bytes_max = limit_read_bytes(options.bytes_max);
+  const std::vector<SearchRequest::Part>& parts = search.request.parts;
+  for (std::size_t index = 0; index < parts.size(); ++index) {
+    storage::SearchedShard shard = parts[index].shard;
     // The shard may have changed while the job was waiting.
-    if (!bounds || request.from < bounds->start || request.from >= bounds->next ||
-        !request.after_matches) {
-      request.search = nullptr;
-      read(request, std::move(each.reply));
-      continue;
-    }
-    storage::ShardReadOptions options = read_options(request, *bounds);
-    if (request.stop && *request.stop > request.from)
-      options.below = std::min(options.below, *request.stop);
-    options.open_indexes = open_indexes;
-    const bool compacted = request.from < bounds->dirty_from();
-    // Compaction has removed the erased records.
-    if (compacted) bounds->erased = {};
-    const auto collector = without_erased(request.search, bounds->erased);
-    storage::SearchPlan plan =
-        compacted
-            ? CompactedRead::search(replica_.log(), request.shard, *bounds, options, collector)
-            : replica_.log().search_shard(request.shard, options, collector);
-    steps.push_back({.read = std::move(each), .bounds = *bounds, .plan = std::move(plan)});
+    const auto bounds = bounds_of_(shard.key);
+    if (!bounds || shard.from < bounds->start) continue;
+    shard.below = std::min(shard.below, bounds->next);
+    shard.erased = bounds->erased;
+    const bool compacted = shard.from < bounds->dirty_from();
+    if (shard.from >= shard.below || (compacted && parts.size() > 1)) continue;
+    search.shards.push_back(shard);
+    search.parts.push_back(index);
+    if (compacted) return CompactedRead::search(replica_.log(), shard, *bounds, options);
   }
-  return steps;
+  return replica_.log().search_shards(search.shards, options);
 }
 
-void ShardReader::run_job(std::span<PlannedSearch> steps) {
-  const auto run_step = [](PlannedSearch& step) -> Result<storage::SearchResult> {
-    TRY_ASSIGN(result, step.read.request.search->run(step.plan));
-    for (Entry& batch : result.wanted) TRY(erase_records(batch, step.bounds.erased));
-    return std::move(result);
-  };
-  SearchJob& job = steps.front().read.request.search->job();
-  job.run([&] {
-    for (PlannedSearch& step : steps) {
-      step.result = run_step(step);
-      if (job.is_exhausted()) break;
-    }
-  });
-  // This may close and delete files, which must not delay the reactor.
-  for (PlannedSearch& step : steps) step.plan = nullptr;
-}
-
-void ShardReader::finish_search(PlannedSearch& step) {
-  auto& [request, reply] = step.read;
-  if (!step.result) {
-    return reply(ReadOutcome{
-        .batches = {}, .next = request.from, .next_after = request.after, .bounds = step.bounds});
+Result<SearchOutcome> ShardReader::finish_search(const PendingSearch& search,
+                                                 std::vector<storage::SearchResult> results) const {
+  SearchOutcome outcome(search.request.parts.size());
+  std::size_t bytes = 0;
+  for (std::size_t i = 0; i < results.size(); ++i) {
+    storage::SearchResult& found = results[i];
+    if (!found.last && !found.postponed) continue;
+    const auto& [shard, after] = search.request.parts[search.parts[i]];
+    const auto current = bounds_of_(shard.key);
+    // No result can be omitted or truncated, because the job may have counted its records.
+    if (!current) return fail(Errc::kUnavailable, "the shard was dropped");
+    for (const Entry& batch : found.wanted) bytes += batch.payload.size();
+    outcome[search.parts[i]] = {.batches = std::move(found.wanted),
+                                .next = found.last ? found.last->end : shard.from,
+                                .next_after = found.last ? found.last->append_time : after,
+                                .bounds = *current,
+                                .closed_time = current->closed_time(replica_.closed_time())};
   }
-  if (!*step.result) return reply(refuse(step.result->error()));
-  storage::SearchResult& found = **step.result;
-  if (found.last) {
-    return finish(request, step.bounds, {.entries = std::move(found.wanted), .last = found.last},
-                  std::move(reply));
-  }
-  if (stopping_) return reply(shutting_down());
-  // A batch is missing or unreadable. A plain read identifies it.
-  ReadRequest plain = request;
-  plain.search = nullptr;
-  read(plain, std::move(reply));
+  const std::shared_ptr<net::Grant>& memory = search.request.memory;
+  if (memory && bytes > 0 && !memory->grow(bytes)) return std::unexpected(no_memory_for_read());
+  return outcome;
 }
 
 void ShardReader::resume_search(std::uint64_t ticket) {
-  if (auto queued = queued_searches_.extract(ticket)) admit_search(std::move(queued.mapped()));
+  if (auto queued = queued_searches_.extract(ticket)) admit_search(queued.mapped());
 }
 
 ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest& request,
@@ -594,8 +592,7 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
   std::size_t paid = fetched.reserved;
   if (needed > paid) paid += request.memory->grow_up_to(needed - paid);
   const bool fits = needed <= paid;
-  // A search result is never truncated, because its collector may have counted all batches.
-  while (needed > paid || (!fits && request.search && !entries.empty())) {
+  while (needed > paid) {
     needed -= entries.back().payload.size();
     entries.pop_back();
   }
@@ -783,7 +780,7 @@ void ShardReader::try_advance_closed_time(const Now& now) {
 
 void ShardReader::stop() {
   stopping_ = true;
-  for (auto& [ticket, reads] : std::exchange(queued_searches_, {})) admit_search(std::move(reads));
+  for (const auto& [ticket, queued] : std::exchange(queued_searches_, {})) admit_search(queued);
   for (const ShardKey shard : parked_shards()) wake(shard);
 }
 

@@ -106,9 +106,10 @@ class ShardReader {
   // ShardBounds::dirty_from(), the batches may have gaps between and within them. A read of a
   // compacted stream may need `request.confirm_by`, and then also fails like read_when_confirmed().
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
-  // Like read() for each of the searches, which belong to one SearchJob and do not wait for
-  // records. If the job postpones one, its ReadOutcome::next is the offset at which it began.
-  void search(std::vector<PendingRead> reads);
+  // Runs one job. After an error, the caller must discard whatever the job has counted. Fails like
+  // SearchJob::run(), and with kShuttingDown or kUnavailable. Compacted records are searched only
+  // if the request has a single part.
+  void search(SearchRequest request, Reply<SearchOutcome> reply);
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
 
@@ -144,10 +145,13 @@ class ShardReader {
     net::Grant slot;
   };
 
+  struct PendingSearch;
+  using SearchPtr = std::shared_ptr<PendingSearch>;
+
   // Implements read(), with the footers that earlier attempts have loaded.
   void try_read(const ReadRequest& request, Reply<ReadOutcome> reply, storage::FooterSet footers);
   // Continues search() once the positions of the readers have been compared with the log.
-  void admit_search(std::vector<PendingRead> reads);
+  void admit_search(const SearchPtr& search);
 
   // Replies to a read that has caught up with its shard, or parks it until something changes.
   void read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
@@ -161,25 +165,17 @@ class ShardReader {
                        Reply<ReadOutcome> reply);
   // True if the replica must confirm that it is up to date before it returns records.
   [[nodiscard]] bool may_be_too_stale(const ReadRequest& request, const ShardBounds& bounds) const;
-  // One step of a job. `result` is not set if the step was postponed.
-  struct PlannedSearch {
-    PendingRead read;
-    ShardBounds bounds;
-    storage::SearchPlan plan;
-    std::optional<Result<storage::SearchResult>> result = std::nullopt;
-  };
-  // Answers the reads that have nothing to search, and returns the steps for the others.
-  [[nodiscard]] std::vector<PlannedSearch> plan_job(std::vector<PendingRead> reads);
-  // Runs the steps of a job. Called on a search thread.
-  static void run_job(std::span<PlannedSearch> steps);
-  void finish_search(PlannedSearch& step);
+  void fetch_matches(ReadRequest request, Reply<ReadOutcome> reply);
+  [[nodiscard]] storage::SearchPlan plan_search(PendingSearch& search);
+  [[nodiscard]] Result<SearchOutcome> finish_search(
+      const PendingSearch& search, std::vector<storage::SearchResult> results) const;
   // The job with this key in queued_searches_ has got its slot.
   void resume_search(std::uint64_t ticket);
-  // The result of a read or a search.
+  // The result of a plain read.
   struct Fetched {
     Result<std::vector<Entry>> entries;
     std::optional<storage::ReadError> error;
-    // Searches and compacted records only: the last batch that was examined.
+    // Compacted records only: the last batch that was examined.
     std::optional<storage::SearchResult::Last> last;
     // Bytes of memory that were reserved for the request before the read.
     std::size_t reserved = 0;
@@ -194,7 +190,7 @@ class ShardReader {
   void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
               Reply<ReadOutcome> reply);
   // Grows the request's grant (its memory reservation) to cover the fetched batches, of which
-  // `fetched.reserved` bytes are already covered. Drops trailing batches of a plain read if
+  // `fetched.reserved` bytes are already covered. Drops trailing batches if
   // necessary. Fails with kOverloaded if none is left.
   [[nodiscard]] static Result<void> charge(const ReadRequest& request, Fetched& fetched);
   // If an entry is missing in the result, removes the entries after the gap.
@@ -218,7 +214,7 @@ class ShardReader {
   std::unordered_map<ShardKey, std::vector<ParkedRead>> parked_;
   std::size_t parked_count_ = 0;
   // Jobs that wait for the search pool. The limits of the connections bound their number.
-  std::map<std::uint64_t, std::vector<PendingRead>> queued_searches_;
+  std::map<std::uint64_t, SearchPtr> queued_searches_;
   std::uint64_t next_search_ticket_ = 0;
   // Lower bounds for all parked reads. Recomputed when reached.
   MonotonicTime earliest_deadline_;

@@ -14,7 +14,6 @@
 #include <memory>
 #include <optional>
 #include <ostream>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -22,16 +21,12 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/env/sim_disk.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/search/filter_and_count.h"
-#include "server/search/index_search.h"
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
@@ -47,23 +42,19 @@
 #include "storage/columns/search/filter_keys.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/checksums.h"
-#include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
-#include "storage/format/record_batch.h"
-#include "storage/format/record_batch_builder.h"
-#include "storage/format/record_batch_reader.h"
 #include "storage/log/log.h"
-#include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
-#include "storage/query/count_aggregation.h"
+#include "storage/query/exec/count_sink.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
 #include "tests/server/search/odd_records.h"
+#include "tests/server/search/searched_log.h"
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
@@ -71,44 +62,6 @@ namespace lignum::server {
 namespace {
 
 using storage::shard_key;
-
-Entry batch_of(const std::vector<Made>& records, Offset base, Codec codec = Codec::kNone) {
-  const auto bytes_of = [](const std::string& text) { return std::as_bytes(std::span(text)); };
-  BatchBuilder builder;
-  for (const Made& made : records) {
-    std::vector<HeaderView> headers;
-    if (made.level) headers.push_back(level_header(*made.level));
-    for (const Field& field : made.fields) {
-      headers.push_back({.key = field.name, .value = bytes_of(field.value)});
-    }
-    EXPECT_TRUE(builder.add({.timestamp = made.time,
-                             .key = made.key ? std::optional(bytes_of(*made.key)) : std::nullopt,
-                             .value = bytes_of(made.text),
-                             .headers = headers}));
-  }
-  std::vector<std::byte> bytes = *builder.build(std::nullopt, codec);
-  const BatchSummary summary = *validate_batch(bytes);
-  patch_base_offset(bytes, base);
-  return {.header = {.kind = EntryKind::kBatch,
-                     .shard = shard_key(0),
-                     .base_offset = base,
-                     .record_count = summary.record_count,
-                     .level_mask = summary.level_mask,
-                     .event_time_min = summary.event_time_min,
-                     .event_time_max = summary.event_time_max,
-                     .payload_bytes = static_cast<std::uint32_t>(bytes.size()),
-                     .payload_crc = crc32c(bytes)},
-          .payload = Payload(std::move(bytes))};
-}
-
-template <class Visit>
-void each_record(const Entry& batch, Visit visit) {
-  auto reader = BatchReader::open(batch.payload.bytes());
-  std::vector<FieldView> fields;
-  while (const RecordView* const record = reader ? *reader->next() : nullptr) {
-    visit(columns::as_read_record(*record, fields));
-  }
-}
 
 // Returns the search index of one batch.
 std::shared_ptr<const columns::ColumnReader> index_of(const Entry& batch) {
@@ -126,13 +79,14 @@ bool check_decision(const query::Query& query,
                     const std::shared_ptr<const columns::ColumnReader>& search_index,
                     const Entry& one, const ReadRecord& record) {
   columns::ColumnSearch search(search_index, query);
-  const bool found =
-      !search.find(search_index->head().runs.front(), {.below = Offset(1)}).value().empty();
+  const columns::ScopedRun part{.run = &search_index->head().runs.front(),
+                                .scope = {.below = Offset(1)}};
+  const bool found = !search.select({&part, 1}).value().rows.empty();
   const bool may_match =
       query::Prefilter(query.root(), one.payload.bytes()).may_match(one.payload.bytes());
   const bool matches = query.matches(record);
   EXPECT_TRUE(found == matches && (may_match || !matches)) << query.text();
-  return search.stats().records_examined == 0;
+  return search.stats().records_rebuilt == 0;
 }
 
 // A search index of one record is most precise, so it has the most opportunities to be wrong.
@@ -159,237 +113,6 @@ TEST(SearchIndex, SearchIndexAndPrefilterAgreeWithMatcher) {
   EXPECT_GT(decided[true], decided[false] / 2);
 }
 
-TEST(CollectorsTest, ReturnBatchThatExceedsMemoryBudget) {
-  std::string numbers = R"({"a":[0)";
-  while (numbers.size() < 100'000) numbers += ",0";
-  const std::vector<Entry> batches = {
-      batch_of({{.text = std::string(900'000, 'x')}}, Offset(0), Codec::kZstd),
-      batch_of({{.text = numbers + "]}"}}, Offset(0))};
-  const query::Query query = query::Query::parse("a:>1").value();
-  for (const std::size_t limit : {std::size_t{1} << 20, std::size_t{16} << 20}) {
-    const MemoryCheck memory = [limit](std::size_t bytes) -> Result<void> {
-      if (bytes <= limit) return {};
-      return fail(Errc::kOverloaded, "no memory");
-    };
-    for (const Entry& batch : batches) {
-      const bool is_short = limit == std::size_t{1} << 20;
-      EXPECT_EQ(RecordFilter(query, memory).collect(batch).wanted, is_short);
-      RecordCounter counter(query::Query::parse("NOT a:>1").value(), {}, memory);
-      EXPECT_EQ(counter.collect(batch).wanted, is_short);
-      EXPECT_EQ(counter.counts().records.empty(), is_short);
-    }
-  }
-}
-
-TEST(CollectorsTest, AggregatorReturnsWholeBatchOnceItIsOverdue) {
-  const Entry batch = batch_of({{.text = "a"}, {.text = "b"}}, Offset(0));
-  int checks = 0;
-  RecordAggregator aggregator(query::Query::parse("NOT c").value(),
-                              query::Pipeline::parse("| stats count()").value(), {}, {},
-                              [&checks] { return ++checks > 1; });
-  EXPECT_TRUE(aggregator.collect(batch).wanted);
-  EXPECT_EQ(aggregator.counts().state, "");
-}
-
-// ---------------------------------------------------------------- through the log
-
-// Counts the batches that the wrapped collector has to read.
-template <class Judge>
-class Watched final : public storage::BatchCollector {
- public:
-  template <class... Arguments>
-  explicit Watched(std::size_t& looked, Arguments&&... arguments)
-      : judge(std::forward<Arguments>(arguments)...), looked_(looked) {}
-  bool begin(std::shared_ptr<const columns::ColumnReader> search_index) override {
-    return judge.begin(std::move(search_index));
-  }
-  bool end() override { return judge.end(); }
-  Selection select(const RunRange& range) override { return judge.select(range); }
-  Verdict collect(const Entry& batch) override {
-    ++looked_;
-    return judge.collect(batch);
-  }
-  [[nodiscard]] bool ignores_until(TimeMs latest) const override {
-    return judge.ignores_until(latest);
-  }
-  [[nodiscard]] bool full() const override { return judge.full(); }
-
-  Judge judge;
-
- private:
-  std::size_t& looked_;
-};
-
-// The offsets that match, and their counts in a form that can be compared.
-struct ServiceReply {
-  std::vector<Offset> offsets;
-  std::map<RecordGroup, std::tuple<std::uint64_t, double, std::map<double, std::uint64_t>>> groups;
-  std::set<std::string, std::less<>> other_fields;
-
-  void add(const Counts& counts) {
-    for (const auto& [group, records] : counts.records) std::get<0>(groups[group]) += records;
-    for (const auto& [group, numbers] : counts.numbers) {
-      // Sums of large and small numbers would depend on their order.
-      std::get<1>(groups[group]) = std::max(std::get<1>(groups[group]), numbers.most);
-      for (const auto& [number, times] : numbers.rounded)
-        std::get<2>(groups[group])[number] += times;
-    }
-    other_fields.insert(counts.other_fields.begin(), counts.other_fields.end());
-  }
-  friend bool operator==(const ServiceReply&, const ServiceReply&) = default;
-};
-
-struct SearchCase {
-  query::Query query;
-  RecordCounter::Scope wish = {};
-  std::size_t bytes_max = std::size_t{1} << 20;
-};
-
-class SearchedLog : public ::testing::Test {
- protected:
-  SearchedLog() {
-    world.options.search_keys = columns::key_extractor();
-    world.options.in_memory_index_bytes = 1;
-    EXPECT_TRUE(world.create() && world.open());
-  }
-
-  void enable_compression() {
-    world.options.compress = true;
-    // Otherwise the batches that seal() appends would not compress.
-    world.byte_values = 4;
-    EXPECT_TRUE(world.open());
-  }
-
-  void append(Entry entry) {
-    storage::Log& log = world.log();
-    ASSERT_EQ(log.space(entry.payload.size() + 200), storage::SpaceStatus::kReady);
-    entry.header.group = world.options.incarnation;
-    entry.header.index = log.last().index.next();
-    entry.header.term = Term(1);
-    entry.header.append_time = log.last_append_time() + Duration(10);
-    entry.header.previous_chain = log.last_chain();
-    log.append({&entry, 1});
-    ASSERT_TRUE(world.flush());
-    if (entry.header.shard != shard_key(0)) return;
-    end = entry.header.base_offset + entry.header.record_count;
-    batches.push_back(std::move(entry));
-  }
-  // Fills the active segment with batches of another shard.
-  void seal() {
-    for (const auto before = world.log().usage().segments;
-         world.log().usage().segments == before;) {
-      ASSERT_TRUE(world.append_to(shard_key(1), 8000) && world.flush());
-    }
-  }
-  void run_idle_jobs() {
-    static MonotonicTime now;
-    // The first call only measures how fast the active segment fills.
-    for (int looks = 0; looks < 2;) {
-      const auto job = world.log().take_idle(world.log().durable(), now += kSecond);
-      looks += job == nullptr ? 1 : 0;
-      if (job == nullptr) continue;
-      ASSERT_TRUE(job->run() && job->publish() && world.log().complete_idle(*job, {}, {}));
-    }
-  }
-  // Uses few kinds of records, so that most tokens are absent.
-  void append_odd(Odd& odd, int count) {
-    const std::array kinds = {odd.record(), odd.record(), odd.record()};
-    constexpr std::array<std::optional<Level>, 4> kLevels = {
-        {std::nullopt, Level::kInfo, Level{11}, Level::kError}};
-    Random& random = odd.random();
-    for (int i = 0; i < count; ++i) {
-      std::vector<Made> records(1 + random.below(20), kinds.at(random.below(kinds.size())));
-      for (Made& made : records) {
-        if (random.chance(1, 6)) made = kinds.at(random.below(kinds.size()));
-        made.level = kLevels.at(random.below(i % 2 == 0 ? 4 : 2));
-        made.time = kStart + static_cast<TimeMs>(1000 * (batches.size() * 2 + random.below(4)));
-      }
-      append(batch_of(records, end, random.chance(1, 5) ? Codec::kZstd : Codec::kNone));
-    }
-  }
-  SearchCase odd_question(Odd& odd) const {
-    Random& random = odd.random();
-    auto query = query::Query::parse(odd.query());
-    SearchCase question{.query = query.value_or(*query::Query::parse("")),
-                        .wish = {.by = odd.count_by()}};
-    if (random.chance(1, 2)) question.wish.level_mask = question.query.levels();
-    if (random.chance(1, 8)) question.wish.level_mask = level_bit(Level::kInfo);
-    if (random.chance(1, 3)) question.wish.from = Offset(random.below(end.value()));
-    if (random.chance(1, 3)) question.wish.below = Offset(random.below(end.value()));
-    if (random.chance(1, 8))
-      question.wish.since = wall_time(static_cast<std::int64_t>(random.below(1000)));
-    if (random.chance(1, 8))
-      question.wish.until = wall_time(static_cast<std::int64_t>(random.below(2000)));
-    if (random.chance(1, 4)) question.bytes_max = 1 + random.below(2000);
-    return question;
-  }
-
-  // What a client does with a batch.
-  static void read(const SearchCase& question, const Entry& batch, ServiceReply* found,
-                   ServiceReply* counted) {
-    const RecordCounter::Scope& wish = question.wish;
-    each_record(batch, [&](const ReadRecord& record) {
-      if (record.offset < wish.from || (level_bit(record.level) & wish.level_mask) == 0 ||
-          !question.query.matches(record)) {
-        return;
-      }
-      if (found != nullptr) found->offsets.push_back(record.offset);
-      if (counted != nullptr && record.offset < wish.below &&
-          batch.header.append_time >= wish.since && batch.header.append_time < wish.until) {
-        counted->add(query::count_record(wish.by, record));
-      }
-    });
-  }
-  [[nodiscard]] ServiceReply truth(const SearchCase& question) const {
-    ServiceReply answer;
-    for (const Entry& batch : batches) read(question, batch, &answer, &answer);
-    return answer;
-  }
-  // A search and a count.
-  ServiceReply ask(const SearchCase& question) {
-    ServiceReply answer;
-    for (const bool counts : {false, true}) {
-      for (RecordCounter::Scope wish = question.wish; wish.from < end;) {
-        const auto filter =
-            std::make_shared<Watched<RecordFilter>>(looked, question.query, memory, idle.get());
-        const auto counter = std::make_shared<Watched<RecordCounter>>(looked, question.query, wish,
-                                                                      memory, idle.get());
-        const storage::SearchResult result = world.log().search_shard(
-            shard_key(0),
-            {.from = wish.from,
-             .below = end,
-             .bytes_max = question.bytes_max,
-             .level_mask = wish.level_mask,
-             .open_indexes = open_indexes},
-            counts ? std::shared_ptr<storage::BatchCollector>(counter) : filter)();
-        if (!result.last) return {.offsets = {Offset(UINT64_MAX), wish.from}};
-        answer.add(counter->judge.counts());
-        for (const Entry& batch : result.wanted) {
-          read(question, batch, counts ? nullptr : &answer, counts ? &answer : nullptr);
-        }
-        wish.from = result.last->end;
-      }
-    }
-    return answer;
-  }
-  // Returns how many batches had to be read for it.
-  std::size_t expect_truth(std::string_view query, const CountBy& by = {}) {
-    looked = 0;
-    const SearchCase question{.query = *query::Query::parse(query), .wish = {.by = by}};
-    EXPECT_TRUE(ask(question) == truth(question)) << query;
-    return looked;
-  }
-
-  jepsen::SimDisk disk;
-  storage::LogFixture world{disk.root(), 1};
-  std::vector<Entry> batches;
-  Offset end;
-  std::size_t looked = 0;
-  MemoryCheck memory;
-  std::shared_ptr<storage::OpenSearchIndexes> open_indexes;
-  std::unique_ptr<IdleSearches> idle;
-};
-
 TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
   Odd odd(2);
   world.byte_values = 4;
@@ -401,7 +124,7 @@ TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
     for (int i = 0; segment % 2 == 1 && i < 60; ++i) world.append_to(shard_key(2), 100);
     if (segment < 4) seal();
   }
-  std::vector<std::pair<SearchCase, ServiceReply>> all;
+  std::vector<std::pair<SearchCase, SearchAnswer>> all;
   for (int i = 0; i < (full_stress() ? 10'000 : kSanitized ? 60 : 600); ++i) {
     SearchCase question = odd_question(odd);
     all.emplace_back(question, truth(question));
@@ -491,9 +214,8 @@ TEST_F(SearchedLog, CompressedSegmentReturnsOnlyTheMatchingRecordsOfABatch) {
   for (int i = 0; i < 2; ++i) append(batch_of(records, end));
   seal();
   run_idle_jobs();
-  const storage::SearchResult result = world.log().search_shard(
-      shard_key(0), {.from = Offset(), .below = end, .bytes_max = 1},
-      std::make_shared<RecordFilter>(query::Query::parse("needle").value()))();
+  const storage::SearchResult result =
+      run_job(*query::Query::parse("needle"), {}, {shard_from(0)}, {.bytes_max = 1}).front();
   ASSERT_EQ(result.wanted.size(), 1U);
   std::vector<Offset> offsets;
   each_record(result.wanted[0],
@@ -536,14 +258,12 @@ TEST_F(SearchedLog, PipelineHasTheSameResultFromColumnsAndFromRecords) {
     seal();
   }
   const auto on_node = [this](const query::Pipeline& pipeline) {
-    const auto aggregator = std::make_shared<Watched<RecordAggregator>>(
-        looked, pipeline.filter(), pipeline,
-        RecordCounter::Scope{.by = {.interval = kSecond}, .from = Offset(3)});
+    query::PipelineExecutor sink(pipeline, {.resolution = kSecond, .bytes_max = SIZE_MAX});
     const storage::SearchResult result =
-        world.log().search_shard(shard_key(0), {.from = Offset(3), .below = end}, aggregator)();
+        run_job(pipeline.filter(), {.sink = &sink}, {shard_from(3)}).front();
     EXPECT_TRUE(result.last && result.last->end == end && result.wanted.empty());
     query::PipelineExecutor client(pipeline, {});
-    const Counts counts = aggregator->judge.counts();
+    const Counts counts = sink.state();
     EXPECT_TRUE(counts.state.empty() || client.add_counts(counts));
     return result_of(client);
   };
@@ -566,7 +286,7 @@ TEST_F(SearchedLog, PipelineHasTheSameResultFromColumnsAndFromRecords) {
   EXPECT_EQ(looked, 0U);
 }
 
-TEST_F(SearchedLog, StagesRunTwiceForRepeatedValuesAndCountAllRecords) {
+TEST_F(SearchedLog, StagesCountAllRecordsOfARepeatedValue) {
   enable_compression();
   std::vector<Made> records(600);
   for (std::size_t i = 0; i < records.size(); ++i) {
@@ -580,63 +300,13 @@ TEST_F(SearchedLog, StagesRunTwiceForRepeatedValuesAndCountAllRecords) {
        {R"(| extract "took <n> ms" | stats count(), sum(n), p50(n), count_uniq(n) by host)",
         R"(| extract "absent <n>" | stats count(n), count() by host)"}) {
     const auto pipeline = query::Pipeline::parse(stages).value();
-    int runs = 0;
-    const auto aggregator = std::make_shared<RecordAggregator>(
-        pipeline.filter(), pipeline, RecordCounter::Scope(), MemoryCheck(), [&runs] {
-          ++runs;
-          return false;
-        });
-    static_cast<void>(
-        world.log().search_shard(shard_key(0), {.from = {}, .below = end}, aggregator)());
+    query::PipelineExecutor sink(pipeline, {});
+    run_job(pipeline.filter(), {.sink = &sink}, {shard_from(0)});
     query::PipelineExecutor client(pipeline, {});
-    ASSERT_TRUE(client.add_counts(aggregator->counts()));
+    ASSERT_TRUE(client.add_counts(sink.state()));
     EXPECT_EQ(result_of(client), result_from_records(pipeline, batches, Offset(0))) << stages;
-    EXPECT_EQ(runs, 12) << stages;
+    EXPECT_EQ(looked, 0U) << stages;
   }
-}
-
-TEST_F(SearchedLog, OverdueStagesThatParseColumnsStopAfterAnyRecord) {
-  enable_compression();
-  std::vector<Made> records(100);
-  for (std::size_t i = 0; i < records.size(); ++i) records[i].text = fmt::format("a={}", i);
-  append(batch_of(records, end));
-  seal();
-  run_idle_jobs();
-  int checks = 0;
-  const auto pipeline = query::Pipeline::parse("| logfmt | top b").value();
-  const auto aggregator =
-      std::make_shared<RecordAggregator>(pipeline.filter(), pipeline, RecordCounter::Scope(),
-                                         MemoryCheck(), [&checks] { return ++checks > 10; });
-  EXPECT_EQ(world.log()
-                .search_shard(shard_key(0), {.from = {}, .below = end}, aggregator)()
-                .wanted.size(),
-            1U);
-  EXPECT_EQ(aggregator->counts().state, "");
-}
-
-TEST_F(SearchedLog, SearchesOfOneJobShareOpenIndexes) {
-  enable_compression();
-  Odd odd(6);
-  for (int segment = 0; segment < 4; ++segment) {
-    append_odd(odd, 6);
-    if (segment < 3) seal();
-  }
-  run_idle_jobs();
-  std::size_t kept_bytes = 0;
-  for (int i = 0; i < 100; ++i) {
-    // A search from another offset stands for the next shard.
-    SearchCase question = odd_question(odd);
-    open_indexes = std::make_shared<storage::OpenSearchIndexes>();
-    idle = std::make_unique<IdleSearches>([&kept_bytes](std::size_t bytes) {
-      kept_bytes = bytes;
-      return Result<void>();
-    });
-    for (int shard = 0; shard < 3; ++shard) {
-      question.wish.from = Offset(odd.random().below(end.value()));
-      ASSERT_TRUE(ask(question) == truth(question)) << question.query.text();
-    }
-  }
-  EXPECT_GT(kept_bytes, 0U);
 }
 
 TEST_F(SearchedLog, RepeatedSearchByEventTimeReadsOnlyTheBatchesNearAnOutlier) {
@@ -750,14 +420,15 @@ TEST_F(SearchedLog, CountsNoBatchThatBeginsAtOrAboveTheLimit) {
   seal();
   run_idle_jobs();
   for (const std::uint64_t below : {21U, 30U}) {
-    const auto counter = std::make_shared<RecordCounter>(query::Query::parse("word").value(),
-                                                         RecordCounter::Scope{.from = Offset(5)});
-    const storage::SearchResult result = world.log().search_shard(
-        shard_key(0), {.from = Offset(5), .below = Offset(below)}, counter)();
+    query::CountSink sink({});
+    const storage::SearchResult result =
+        run_job(*query::Query::parse("word"), {.sink = &sink},
+                {{.key = shard_key(0), .from = Offset(5), .below = Offset(below)}})
+            .front();
     const auto last = result.last.value_or(storage::SearchResult::Last());
     EXPECT_EQ(last.end, Offset(30));
     EXPECT_EQ(last.append_time, batches[2].header.append_time);
-    EXPECT_EQ(counter->counts().records.at({}), 25U);
+    EXPECT_EQ(sink.state().records.at({}), 25U);
   }
 }
 
@@ -899,7 +570,7 @@ class SearchAtALimit : public SearchedLog,
                               {.level = true, .field = "v", .second_field = name},
                               {.interval = 7 * kMillisecond, .field = "", .of = name}}) {
       for (const char* const text : {"", "level:error _time:>=@1700000000.005"}) {
-        questions.push_back({.query = *query::Query::parse(text), .wish = {.by = by}});
+        questions.push_back({.query = *query::Query::parse(text), .by = by});
       }
     }
     return questions;
@@ -915,7 +586,7 @@ TEST_P(SearchAtALimit, ResultsAreSameWithAndWithoutSearchIndex) {
       limit.records(static_cast<std::size_t>(static_cast<std::int64_t>(limit.limit) + beyond));
   append_all(records);
   seal();
-  std::vector<std::pair<SearchCase, ServiceReply>> all;
+  std::vector<std::pair<SearchCase, SearchAnswer>> all;
   for (const SearchCase& question : questions_about(records.back())) {
     all.emplace_back(question, truth(question));
   }
@@ -945,7 +616,7 @@ TEST_F(SearchedLog, ResultsAreSameAtAnyIndexMemoryLimit) {
   Odd odd(3);
   append_odd(odd, 12);
   seal();
-  std::vector<std::pair<SearchCase, ServiceReply>> all;
+  std::vector<std::pair<SearchCase, SearchAnswer>> all;
   for (int i = 0; i < (kSanitized ? 10 : 40); ++i) {
     SearchCase question = odd_question(odd);
     all.emplace_back(question, truth(question));
@@ -967,9 +638,7 @@ TEST_F(SearchedLog, ABatchThatCannotBeDecodedIsReturned) {
   append(broken);
   seal();
   run_idle_jobs();
-  const auto found =
-      world.log().search_shard(shard_key(0), {.from = Offset(), .below = end},
-                               std::make_shared<RecordFilter>(*query::Query::parse("hidden")))();
+  const auto found = run_job(*query::Query::parse("hidden"), {}, {shard_from(0)}).front();
   ASSERT_EQ(found.wanted.size(), 1U);
   EXPECT_EQ(found.wanted.front().header.base_offset, Offset(100));
 }

@@ -545,6 +545,15 @@ TEST_F(Access, BulkRequestsAndWatchesFollowCurrentPermissions) {
   const Caller writer = logged_in("writer", "key of writer");
   EXPECT_THAT(served(writer, read), ElementsAre(false, false, false));
   EXPECT_THAT(served(writer, offsets), ElementsAre(true, false, false));
+  // A scan lists the shards that it declines.
+  wire::Request scan = read;
+  scan.mutable_bulk()->mutable_read()->mutable_count();
+  for (const std::string& name : streams) {
+    scan.mutable_bulk()->mutable_scan()->add_streams(id_of(name));
+    scan.mutable_bulk()->mutable_scan()->add_shards(0);
+  }
+  EXPECT_EQ(node->call_as(reader, scan)->response.bulk().results_size(), 2);
+  EXPECT_EQ(node->call_as(writer, scan)->response.bulk().results_size(), 3);
 
   const wire::BulkReply begun = node->call_as(reader, read)->response.bulk();
   wire::Request watch;

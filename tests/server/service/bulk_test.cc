@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -12,8 +13,10 @@
 #include <gtest/gtest.h>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/counts.pb.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/shard_change_notifier.h"
@@ -54,6 +57,38 @@ class BulkTest : public testing::NodeTest {
       shard.set_from_offset(offset);
     }
     return node->call(request).value_or(ServiceReply()).response.bulk();
+  }
+
+  // Counts both shards of each stream, by stream.
+  wire::Request scan(const std::vector<std::uint64_t>& streams) {
+    wire::Request request;
+    wire::BulkRequest& bulk = *request.mutable_bulk();
+    bulk.set_group(group_of(app, 0).value());
+    bulk.set_bytes_max(1 << 20);
+    bulk.set_merge_counts(true);
+    bulk.mutable_read()->set_bytes_max(1 << 20);
+    bulk.mutable_read()->mutable_count()->set_stream(true);
+    for (std::size_t i = 0; i < 2 * streams.size(); ++i) {
+      bulk.mutable_scan()->add_streams(streams[i / 2]);
+      bulk.mutable_scan()->add_shards(i % 2);
+    }
+    return request;
+  }
+
+  // The payload must have only counts.
+  using Totals = std::map<std::string, std::uint64_t>;
+  static Totals totals_of(const ServiceReply& reply) {
+    Totals totals;
+    for (const Payload& state : reply.payload) {
+      wire::Counts counts;
+      EXPECT_TRUE(counts.ParseFromArray(state.bytes().data(), static_cast<int>(state.size())));
+      for (const auto& group : counts.groups()) totals[group.stream()] += group.records();
+    }
+    return totals;
+  }
+
+  ServiceReply call(const wire::Request& request) {
+    return node->call(request).value_or(ServiceReply());
   }
 
   // Watches `app` alone.
@@ -107,6 +142,77 @@ TEST_F(BulkTest, SearchJobPostponesItsLaterShardsOnceTheReplyIsFull) {
   const wire::BulkReply partial = read(shards, 1, "-nowhere");
   EXPECT_TRUE(partial.results(0).has_read());
   EXPECT_LT(std::ranges::count_if(partial.results(), searched), 10);
+}
+
+TEST_F(BulkTest, ScanCountsAllShardsAndListsOnlyTheDeclinedOnes) {
+  append(app, 0, 2);
+  append(web, 0, 3);
+  append(web, 1, 4);
+  // A stream that does not exist, and one that is listed again.
+  wire::Request request = scan({app, web + 1, web, web});
+  request.mutable_bulk()->mutable_read()->set_with_stats(true);
+  const ServiceReply reply = call(request);
+  EXPECT_TRUE(reply.response.bulk().scanned());
+  EXPECT_EQ(totals_of(reply), (Totals{{"app", 2}, {"web", 7}}));
+  EXPECT_EQ(reply.response.search_stats().rows_examined(), 9U);
+  std::vector<std::uint32_t> listed;
+  for (const wire::BulkResult& result : reply.response.bulk().results()) {
+    EXPECT_EQ(result.outcome_case(), wire::BulkResult::OUTCOME_NOT_SET);
+    listed.push_back(result.scan_index());
+  }
+  EXPECT_THAT(listed, ::testing::ElementsAre(2, 3, 6, 7));
+  request.mutable_bulk()->mutable_scan()->add_shards(0);
+  EXPECT_EQ(testing::code_of(node->call(request)), Errc::kInvalidArgument);
+}
+
+TEST_F(BulkTest, ScanCoversOnlyItsAppendTimes) {
+  const auto time_of = [this](std::uint32_t records) {
+    return append(app, 1, records).value_or(ServiceReply()).response.append().append_time_us();
+  };
+  wire::Request request = scan({app});
+  time_of(1);
+  request.mutable_bulk()->mutable_scan()->set_at_us(time_of(2));
+  request.mutable_bulk()->mutable_scan()->set_until_us(time_of(4));
+  EXPECT_EQ(totals_of(call(request)), (Totals{{"app", 2}}));
+  request.mutable_bulk()->mutable_read()->clear_count();
+  request.mutable_bulk()->mutable_read()->set_query("record");
+  const wire::BulkReply found = call(request).response.bulk();
+  ASSERT_EQ(found.results_size(), 1);
+  EXPECT_EQ(found.results(0).scan_offsets().offset(), 1U);
+  ASSERT_EQ(found.results(0).read().batches_size(), 1);
+  EXPECT_EQ(found.results(0).read().batches(0).record_count(), 2U);
+}
+
+// As a client of version 1.0 does.
+TEST_F(BulkTest, CountsAreSeparateForEachShardUnlessTheClientMergesThem) {
+  wire::Request request = scan({});
+  request.mutable_bulk()->clear_merge_counts();
+  for (int i = 0; i < 20; ++i) {
+    wire::BulkShard& shard = *request.mutable_bulk()->add_shards();
+    shard.set_stream(create("app" + std::to_string(i)));
+    shard.set_below_offset(2);
+    append(shard.stream(), 0, 3);
+  }
+  const ServiceReply reply = call(request);
+  EXPECT_EQ(reply.response.bulk().state_bytes_size(), 0);
+  EXPECT_EQ(reply.payload.size(), 20U);
+  EXPECT_THAT(totals_of(reply), ::testing::Each(::testing::Pair(::testing::_, 2)));
+}
+
+TEST_F(BulkTest, StateIsDiscardedWithTheResultsOfItsJob) {
+  // These values exceed a job's state, so they are returned, and the second batch fills the reply.
+  for (const std::uint32_t shard : {0U, 1U}) {
+    node->call(testing::append_request(app, shard),
+               testing::make_batch(5, {}, std::string(900'000, 'x')));
+  }
+  append(web, 0, 3);
+  wire::Request request = scan({app, web});
+  request.mutable_bulk()->mutable_read()->mutable_count()->set_field("_line");
+  const wire::BulkReply reply = call(request).response.bulk();
+  ASSERT_EQ(reply.results_size(), 3);
+  EXPECT_EQ(reply.results(0).read().batches_size(), 1);
+  EXPECT_TRUE(reply.results(2).postponed());
+  EXPECT_EQ(reply.state_bytes_size(), 0);
 }
 
 TEST(SearchSplits, LieInsideTheRangeAndJoinSmallSegments) {

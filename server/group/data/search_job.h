@@ -1,0 +1,33 @@
+#pragma once
+
+// The interface through which a ShardReader runs a search. A search returns the record batches that
+// may match a query, or aggregates the matches. A job is a bounded part of that work for one or
+// more shards, on a thread of the search pool. The services implement the interface
+// (server/service/search.h), because they know the caller and its query.
+
+#include <functional>
+#include <span>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+// Runs once. Used by one thread at a time.
+class SearchJob {
+ public:
+  virtual ~SearchJob() = default;
+
+  // Returns true if the job has a slot in the search pool, which limits concurrent searches.
+  // Otherwise `wake` is called, on any thread, when the job has got a slot. The slot is returned
+  // by run(), or when the job is destroyed.
+  [[nodiscard]] virtual bool admit(std::move_only_function<void()> wake) = 0;
+  // Runs `plan`, which covers `shards`, and returns its results. Called on a search thread
+  // (Pool::kSearch). Errors: kCancelled, kTimeout, kOverloaded, and kInvalidArgument if the query
+  // is too expensive.
+  [[nodiscard]] virtual Result<std::vector<storage::SearchResult>> run(
+      storage::SearchPlan plan, std::span<const storage::SearchedShard> shards) = 0;
+};
+
+}  // namespace lignum::server
