@@ -98,6 +98,7 @@ lignum_library(lignum_group
 # Queries and counts on the records of shards, using search indexes where they exist.
 lignum_library(lignum_search
   SOURCES
+    search/interval_sink.cc
     search/scan.cc
   PUBLIC lignum_log lignum_column_search lignum_pipeline lignum_query)
 

@@ -22,8 +22,8 @@
 #include "storage/format/level.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
-#include "storage/query/match_cancellation.h"
 
 namespace lignum::server::logql {
 
@@ -60,11 +60,6 @@ struct Input {
     return type == Slot::Kind::kLiteral && value == "null";
   }
 };
-
-Result<void> report_work(std::size_t bytes) {
-  if (query::may_continue(bytes)) return {};
-  return fail(Errc::kCancelled, "the query was cancelled");
-}
 
 // The code of a row is the number of its level.
 Result<query::Vector> level_vector(query::RowBlock& block, query::Selection rows) {
@@ -109,7 +104,7 @@ Result<void> load(std::span<Input> inputs, query::RowBlock& block, query::Select
     TRY_ASSIGN(values, read_input(input, block, rows));
     input.values = values;
   }
-  TRY(report_work(rows.size() * kBytesPerRow));
+  TRY(query::check_work(rows.size() * kBytesPerRow));
   return block.arena().reserve(rows.size() * kBytesPerRow);
 }
 
@@ -459,7 +454,7 @@ class BlockStages::Pass {
   // A stage that lacks memory, or is interrupted, has an arbitrary result.
   [[nodiscard]] Result<void> check(const LokiRow& row) const {
     TRY(plan_.scratch_.check());
-    return report_work(row.labels.bytes());
+    return query::check_work(row.labels.bytes());
   }
 
   const BlockStages& plan_;
@@ -502,7 +497,7 @@ Result<std::vector<BlockStages::Line>> BlockStages::run(query::RowBlock& block,
   const query::RowLayout all{.rows = rows, .slots = {}};
   TRY_ASSIGN(layouts, output_.fields ? std::span(&all, 1) : block.layouts(rows));
   for (const query::RowLayout& layout : layouts) TRY(Pass(*this, block, lines, visit).run(layout));
-  TRY(report_work(0));
+  TRY(query::check_work(0));
   return lines;
 }
 

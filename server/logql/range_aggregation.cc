@@ -34,6 +34,7 @@
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/sink.h"
 #include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/state_codec.h"
@@ -604,7 +605,7 @@ Result<RangeSink::Batch> RangeSink::prepare(query::RowBlock& block, query::Selec
                                                  {.count = keys.size(), .tags = keys}, admit));
   batch.slices = slices;
   TRY(admit(passing * samples_.line_bytes()));
-  if (!query::may_continue(0)) return fail(Errc::kCancelled, "the query was cancelled");
+  TRY(query::check_work(0));
   return batch;
 }
 

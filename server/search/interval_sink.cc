@@ -41,11 +41,10 @@ class IntervalSink final : public query::Sink {
       Result<void> added = block.arena().reserve(bytes_ - before + sink_bytes_);
       if (added) added = add_part(key, block, selection, bytes_max);
       if (added) continue;
-      if (key == parts.begin()->first) return added;
       // The earlier sinks cannot give their rows back, and would count them twice if the caller
       // passed them again.
-      is_abandoned_ = true;
-      break;
+      is_abandoned_ = key != parts.begin()->first;
+      return added;
     }
     return {};
   }
@@ -160,11 +159,15 @@ std::string interval_request(const Intervals& intervals, std::string_view stages
   return std::string(kIntervalRequestPrefix) + std::string(out.result());
 }
 
+bool is_interval_request(std::string_view stages) {
+  return stages.starts_with(kIntervalRequestPrefix);
+}
+
 query::SinkFactory interval_sinks(std::string_view request,
                                   FunctionRef<query::SinkFactory(std::string_view)> compile) {
   // Differences of times cannot overflow below this.
   constexpr Duration kDelayMax(std::int64_t{1} << 60);
-  if (!request.starts_with(kIntervalRequestPrefix)) return nullptr;
+  if (!is_interval_request(request)) return nullptr;
   query::StateReader in(request.substr(kIntervalRequestPrefix.size()));
   Intervals intervals{.every = Duration(in.integer()),
                       .max_delay = Duration(in.integer()),

@@ -52,6 +52,7 @@ struct Intervals {
 
 // Returns CountBy::stages for running other such `stages` once for each key.
 [[nodiscard]] std::string interval_request(const Intervals& intervals, std::string_view stages);
+[[nodiscard]] bool is_interval_request(std::string_view stages);
 // Returns the sinks for that request, whose inner stages `compile` receives. The result is empty
 // for any other or malformed request, and if that of `compile` is.
 [[nodiscard]] query::SinkFactory interval_sinks(

@@ -26,6 +26,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/logql/range_pushdown.h"
+#include "server/search/interval_sink.h"
 #include "server/search/scan.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -144,18 +145,24 @@ std::optional<query::Query> Search::query() {
   return query_;
 }
 
-std::unique_ptr<query::Sink> Search::make_sink(net::MemoryMeter& memory) {
+query::SinkFactory Search::sinks(net::MemoryMeter& memory) {
   if (!by_) return nullptr;
-  if (by_->stages.empty()) return std::make_unique<query::CountSink>(*by_);
-  // LogQL charges its memory to the job, so each job parses it.
-  if (logql::is_range_request(by_->stages)) return logql::make_range_sink(by_->stages, memory);
-  const MutexLock lock(mutex_);
-  if (!std::exchange(parsed_stages_, true)) pipeline_ = query::parse_pushed_stages(by_->stages);
-  if (!pipeline_) return nullptr;
-  // The stages never drop groups. Instead, the scan limits their state.
-  return std::make_unique<query::PipelineExecutor>(
-      *pipeline_, query::PipelineOptions{.resolution = by_->interval,
-                                         .bytes_max = std::numeric_limits<std::size_t>::max()});
+  const CountBy& by = *by_;
+  if (by.stages.empty()) return [&by] { return std::make_unique<query::CountSink>(by); };
+  const auto compile = [&](std::string_view stages) -> query::SinkFactory {
+    // LogQL charges its memory to the job, so each job parses it.
+    if (logql::is_range_request(stages)) return logql::range_sinks(stages, memory);
+    const MutexLock lock(mutex_);
+    if (!std::exchange(parsed_stages_, true)) pipeline_ = query::parse_pushed_stages(stages);
+    if (!pipeline_) return nullptr;
+    return [&by, pipeline = *pipeline_] {
+      // The stages never drop groups. Instead, the scan limits their state.
+      return std::make_unique<query::PipelineExecutor>(
+          pipeline, query::PipelineOptions{.resolution = by.interval,
+                                           .bytes_max = std::numeric_limits<std::size_t>::max()});
+    };
+  };
+  return is_interval_request(by.stages) ? interval_sinks(by.stages, compile) : compile(by.stages);
 }
 
 ScanOptions Search::scan_options(net::MemoryMeter& memory) const {
@@ -231,12 +238,13 @@ Result<std::vector<storage::SearchResult>> PooledSearchJob::scan(
   constexpr std::size_t kStateSharesMax = 3;
   options.state_bytes_max /= std::min(jobs_, kStateSharesMax);
   const auto table = search_->context().router.table();
+  const query::SinkFactory make_sink = search_->sinks(meter);
   std::unique_ptr<query::Sink> sink;
   // Stages may read the name of a stream. If this node does not know it, the client runs them.
   if (std::ranges::all_of(
           shards, [&](const auto& shard) { return table->find(shard.key.stream) != nullptr; })) {
     options.stream_name = [&table](StreamId id) { return std::string_view(table->find(id)->name); };
-    sink = search_->make_sink(meter);
+    if (make_sink) sink = make_sink();
     options.sink = sink.get();
   } else {
     options.row_filter = nullptr;

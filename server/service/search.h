@@ -59,9 +59,9 @@ class Search {
   // Parses the query at the first call. Returns nothing if this version does not understand it,
   // or if its patterns exceed the account's share of the memory.
   [[nodiscard]] std::optional<query::Query> query() EXCLUDES(mutex_);
-  // Returns an empty sink for one job, or null if the client must aggregate. `memory` must outlive
-  // the sink, and the result of scan_options().
-  [[nodiscard]] std::unique_ptr<query::Sink> make_sink(net::MemoryMeter& memory) EXCLUDES(mutex_);
+  // Compiles the aggregation for one job. The result is empty if the client must aggregate.
+  // `memory` must outlive it, and the result of scan_options().
+  [[nodiscard]] query::SinkFactory sinks(net::MemoryMeter& memory) EXCLUDES(mutex_);
   // Returns the options that all jobs have in common.
   [[nodiscard]] ScanOptions scan_options(net::MemoryMeter& memory) const;
   // Records that were appended at or after this time are not wanted.

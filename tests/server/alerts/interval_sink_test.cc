@@ -43,7 +43,7 @@ TEST(IntervalSink, NeverReportsPartOfABlock) {
   EXPECT_FALSE(sink->add(block, block.rows().last(1), kBytesMax));
   EXPECT_EQ(sink->state().state, state);
   // The second interval fails after the first has counted its row.
-  EXPECT_TRUE(sink->add(block, block.rows(), kBytesMax));
+  EXPECT_FALSE(sink->add(block, block.rows(), kBytesMax));
   EXPECT_FALSE(IntervalState::decode(sink->state().state, intervals));
 }
 
