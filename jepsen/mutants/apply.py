@@ -94,7 +94,8 @@ def patch_source(source, patches, errors):
 
 
 def check_mutant_list(patches, errors):
-    listed = set(MUTANT.findall((HERE / "mutant_list.h").read_text(encoding="utf-8")))
+    lists = (HERE / "mutant_list.h", HERE / "directed_mutants.h")
+    listed = {name for path in lists for name in MUTANT.findall(path.read_text(encoding="utf-8"))}
     used = {name: patch for patch in patches for name in MUTANT.findall(patch.replace)}
     errors.extend(f"mutant_list.h: {name} has no patch" for name in sorted(listed - used.keys()))
     for name in sorted(used.keys() - listed):

@@ -179,6 +179,9 @@ enum class Mutant : std::uint8_t {
   kImportSkipsHashChain,
   kFingerprintIgnored,
   kSnapshotSkipsErasures,
+  kDiscardedShardIsCounted,
+  kErasedRowsAreCounted,
+  kTemplateCacheOutlivesFile,
 };
 
 #ifdef LIGNUM_MUTANTS

@@ -3,7 +3,7 @@
 // Describes each mutant, that is, each deliberate bug that can be switched on to test the tests
 // (mutant.h): its name, its place in the code, its effect, and the checks that should detect it
 // (`killers`). `jepsen sim --mutants` counts a mutant as killed (detected) only if one of its
-// listed checks fails.
+// listed checks fails. The mutants that it leaves to other tests are in directed_mutants.h.
 //
 // Terms in the descriptions:
 //
@@ -26,14 +26,16 @@
 // Nodes and backups. An incarnation is an ID that distinguishes a recreated replica or data
 // directory from its predecessor. A bundle is a backup object that holds batches of one group.
 
+#include <algorithm>
 #include <array>
 
+#include "jepsen/mutants/directed_mutants.h"
 #include "jepsen/mutants/mutant.h"
 #include "jepsen/mutants/mutant_description.h"  // IWYU pragma: export
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 159> kMutantList = {{
+inline constexpr std::array<MutantDescription, 145> kSimulatedMutants = {{
     {.mutant = Mutant::kVoteBeforeFlush,
      .name = "vote-before-flush",
      .place = "raft/election.cc on_vote_request",
@@ -178,12 +180,6 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .bug = "a truncated configuration change stays in effect",
      .killers = {killers::kOtherMembers},
      .seed = 23},
-    {.mutant = Mutant::kSnapshotKeepsConflictingTail,
-     .name = "snapshot-keeps-conflicting-tail",
-     .place = "raft/follower.cc on_snapshot",
-     .bug = "entries after a snapshot are kept although their terms conflict",
-     .killers = {killers::kAckNotOfLeader, killers::kOtherApplied, killers::kOtherLog},
-     .test = "SnapshotInstallation.ReplacesLongerLogOnlyIfItsTermConflicts"},
     {.mutant = Mutant::kSnapshotDropsMatchingTail,
      .name = "snapshot-drops-matching-tail",
      .place = "raft/follower.cc on_snapshot",
@@ -412,12 +408,6 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .bug = "a retry gets a new sequence number",
      .killers = {killers::kDuplicate, killers::kAborted},
      .seed = 1},
-    {.mutant = Mutant::kLostProducerNotFenced,
-     .name = "lost-producer-not-fenced",
-     .place = "net/client/producer/producer_shard.cc lose_session",
-     .bug = "abandoned batches are not fenced and are stored after later appends",
-     .killers = {killers::kSession},
-     .test = "ProducerTest.AbandonedFirstBatchIsNotStoredAfterNext"},
     {.mutant = Mutant::kClientCallsUnknownFailed,
      .name = "client-calls-unknown-failed",
      .place = "net/client/producer/producer_shard.cc end_sent",
@@ -454,12 +444,6 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .bug = "a node trusts its wall clock to measure downtime immediately after starting",
      .killers = {killers::kYoungDeleted},
      .seed = 4385},
-    {.mutant = Mutant::kOneClockIsEnough,
-     .name = "one-clock-is-enough",
-     .place = "server/replica/append_time_clocks.cc agreed_ahead",
-     .bug = "the fastest wall clock decides for all voters",
-     .killers = {killers::kYoungDeleted},
-     .test = "ClusterAge.SingleWrongClockDoesNotDetermineDowntime"},
     {.mutant = Mutant::kGapAgesAll,
      .name = "gap-ages-all",
      .place = "server/state/shard/record_age_tracker.cc close_gap",
@@ -550,12 +534,6 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .bug = "installing a snapshot does not advance the closed time",
      .killers = {killers::kClosedDiffers, killers::kClosedOutOfOrder},
      .seed = 1},
-    {.mutant = Mutant::kRestoredAppendTimeForgotten,
-     .name = "restored-append-time-forgotten",
-     .place = "server/replica/replica.cc on_restored",
-     .bug = "a leader ignores the append times in an installed snapshot",
-     .killers = {killers::kClosedOutOfOrder, killers::kTime, killers::kCorruptWithoutCause},
-     .test = "SnapshotTest.AppendTimesContinueAfterInstalledSnapshot"},
     {.mutant = Mutant::kRetentionNotPersisted,
      .name = "retention-not-persisted",
      .place = "server/state/shard/shard_state_codec.cc encode_shard_record",
@@ -568,18 +546,6 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .bug = "appends queued when leadership is lost never release their memory",
      .killers = {killers::kLeftOver},
      .seed = 6},
-    {.mutant = Mutant::kRepairFillsWithAHole,
-     .name = "repair-fills-with-a-hole",
-     .place = "storage/log/log_repair.cc clipped",
-     .bug = "a repair copies a hole from another log that local state does not cover",
-     .killers = {killers::kMissed},
-     .test = "LogRepair.AcceptsHoleOnlyIfStateCoversIt"},
-    {.mutant = Mutant::kRepairEndsAtCommit,
-     .name = "repair-ends-at-commit",
-     .place = "server/replica/repair/repair_source.cc serve_log_end",
-     .bug = "a corrupt log is repaired up to the commit index, not to what it acknowledged",
-     .killers = {killers::kAckLost, killers::kAckNotOnDisk},
-     .test = "RepairTest.ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly"},
     {.mutant = Mutant::kReplicaReusesIncarnation,
      .name = "replica-reuses-incarnation",
      .place = "server/state/meta/cluster_map.cc replicas_on",
@@ -808,11 +774,6 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .bug = "an added shard opens at the time of its own group",
      .killers = {killers::kKeyOrder},
      .seed = 7802},
-    {.mutant = Mutant::kScannedShardReadAgain,
-     .name = "scanned-shard-read-again",
-     .place = "net/client/tail/tail_start.cc resume_scanned",
-     .bug = "a scan's counts are kept, but the progress of its unfinished shards is discarded",
-     .test = "Widths/TailScanTest.FindsEveryRecordOnceDespiteFaults/Wide"},
     {.mutant = Mutant::kAnnouncementIgnored,
      .name = "announcement-ignored",
      .place = "net/client/tail/tail_shard.cc note_stream_shards",
@@ -944,17 +905,6 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .killers = {killers::kLedger},
      .seed = 29,
      .lifecycle = true},
-    {.mutant = Mutant::kAppendsTakeWorkSpace,
-     .name = "appends-take-work-space",
-     .place = "storage/log/space_ledger.cc kept_free",
-     .bug = "appends leave no room for compression and rewrites",
-     .test = "SpaceLedgerTest.SpaceIsPromisedOnlyOnce"},
-    {.mutant = Mutant::kFailingSegmentIsPicked,
-     .name = "failing-segment-is-picked",
-     .place = "storage/log/log_cleaner.cc take_rewrite",
-     .bug = "a segment whose rewrite fails blocks all other rewrites",
-     .killers = {killers::kRecovers},
-     .test = "RewriteTest.FailingSegmentBacksOffAlone"},
     {.mutant = Mutant::kCompactionIsAlwaysOverdue,
      .name = "compaction-is-always-overdue",
      .place = "server/group/data/compactor.cc due_range",
@@ -969,32 +919,14 @@ inline constexpr std::array<MutantDescription, 159> kMutantList = {{
      .killers = {killers::kCause},
      .seed = 2,
      .lifecycle = true},
-    {.mutant = Mutant::kSnapshotLacksCompactedKeys,
-     .name = "snapshot-lacks-compacted-keys",
-     .place = "storage/log/log_cleaner.cc apply_start_updates",
-     .bug = "a leader frees the originals of a compaction while it sends an earlier snapshot",
-     .killers = {killers::kTable},
-     .test = "SnapshotTest.CompactionDuringATransferLosesNoKey"},
-    {.mutant = Mutant::kImportSkipsChecksums,
-     .name = "import-skips-checksums",
-     .place = "storage/log/segment_transfer.cc open_intact_columns",
-     .bug = "a received column file is accepted although its checksums do not match",
-     .test = "SegmentTransferTest.DetectsEveryFlippedByteAndThenTakesEntries"},
-    {.mutant = Mutant::kImportSkipsHashChain,
-     .name = "import-skips-hash-chain",
-     .place = "storage/log/segment_transfer.cc follow_frame",
-     .bug = "a received column file need not continue the hash chain",
-     .test = "SegmentTransferTest.RefusesAFileOfAnotherHistory"},
-    {.mutant = Mutant::kFingerprintIgnored,
-     .name = "fingerprint-ignored",
-     .place = "storage/log/segment_transfer.cc read_column_file_part",
-     .bug = "a transfer resumes in the middle of a file that has been rewritten",
-     .test = "SegmentTransferTest.BeginsAgainIfTheSenderRewritesTheFile"},
-    {.mutant = Mutant::kSnapshotSkipsErasures,
-     .name = "snapshot-skips-erasures",
-     .place = "server/group/data/data_group.cc on_restored",
-     .bug = "the segments of an installed snapshot are not checked for erased records",
-     .test = "SnapshotTest.ReceiverPurgesErasedRecordsFromColumnFiles"},
 }};
+
+// All mutants, in the order of the enum.
+inline constexpr auto kMutantList = [] {
+  std::array<MutantDescription, kSimulatedMutants.size() + kDirectedMutants.size()> all{};
+  std::ranges::merge(kSimulatedMutants, kDirectedMutants, all.begin(), {},
+                     &MutantDescription::mutant, &MutantDescription::mutant);
+  return all;
+}();
 
 }  // namespace lignum
