@@ -139,6 +139,7 @@ lignum_library(lignum_tail
     client/tail/event_time_tail.cc
     client/tail/pattern_tail.cc
     client/tail/count_table.cc
+    client/tail/read_plan.cc
     client/tail/reverse_tail.cc
     client/tail/missing_field_hints.cc
     client/tail/stream_selector.cc

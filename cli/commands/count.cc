@@ -23,7 +23,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/count_table.h"
 #include "net/client/tail/missing_field_hints.h"
-#include "net/client/tail/stream_selector.h"
+#include "net/client/tail/read_plan.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -49,7 +49,6 @@ Examples:
 
 // Options of `count`.
 struct CountOptions {
-  // Selects the records; only streams, start, until, query, skip_gaps and show_stats are used.
   ReadOptions records;
   CountBy by;
   ListFormat format = ListFormat::kTable;
@@ -80,23 +79,18 @@ void explain_counts(Session& session, const TailOptions& where, const query::Que
 
 Outcome run_count(Session& session, const CountOptions& options) {
   const ReadOptions& records = options.records;
-  const std::string since = records.event_since ? since_text(*records.event_since) : "";
-  TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
+  TRY_ASSIGN(wanted, records.filter());
   CountTable table(options.by,
                    session.global.zone == Zone::kUtc ? TimeZone::utc() : TimeZone::local());
-  TailOptions what{.start = records.start,
-                   .until = records.until,
-                   .count = table.request(),
-                   .skip_gaps = records.skip_gaps,
-                   .results_only = true};
-  apply_query(wanted, what);
-  const auto named = select_streams(session.client, records.streams, what);
-  if (!named) return std::unexpected(with_advice(named.error()));
+  auto source = select_streams(session.client, records);
+  if (!source) return std::unexpected(with_advice(source.error()));
+  TailOptions& what = source->tail;
+  what.count = table.request();
   const TailOptions where{.streams = what.streams, .shard = what.shard};
   SearchProgress progress(session, SearchProgress::Line::kShown);
   progress.watch_opening(what);
   if (records.show_stats) progress.collect_stats(what);
-  const auto opened = session.client.tail(std::move(what));
+  const auto opened = open_records(session.client, records, *std::move(source));
   if (!opened) return std::unexpected(with_advice(opened.error()));
   progress.begin(**opened, where, records.until);
   while (true) {

@@ -109,11 +109,12 @@ class ErasePass {
   // Fails only before the first stream is searched.
   Result<void> run() {
     const ReadOptions& records = options_.records;
-    const std::string since = records.event_since ? since_text(*records.event_since) : "";
-    TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
-    TailOptions where{
-        .start = records.start, .until = records.until, .skip_gaps = records.skip_gaps};
-    TRY(select_streams(session_.client, records.streams, where));
+    TRY_ASSIGN(wanted, records.filter());
+    TRY_ASSIGN(source, select_streams(session_.client, records));
+    TailOptions& where = source.tail;
+    where.start = records.start;
+    where.until = records.until;
+    where.skip_gaps = records.skip_gaps;
     const std::vector<std::string> streams = std::exchange(where.streams, {});
     TRY(classify(streams));
     for (const std::string& stream : streams) {

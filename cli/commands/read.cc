@@ -33,14 +33,10 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/record_printer.h"
 #include "net/client/client.h"
-#include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/missing_field_hints.h"
-#include "net/client/tail/pattern_tail.h"
-#include "net/client/tail/pipeline_tail.h"
-#include "net/client/tail/reverse_tail.h"
+#include "net/client/tail/read_plan.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
-#include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -266,17 +262,8 @@ std::unexpected<Error> offset_without_shard(std::string_view flag) {
                           flag));
 }
 
-// Starts with the records from `since` on.
-void start_since(WallTime since, const ReadArguments& arguments, ReadOptions& options) {
-  options.start = {.kind = TailStart::Kind::kTime, .time = since};
-  if (arguments.range_by == "append-time") return;
-  options.event_since = since;
-  options.start.by_event_time = true;
-}
-
 // Resolves --from, which is an offset in one shard or a time.
-Result<void> start_at(std::string_view from, const ReadArguments& arguments, WallTime now,
-                      ReadOptions& options) {
+Result<void> start_at(std::string_view from, TimeOf by, WallTime now, ReadOptions& options) {
   if (from == "start" || from == "end") {
     options.start.kind = from == "end" ? TailStart::Kind::kLatest : TailStart::Kind::kEarliest;
     return {};
@@ -289,17 +276,13 @@ Result<void> start_at(std::string_view from, const ReadArguments& arguments, Wal
     return {};
   }
   TRY_ASSIGN(time, flag_value("--from", parse_time(from, now)));
-  start_since(time, arguments, options);
+  options.start_at(time, by);
   return {};
 }
 
 // Sets the end of the range. "Until now" means the current end of each shard, because comparing
 // times would omit records appended by a node whose clock was ahead.
-//
-// Records with earlier event times can be appended at any later time, so an event time limit ends
-// the tail only if it follows.
-Result<void> end_at(WallTime until, WallTime now, const ReadArguments& arguments,
-                    ReadOptions& options) {
+Result<void> end_at(WallTime until, WallTime now, TimeOf by, ReadOptions& options) {
   const bool has_since = options.start.kind == TailStart::Kind::kTime;
   if (has_since && until < options.start.time) {
     return fail(Errc::kInvalidArgument,
@@ -309,15 +292,15 @@ Result<void> end_at(WallTime until, WallTime now, const ReadArguments& arguments
     options.follow = false;
     return {};
   }
-  if (options.follow || (arguments.range_by == "append-time" && until < now)) options.until = until;
-  if (arguments.range_by != "append-time") options.query += " " + until_text(until);
+  if (options.follow || by == TimeOf::kEvent || until < now) options.end_before(until, by);
   return {};
 }
 
-Result<void> resolve_end(const ReadArguments& arguments, WallTime now, ReadOptions& options) {
+Result<void> resolve_end(const ReadArguments& arguments, TimeOf by, WallTime now,
+                         ReadOptions& options) {
   if (arguments.until) {
     TRY_ASSIGN(until, flag_value("--until", parse_time(*arguments.until, now)));
-    TRY(end_at(until, now, arguments, options));
+    TRY(end_at(until, now, by, options));
   }
   if (!arguments.to) return {};
   // An offset may be combined with a time; the read ends at whichever comes first.
@@ -332,10 +315,11 @@ Result<void> resolve_end(const ReadArguments& arguments, WallTime now, ReadOptio
     return fail(Errc::kInvalidArgument, "--to and --until both have a time; use only one");
   }
   TRY_ASSIGN(time, flag_value("--to", parse_time(*arguments.to, now)));
-  return end_at(time, now, arguments, options);
+  return end_at(time, now, by, options);
 }
 
-Result<void> resolve_start(const ReadArguments& arguments, WallTime now, ReadOptions& options) {
+Result<void> resolve_start(const ReadArguments& arguments, TimeOf by, WallTime now,
+                           ReadOptions& options) {
   options.start = {.kind = TailStart::Kind::kEarliest};
   std::optional<std::uint64_t> lines;
   const bool all = arguments.lines == "all";
@@ -344,7 +328,7 @@ Result<void> resolve_start(const ReadArguments& arguments, WallTime now, ReadOpt
     lines = count;
   }
   if (arguments.from) {
-    TRY(start_at(*arguments.from, arguments, now, options));
+    TRY(start_at(*arguments.from, by, now, options));
   } else if (arguments.since) {
     TRY_ASSIGN(since, flag_value("--since", parse_time(*arguments.since, now)));
     if (since > now && is_time_of_day(*arguments.since)) {
@@ -353,7 +337,7 @@ Result<void> resolve_start(const ReadArguments& arguments, WallTime now, ReadOpt
           fmt::format("--since: it is not {0} yet; write 'yesterday {0}' for the day before",
                       *arguments.since));
     }
-    start_since(since, arguments, options);
+    options.start_at(since, by);
   }
   if (!arguments.is_tail) {
     options.count_max = lines;
@@ -383,12 +367,6 @@ Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) 
   TRY_ASSIGN(before, context_side("-B", arguments.before, arguments.around));
   options.context = {.before = before, .after = after};
   if (!options.reverse) return {};
-  if (options.follow) {
-    return fail(Errc::kInvalidArgument, "-r reads only existing records; omit -f or -r");
-  }
-  if (options.has_cursor()) {
-    return fail(Errc::kInvalidArgument, "-r has no cursor, because it reads backwards");
-  }
   // In reverse order, the last N records are the first N printed.
   if (options.start.kind == TailStart::Kind::kLast) {
     options.count_max = options.start.count;
@@ -400,21 +378,11 @@ Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) 
 }
 
 Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options) {
-  if (arguments.order == "append-time") return {};
-  if (arguments.order != "event-time") {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("--order takes append-time or event-time, not '{}'", arguments.order));
-  }
+  TRY_ASSIGN(order, parse_time_of("--order", arguments.order));
+  if (order == TimeOf::kAppend) return {};
   const auto refuse = [](std::string_view why) {
     return fail(Errc::kInvalidArgument, fmt::format("--order event-time {}", why));
   };
-  if (options.follow) {
-    return refuse(
-        "needs a fixed range, because an earlier event can arrive at any time; omit -f or --order");
-  }
-  if (options.has_cursor()) {
-    return refuse("has no cursor; continue with --since or --until");
-  }
   if (options.context.any()) return refuse("does not work with -A, -B or -C; omit --order");
   if (options.to_offset) return refuse("cannot end at an offset; give --to a time");
   options.by_event_time = true;
@@ -486,11 +454,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
   ReadOptions options = std::move(arguments.options);
   options.follow = arguments.follow;
   TRY(split_positionals(arguments.positionals, options, arguments.filters));
-  if (arguments.range_by != "event-time" && arguments.range_by != "append-time") {
-    return fail(
-        Errc::kInvalidArgument,
-        fmt::format("--range-by takes event-time or append-time, not '{}'", arguments.range_by));
-  }
+  TRY_ASSIGN(by, parse_time_of("--range-by", arguments.range_by));
   TRY_ASSIGN(pipeline, take_pipeline(arguments.filters));
   if (pipeline && !arguments.accepts_pipes) {
     return fail(Errc::kInvalidArgument,
@@ -499,8 +463,8 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
   TRY_ASSIGN(query, query_of(arguments.filters));
   if (pipeline) pipeline->hoist_filters(query);
   options.query = std::move(query);
-  TRY(resolve_start(arguments, now, options));
-  TRY(resolve_end(arguments, now, options));
+  TRY(resolve_start(arguments, by, now, options));
+  TRY(resolve_end(arguments, by, now, options));
   TRY(check_group_flags(arguments, options));
   TRY(resolve_view(arguments, options));
   TRY(resolve_order(arguments, options));
@@ -515,7 +479,27 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
     options.print.fields = std::move(fields);
   }
   if (pipeline) TRY(resolve_pipeline(std::move(pipeline), arguments, options));
+  options.keeps_cursor = options.has_cursor();
+  TRY(options.check({.follow = "-f",
+                     .reverse = "-r",
+                     .event_order = "--order event-time",
+                     .range = "--since and --until"}));
   return options;
+}
+
+Result<ReadSource> select_streams(Client& client, const ReadPlan& plan) {
+  if (plan.streams.size() == 1 && plan.streams.front().contains('/')) {
+    TRY_ASSIGN(name, parse_shard_name(plan.streams.front()));
+    return ReadSource{.tail = {.streams = {name.stream}, .shard = name.shard}};
+  }
+  TRY_ASSIGN(source, find_streams(client, plan));
+  for (const std::string& name : plan.streams) {
+    const auto matches = [&](const std::string& stream) { return matches_pattern(name, stream); };
+    if (!plan.follow && has_pattern({name}) && std::ranges::none_of(source.tail.streams, matches)) {
+      return fail(Errc::kNotFound, fmt::format("no stream matches '{}'", name));
+    }
+  }
+  return source;
 }
 
 namespace {
@@ -562,7 +546,8 @@ class Reader {
         options_(options),
         query_(std::move(wanted)),
         asked_(query_.queried_fields()),
-        is_search_(!options.follow && (!options.query.empty() || options.pipeline)),
+        is_search_(!options.follow &&
+                   (!options.query.empty() || options.event_until || options.pipeline)),
         progress_(session,
                   is_search_ ? SearchProgress::Line::kShown : SearchProgress::Line::kHidden),
         context_(options.context),
@@ -579,15 +564,15 @@ class Reader {
   }
 
   Outcome run() {
-    TRY_ASSIGN(wanted, tail_options());
-    if (wanted.streams.empty()) {
+    TRY_ASSIGN(source, find_source());
+    where_ = {.streams = source.tail.streams, .shard = source.tail.shard};
+    TRY_ASSIGN(plan, resume());
+    if (where_.streams.empty()) {
       keep_last_ = false;
     } else if (keep_last_ && options_.follow) {
-      TRY(find_ends(wanted));
+      TRY(find_ends(source.tail));
     }
-    where_ = {.streams = wanted.streams, .shard = wanted.shard};
-    if (pipeline_) pipeline_->push_down(wanted);
-    auto opened = open(std::move(wanted));
+    auto opened = open_records(session_.client, plan, std::move(source));
     if (!opened) return std::unexpected(explain(opened.error()));
     const std::unique_ptr<Tail> tail =
         pipeline_ ? pipeline_->attach(std::move(*opened)) : std::move(*opened);
@@ -614,92 +599,44 @@ class Reader {
   }
 
  private:
-  Result<TailOptions> tail_options() {
-    TailOptions wanted{.start = options_.start,
-                       .follow = options_.follow,
-                       .until = options_.until,
-                       .skip_gaps = options_.skip_gaps,
-                       .results_only = !options_.has_cursor()};
-    progress_.watch_opening(wanted);
-    if (options_.show_stats) progress_.collect_stats(wanted);
-    SelectedStreams chosen;
-    if (has_pattern(options_.streams)) {
-      auto found = selected_streams(session_.client, options_.streams);
-      if (!found) return std::unexpected(with_advice(found.error()));
-      chosen = std::move(*found);
-    }
-    if (follows_pattern()) {
-      for (const auto& [name, id] : chosen) wanted.streams.push_back(name);
-    } else if (const auto named = select_streams(session_.client, options_.streams, wanted);
-               !named) {
-      return std::unexpected(with_advice(named.error()));
-    }
-    if (keep_last_ && !options_.last_max) wanted.start = {.kind = TailStart::Kind::kEarliest};
-    TRY_ASSIGN(cursor, store_.load(wanted.streams));
+  Result<ReadSource> find_source() {
+    auto source = select_streams(session_.client, options_);
+    if (!source) return std::unexpected(with_advice(source.error()));
+    progress_.watch_opening(source->tail);
+    if (options_.show_stats) progress_.collect_stats(source->tail);
+    if (pipeline_) source->zone = pipeline_->zone();
+    source->report = [&terminal = session_.terminal](std::string_view text, bool is_loss) {
+      const std::string line = fmt::format("-- {} --", text);
+      is_loss ? terminal.notice(line) : terminal.status(line);
+    };
+    return source;
+  }
+
+  // Returns the plan of the tail, which starts at the stored cursor if there is one.
+  Result<ReadPlan> resume() {
+    ReadPlan plan = static_cast<const ReadPlan&>(options_);
+    if (keep_last_ && !options_.last_max) plan.start = {.kind = TailStart::Kind::kEarliest};
+    TRY_ASSIGN(cursor, store_.load(where_.streams));
     if (cursor) {
       TRY_ASSIGN(begins, net::parse_cursor(*cursor));
       begins_ = std::move(begins);
-      wanted.start = {.kind = TailStart::Kind::kCursor, .cursor = *cursor};
-      if (has_pattern(options_.streams)) wanted.start = resume_pattern(*cursor, chosen);
+      plan.start = {.kind = TailStart::Kind::kCursor, .cursor = *cursor};
       keep_last_ = false;
       resumed_ = true;
-    } else if (options_.event_since) {
-      TRY_ASSIGN(later,
-                 query::Query::parse(options_.query + " " + since_text(*options_.event_since)));
-      query_ = std::move(later);
     }
-    // Context records do not match the query, so the server must not filter them out.
-    if (!options_.context.any()) apply_query(query_, wanted);
-    const bool counts_back = wanted.start.kind == TailStart::Kind::kLast || options_.last_max;
-    if (options_.pipeline && counts_back) filter_by_stages(*options_.pipeline, wanted);
-    return wanted;
-  }
-
-  // A pattern may match different streams than when the cursor was saved.
-  TailStart resume_pattern(const std::string& cursor, const SelectedStreams& chosen) {
-    const auto warning = dropped_streams_warning(cursor, chosen);
-    if (warning) session_.terminal.notice(fmt::format("-- {} --", *warning));
-    return start_after(cursor, chosen);
-  }
-
-  [[nodiscard]] bool follows_pattern() const {
-    return options_.follow && has_pattern(options_.streams);
-  }
-
-  Result<std::unique_ptr<Tail>> open(TailOptions wanted) {
-    if (options_.by_event_time) return tail_by_event_time(std::move(wanted));
-    if (options_.reverse) return tail_backwards(std::move(wanted));
-    if (!follows_pattern()) return session_.client.tail(std::move(wanted));
-    return PatternTail::open(session_.client, options_.streams, std::move(wanted),
-                             [&terminal = session_.terminal](std::string_view text, bool is_loss) {
-                               const std::string line = fmt::format("-- {} --", text);
-                               is_loss ? terminal.notice(line) : terminal.status(line);
-                             });
-  }
-
-  // The last N records are read from the newest one, and printed in reverse.
-  Result<std::unique_ptr<Tail>> tail_by_event_time(TailOptions wanted) {
-    const WallTime now = std::chrono::time_point_cast<Duration>(std::chrono::system_clock::now());
-    return EventTimeTail::open(session_.client, std::move(wanted),
-                               {.newest_first = options_.reverse || keep_last_,
-                                .limit = keep_last_ ? options_.last_max : options_.count_max},
-                               now);
-  }
-
-  Result<std::unique_ptr<Tail>> tail_backwards(TailOptions wanted) {
-    TRY_ASSIGN(oldest, first_creation(session_.client, wanted.streams));
-    ReverseTail::Range range;
-    if (options_.start.kind == TailStart::Kind::kTime) range.since = options_.start.time;
-    if (options_.start.kind == TailStart::Kind::kOffset) range.from = options_.start.offset;
-    if (options_.to_offset) range.to = Offset(*options_.to_offset);
-    return std::make_unique<ReverseTail>(session_.client, std::move(wanted), range, oldest);
+    if (!options_.context.any()) return plan;
+    // Context records do not match the query, so show() applies it instead of the tail.
+    TRY_ASSIGN(filter, plan.filter());
+    query_ = std::move(filter);
+    plan.query.clear();
+    plan.event_since = plan.event_until = std::nullopt;
+    return plan;
   }
 
   // Records the current end of each shard. A following tail never ends and a busy one never idles,
   // so only these offsets separate existing records from new ones.
   Result<void> find_ends(TailOptions wanted) {
     wanted.start = {.kind = TailStart::Kind::kLatest};
-    wanted.follow = false;
     const auto opened = session_.client.tail(std::move(wanted));
     if (!opened) return std::unexpected(explain(opened.error()));
     TRY_ASSIGN(ends, net::parse_cursor((*opened)->cursor()));

@@ -7,8 +7,6 @@
 // accepted it. A cursor is a line of text that stores a reader's position, so that a later run can
 // resume. A gap is a range of requested records that no longer exist.
 
-#include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +15,7 @@
 #include "cli/config/session.h"
 #include "cli/output/record_printer.h"
 #include "net/client/client.h"
+#include "net/client/tail/read_plan.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 
@@ -24,42 +23,14 @@ namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 
-namespace lignum::query {
-class Pipeline;
-}
-
 namespace lignum::cli {
 
-// Options of `read` and `tail`.
-struct ReadOptions {
-  std::vector<std::string> streams;
-  // Where reading begins.
-  TailStart start;
-  // Waits for new records at the end.
-  bool follow = false;
-  // Print only records appended before this time. A limit on event time is part of `query`.
-  std::optional<WallTime> until;
-  // Stop before this offset. Allowed only when a single shard (STREAM/SHARD) is read.
-  std::optional<std::uint64_t> to_offset;
-  // Print at most this many records.
-  std::optional<std::uint64_t> count_max;
-  // Of the records that exist now, print only the last ones, at most this many.
-  std::optional<std::uint64_t> last_max;
-  // Print only records that match this valid query. Empty: all.
-  std::string query;
-  // The stages that process these records. Its filter is part of `query`. Null: no stages.
-  std::shared_ptr<const query::Pipeline> pipeline;
-  // Print only records with an event time at or after this. Ignored when resuming from a cursor.
-  std::optional<WallTime> event_since;
+// Options of `read` and `tail`. A single stream may be written as STREAM/SHARD.
+struct ReadOptions : ReadPlan {
   // A regular expression whose matches are highlighted instead of those of the query.
   std::optional<std::string> highlight;
   // Also print the records around a match.
   ContextSize context;
-  // Print from the newest record to the oldest. Cannot be combined with `follow` or a cursor.
-  bool reverse = false;
-  // Order records by event time instead of append time. Cannot be combined with `follow`, a cursor,
-  // `context`, `to_offset`, or a `start` of kind kLast.
-  bool by_event_time = false;
   PrintOptions print;
   // Start after the cursor in this file, and keep the file up to date.
   std::optional<std::string> cursor_file;
@@ -68,8 +39,6 @@ struct ReadOptions {
   // Print the cursor at the end.
   bool show_cursor = false;
   bool show_stats = false;
-  // Continue after records that are missing or unreadable, instead of failing.
-  bool skip_gaps = false;
 
   // True if the position is stored or printed.
   [[nodiscard]] bool has_cursor() const { return cursor_file || group || show_cursor; }
@@ -137,6 +106,10 @@ struct ReadArguments {
 
 // Validates the flags. kInvalidArgument names the invalid one.
 [[nodiscard]] Result<ReadOptions> resolve(ReadArguments arguments, WallTime now);
+
+// Like find_streams(), but accepts STREAM/SHARD. A pattern that matches nothing is probably a typo,
+// so it is kNotFound even beside other names, unless the read follows.
+[[nodiscard]] Result<ReadSource> select_streams(Client& client, const ReadPlan& plan);
 
 [[nodiscard]] Outcome run_read(Session& session, const ReadOptions& options);
 

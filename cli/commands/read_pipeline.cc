@@ -85,9 +85,6 @@ Result<void> resolve_pipeline(std::shared_ptr<query::Pipeline> pipeline,
   if (options.context.any()) {
     return refuse("-A, -B and -C cannot be combined with pipes; omit them, or the stages");
   }
-  if (pipeline->collects() && options.has_cursor()) {
-    return refuse("a pipeline that aggregates or sorts has no cursor; use --since and --until");
-  }
   if (!pipeline->columns().empty() && (arguments.record_template || arguments.fields)) {
     return refuse(
         "--format and --fields apply to records, but this pipeline returns a table; "
@@ -107,11 +104,6 @@ PipelineOutput::PipelineOutput(Session& session, const ReadOptions& options)
   if (query::Columns columns = options.pipeline->columns(); !columns.empty()) {
     table_.emplace(std::move(columns), options.print);
   }
-}
-
-void PipelineOutput::push_down(TailOptions& wanted) const {
-  if (options_.reverse || options_.by_event_time || options_.to_offset) return;
-  push_down_stages(*options_.pipeline, zone_, wanted);
 }
 
 std::unique_ptr<Tail> PipelineOutput::attach(std::unique_ptr<Tail> records) {

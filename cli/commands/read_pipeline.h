@@ -39,8 +39,7 @@ class PipelineOutput {
   // `options.pipeline` must be set. Both arguments must outlive this object.
   PipelineOutput(Session& session, const ReadOptions& options);
 
-  // Lets the nodes run the first stages, if the read allows it. Call it before opening the tail.
-  void push_down(TailOptions& wanted) const;
+  [[nodiscard]] const TimeZone& zone() const { return zone_; }
   // Returns a tail with the pipeline's rows. It must exist during all further calls.
   [[nodiscard]] std::unique_ptr<Tail> attach(std::unique_ptr<Tail> records);
 

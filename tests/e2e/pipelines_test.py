@@ -50,6 +50,12 @@ class Pipelines(NodeCase):
     def test_filter_before_pipe_is_query(self):
         self.assertEqual(self.values("read", "app", "n=7 took | stats count()"), ["1"])
 
+    def test_nodes_aggregate_in_any_order(self):
+        for order in "--order=append-time", "-r", "--order=event-time":
+            done = self.run_logctl("read", "one", "| stats sum(n)", order, "--stats", "-o", "cat")
+            self.assertEqual(int(done.stdout), sum(range(RECORDS)))
+            self.assertRegex(done.stderr, rf"^node 1: .* examined {RECORDS:,} rows")
+
     def test_table_is_aligned(self):
         query = '| extract "took <ms> ms" | stats count(), avg(ms), p99(ms) as slow by 20m, level'
         self.assertEqual(self.logctl("--utc", "read", "app", query).splitlines(), [

@@ -13,10 +13,8 @@
 #include "raft/base/error.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
-#include "storage/query/pipeline/pushdown.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/text/time_zone.h"
 
 namespace lignum {
 
@@ -91,16 +89,8 @@ void PipelineTail::stop() {
   source_->stop();
 }
 
-bool push_down_stages(const query::Pipeline& pipeline, const TimeZone& zone, TailOptions& options) {
-  if (options.follow || options.start.kind == TailStart::Kind::kLast) return false;
-  options.count = query::pushdown_request(pipeline, zone);
-  if (options.count) options.results_only = true;
-  return options.count.has_value();
-}
-
 void filter_by_stages(const query::Pipeline& pipeline, TailOptions& options) {
   CHECK(std::ranges::all_of(pipeline.stages(), &query::StageSpec::is_streaming));
-  if (!pipeline.filters_rows()) return;
   options.filter = StageFilter(pipeline, std::move(options.filter));
 }
 

@@ -17,7 +17,6 @@
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
-#include "storage/text/time_zone.h"
 
 namespace lignum {
 
@@ -61,11 +60,6 @@ class PipelineTail final : public Tail {
   bool finished_ = false;
   std::atomic<bool> stopped_ = false;
 };
-
-// Lets the nodes run the first stages, if the pipeline and the start in `options` allow it. The
-// tail must then be opened with Client::tail(), and read by a PipelineTail with the same pipeline
-// and zone, and without Options::end. Returns false if it has not changed `options`.
-bool push_down_stages(const query::Pipeline& pipeline, const TimeZone& zone, TailOptions& options);
 
 // Extends `options.filter` so that it also rejects the records that the stages would drop. A tail
 // that starts with the last N records then returns N rows. All stages must be streaming.

@@ -81,31 +81,6 @@ Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::
   return chosen;
 }
 
-Result<void> select_streams(Client& client, const std::vector<std::string>& names,
-                            TailOptions& options) {
-  if (names.size() == 1 && names.front().contains('/')) {
-    TRY_ASSIGN(name, parse_shard_name(names.front()));
-    options.streams = {name.stream};
-    options.shard = name.shard;
-    return {};
-  }
-  std::set<std::string> streams;
-  for (const std::string& name : names) {
-    if (!is_pattern(name)) {
-      streams.insert(name);
-      continue;
-    }
-    TRY_ASSIGN(chosen, selected_streams(client, {name}));
-    if (chosen.empty()) {
-      return fail(Errc::kNotFound, fmt::format("no stream matches '{}'", name));
-    }
-    for (const auto& [stream, id] : chosen) streams.insert(stream);
-  }
-  options.streams.assign(streams.begin(), streams.end());
-  options.skip_deleted = are_all_patterns(names);
-  return {};
-}
-
 Result<WallTime> first_creation(Client& client, const std::vector<std::string>& streams) {
   TRY_ASSIGN(known, client.list_streams());
   const std::set<std::string_view> wanted(streams.begin(), streams.end());

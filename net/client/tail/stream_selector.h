@@ -34,11 +34,6 @@ struct ShardName {
 [[nodiscard]] bool has_pattern(const std::vector<std::string>& names);
 [[nodiscard]] bool are_all_patterns(const std::vector<std::string>& names);
 
-// Sets the streams of `options`, each once, or one shard for the single name STREAM/SHARD.
-// kNotFound if a pattern matches no stream.
-[[nodiscard]] Result<void> select_streams(Client& client, const std::vector<std::string>& names,
-                                          TailOptions& options);
-
 using SelectedStreams = std::map<std::string, StreamId>;
 
 // Returns the existing streams that match the names and patterns, possibly none. kNotFound if a

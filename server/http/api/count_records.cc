@@ -17,6 +17,7 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/count_table.h"
+#include "net/client/tail/read_plan.h"
 #include "net/client/tail/tail_query.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -119,12 +120,13 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
 
 // Without stages the nodes count. Otherwise the tail returns the records that pass the stages.
 Result<std::unique_ptr<Tail>> open_for_count(const HandlerContext& backend,
-                                             RecordSelection selection, const CountTable& stats) {
-  auto pipeline = std::exchange(selection.pipeline, std::nullopt);
-  selection.options.results_only = true;
+                                             const RecordSelection& selection,
+                                             const CountTable& stats) {
+  TRY_ASSIGN(source, source_of(selection, backend.client, backend.memory));
+  const auto& pipeline = selection.pipeline;
   if (!pipeline) {
-    selection.options.count = stats.request();
-    return open_tail(backend.client, std::move(selection), backend.memory);
+    source.tail.count = stats.request();
+    return open_records(backend.client, selection, std::move(source));
   }
   for (const query::StageSpec& stage : pipeline->stages()) {
     if (stage.is_streaming() && stage.output.empty()) continue;
@@ -133,8 +135,8 @@ Result<std::unique_ptr<Tail>> open_for_count(const HandlerContext& backend,
                             "/v1/streams/NAMES/records",
                             stage.name));
   }
-  TRY_ASSIGN(records, open_tail(backend.client, std::move(selection), backend.memory));
-  return std::make_unique<PipelineReader>(std::move(records), *std::move(pipeline), TimeZone::utc(),
+  TRY_ASSIGN(records, open_records(backend.client, selection, std::move(source)));
+  return std::make_unique<PipelineReader>(std::move(records), *pipeline, TimeZone::utc(),
                                           backend.memory, backend.client.watchdog());
 }
 
@@ -154,16 +156,14 @@ HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
   TRY(request.check_parameters(
       {"query", "since", "until", "range_by", "by", "of", "step", "limit", "shard", "tz"}));
   TRY_ASSIGN(zone, parse_zone(request));
-  const WallTime now = std::chrono::floor<Duration>(std::chrono::system_clock::now());
-  TRY_ASSIGN(range_by, parse_range_by(request));
-  TRY_ASSIGN(selection, parse_record_selection(request, now, range_by, backend.memory));
+  TRY_ASSIGN(selection, parse_record_selection(request, backend.memory));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
   // The reply takes several times the memory of the table.
   CountTable stats(by, std::move(zone),
                    std::min(CountTable::kBytesMax, backend.memory.limit() / 4));
   net::MemoryCharge charge(backend.memory);
-  TRY_ASSIGN(tail, open_for_count(backend, std::move(selection), stats));
+  TRY_ASSIGN(tail, open_for_count(backend, selection, stats));
   if (request.parameter("step")) {
     TRY_ASSIGN(complete, count_chart(exchange, *tail, stats, charge));
     TRY(check_warnings(*tail));

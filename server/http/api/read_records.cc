@@ -21,14 +21,10 @@
 
 #include "net/client/client.h"
 #include "net/client/consumer_cursor.h"
-#include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/missing_field_hints.h"
-#include "net/client/tail/pattern_tail.h"
-#include "net/client/tail/pipeline_tail.h"
-#include "net/client/tail/reverse_tail.h"
+#include "net/client/tail/read_plan.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
-#include "net/client/tail/tail_query.h"
 #include "net/ingest/record_json.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -83,20 +79,28 @@ Result<void> set_shard(const Request& request, RecordSelection& selection) {
                 "from is an offset and requires shard; use since to start at a time");
   }
   if (!shard) return {};
-  if (selection.names.size() != 1 || has_pattern(selection.names)) {
+  if (selection.streams.size() != 1 || has_pattern(selection.streams)) {
     return fail(Errc::kInvalidArgument, "shard requires exactly one stream name");
   }
   if (*shard > UINT32_MAX) {
     return fail(Errc::kInvalidArgument, fmt::format("shard: {} is out of range", *shard));
   }
-  selection.options.shard = ShardNumber(static_cast<std::uint32_t>(*shard));
-  if (from) selection.options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*from)};
+  selection.shard = ShardNumber(static_cast<std::uint32_t>(*shard));
+  if (from) selection.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*from)};
   return {};
 }
 
+Result<TimeOf> parse_range_by(const Request& request) {
+  return parse_time_of("range_by", request.parameter("range_by").value_or("event-time"));
+}
+
 // Exactly one parameter sets the start.
-Result<void> set_start(const Request& request, std::optional<WallTime> since,
-                       RecordSelection& selection) {
+Result<void> set_range(const Request& request, RecordSelection& selection) {
+  const WallTime now = read_wall_clock();
+  TRY_ASSIGN(by, parse_range_by(request));
+  TRY_ASSIGN(since, time_of(request, "since", now));
+  TRY_ASSIGN(until, time_of(request, "until", now));
+  if (until) selection.end_before(*until, by);
   std::string after(request.header("last-event-id"));
   if (after.empty()) after = request.parameter("after").value_or("");
   TRY_ASSIGN(last, request.number("last"));
@@ -105,14 +109,14 @@ Result<void> set_start(const Request& request, std::optional<WallTime> since,
     return fail(Errc::kInvalidArgument,
                 "since, last and from are mutually exclusive; use one of them");
   }
-  TailStart& start = selection.options.start;
+  TailStart& start = selection.start;
   if (!after.empty()) {
     start = {.kind = TailStart::Kind::kCursor, .cursor = std::move(after)};
   } else if (since) {
-    start = {.kind = TailStart::Kind::kTime, .time = *since};
+    selection.start_at(*since, by);
   } else if (last && *last > 0) {
     start = {.kind = TailStart::Kind::kLast, .count = *last};
-  } else if (last || (selection.options.follow && starts == 0)) {
+  } else if (last || (selection.follow && starts == 0)) {
     start = {.kind = TailStart::Kind::kLatest};
   } else if (starts == 0) {
     start = {.kind = TailStart::Kind::kEarliest};
@@ -120,24 +124,17 @@ Result<void> set_start(const Request& request, std::optional<WallTime> since,
   return {};
 }
 
-PatternTail::ReportCallback collect_losses(std::vector<std::string>* warnings) {
-  return [warnings](std::string_view message, bool is_loss) {
-    if (is_loss && warnings != nullptr) warnings->emplace_back(message);
-  };
-}
-
-Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection selection,
-                                             net::MemoryMeter& memory) {
-  // Lists omit internal streams, and a reverse tail reports errors only after the reply has begun.
-  for (const std::string& name : selection.options.streams) {
-    if (is_internal_stream(name)) TRY(client.describe_stream(name));
-  }
-  TRY_ASSIGN(oldest, first_creation(client, selection.options.streams));
-  ReverseTail::Range range;
-  const TailStart& start = selection.options.start;
-  if (start.kind == TailStart::Kind::kTime) range.since = start.time;
-  if (start.kind == TailStart::Kind::kOffset) range.from = start.offset;
-  return std::make_unique<ReverseTail>(client, std::move(selection.options), range, oldest, memory);
+Result<void> set_query(const Request& request, net::MemoryMeter& memory, ReadPlan& plan) {
+  const std::string text = request.parameter("query").value_or("");
+  TRY(memory.add(query::Pipeline::memory_bound(text)));
+  auto pipeline = query::Pipeline::parse(text);
+  if (!pipeline) return fail(Errc::kInvalidArgument, "query: " + pipeline.error().message());
+  if (pipeline->has_filter()) plan.query = pipeline->filter().text();
+  // A summary counts the records before the first stage.
+  if (!request.parameter("summary")) pipeline->hoist_filters(plan.query);
+  if (!pipeline->stages().empty())
+    plan.pipeline = std::make_shared<query::Pipeline>(*std::move(pipeline));
+  return {};
 }
 
 }  // namespace
@@ -148,90 +145,39 @@ Result<TimeZone> parse_zone(const Request& request) {
   return zone;
 }
 
-Result<TimeOf> parse_range_by(const Request& request) {
-  const std::string name = request.parameter("range_by").value_or("event-time");
-  if (name == "event-time") return TimeOf::kEvent;
-  if (name == "append-time") return TimeOf::kAppend;
-  return fail(Errc::kInvalidArgument,
-              fmt::format("range_by: '{}' must be event-time or append-time", name));
-}
-
-Result<RecordSelection> parse_record_selection(const Request& request, WallTime now, TimeOf by,
-                                               net::MemoryMeter& memory) {
-  RecordSelection selection{.names = split(request.path.at(2)), .options = {}};
-  if (selection.names.empty())
+Result<RecordSelection> parse_record_selection(const Request& request, net::MemoryMeter& memory) {
+  RecordSelection selection;
+  selection.streams = split(request.path.at(2));
+  if (selection.streams.empty())
     return fail(Errc::kInvalidArgument, "the URL does not name a stream");
-  TailOptions& options = selection.options;
-  options.skip_gaps = true;
+  selection.skip_gaps = true;
   TRY_ASSIGN(follow, request.flag("follow"));
-  options.follow = follow;
+  selection.follow = follow;
   TRY_ASSIGN(reverse, request.flag("reverse"));
   selection.reverse = reverse;
-  TRY_ASSIGN(since, time_of(request, "since", now));
-  TRY_ASSIGN(until, time_of(request, "until", now));
+  TRY_ASSIGN(order, parse_time_of("order", request.parameter("order").value_or("append-time")));
+  selection.by_event_time = order == TimeOf::kEvent;
+  if ((reverse || selection.by_event_time) && request.parameter("last")) {
+    return fail(
+        Errc::kInvalidArgument,
+        "last cannot be combined with reverse or order=event-time; use reverse=true and limit");
+  }
   TRY(set_shard(request, selection));
-  TRY(set_start(request, since, selection));
-  const bool resumes = options.start.kind == TailStart::Kind::kCursor;
-  TRY_ASSIGN(cursor, request.flag("cursor"));
-  if (reverse && (follow || cursor || resumes || request.parameter("last"))) {
-    return fail(Errc::kInvalidArgument,
-                "reverse cannot be combined with follow, cursor, after or last");
-  }
-  std::string text = request.parameter("query").value_or("");
-  TRY(memory.add(query::Pipeline::memory_bound(text)));
-  // Validate the caller's own text first, so that errors refer to it.
-  auto pipeline = query::Pipeline::parse(text);
-  if (!pipeline) return fail(Errc::kInvalidArgument, "query: " + pipeline.error().message());
-  text = pipeline->has_filter() ? pipeline->filter().text() : "";
-  // Both of these count the records before the first stage.
-  if (!request.parameter("summary") && !request.parameter("last")) pipeline->hoist_filters(text);
-  if (!pipeline->stages().empty()) selection.pipeline = *std::move(pipeline);
-  if (by == TimeOf::kAppend) {
-    options.until = until;
-  } else {
-    if (!text.empty() && (since || until)) text = "(" + text + ")";
-    options.start.by_event_time = since && !resumes;
-    if (since && !resumes) text += " " + since_text(*since);
-    if (until) text += " " + until_text(*until);
-  }
-  TRY_ASSIGN(wanted, query::Query::parse(text));
-  apply_query(wanted, options);
+  TRY(set_range(request, selection));
+  TRY(set_query(request, memory, selection));
   return selection;
 }
 
-Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordSelection selection,
-                                        net::MemoryMeter& memory) {
-  const bool pattern = has_pattern(selection.names);
-  if (!pattern) {
-    selection.options.streams = selection.names;
-    std::ranges::sort(selection.options.streams);
-    const auto repeated = std::ranges::unique(selection.options.streams);
-    selection.options.streams.erase(repeated.begin(), repeated.end());
-  } else {
-    TRY_ASSIGN(chosen, selected_streams(client, selection.names));
-    const PatternTail::ReportCallback report = collect_losses(selection.warnings);
-    TailStart& start = selection.options.start;
-    if (const auto warning = dropped_streams_warning(start.cursor, chosen)) report(*warning, true);
-    if (start.kind == TailStart::Kind::kCursor) start = start_after(start.cursor, chosen);
-    if (selection.options.follow) {
-      TRY_ASSIGN(tail,
-                 PatternTail::open(client, selection.names, std::move(selection.options), report));
-      return std::move(tail);
-    }
-    if (chosen.empty()) {
-      return fail(Errc::kNotFound,
-                  fmt::format("no stream matches '{}'", fmt::join(selection.names, ",")));
-    }
-    for (const auto& [name, id] : chosen) selection.options.streams.push_back(name);
-    selection.options.skip_deleted = are_all_patterns(selection.names);
+Result<ReadSource> source_of(const RecordSelection& selection, Client& client,
+                             net::MemoryMeter& memory) {
+  TRY_ASSIGN(source, find_streams(client, selection));
+  source.tail.shard = selection.shard;
+  source.memory = &memory;
+  // Lists omit internal streams, and a reverse tail reports errors only after the reply has begun.
+  for (const std::string& name : selection.streams) {
+    if (selection.reverse && is_internal_stream(name)) TRY(client.describe_stream(name));
   }
-  if (selection.event_order) {
-    selection.event_order->memory = &memory;
-    return EventTimeTail::open(client, std::move(selection.options), *selection.event_order,
-                               read_wall_clock());
-  }
-  if (selection.reverse) return open_backwards(client, std::move(selection), memory);
-  return client.tail(std::move(selection.options));
+  return source;
 }
 
 namespace {
@@ -446,15 +392,15 @@ Result<std::optional<std::string>> field_hint(Client& client, const std::vector<
 HandlerResult serve_search_hint(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"query"}));
-  TRY_ASSIGN(selection,
-             parse_record_selection(request, WallTime(), TimeOf::kAppend, backend.memory));
+  TRY_ASSIGN(selection, parse_record_selection(request, backend.memory));
   TRY_ASSIGN(pipeline, query::Pipeline::parse(request.parameter("query").value_or("")));
-  for (const std::string& name : selection.names) {
+  for (const std::string& name : selection.streams) {
     if (has_pattern({name})) continue;
     TRY(backend.authenticator.check(
         exchange.caller(), {.permission = Permission::kRead, .name = name}, Freshness::kNewest));
   }
-  TRY_ASSIGN(hint, field_hint(backend.client, selection.names, pipeline.filter().queried_fields()));
+  TRY_ASSIGN(hint,
+             field_hint(backend.client, selection.streams, pipeline.filter().queried_fields()));
   boost::json::object body;
   body["hint"] = nullptr;
   if (hint) body["hint"] = *hint;
@@ -467,30 +413,9 @@ WallTime read_wall_clock() {
 
 namespace {
 
-Result<void> set_order(const Request& request, RecordSelection& selection) {
-  const std::string order = request.parameter("order").value_or("append-time");
-  if (order == "append-time") return {};
-  if (order != "event-time") {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("order: '{}' must be append-time or event-time", order));
-  }
-  TRY_ASSIGN(cursor, request.flag("cursor"));
-  const bool resumes = selection.options.start.kind == TailStart::Kind::kCursor;
-  if (selection.options.follow || cursor || resumes || request.parameter("last")) {
-    return fail(Errc::kInvalidArgument,
-                "order=event-time needs a fixed range; use since, until, limit and reverse instead "
-                "of follow, cursor, after and last");
-  }
-  TRY_ASSIGN(limit, request.number("limit"));
-  // With stages, the limit applies to their rows, which may need any number of records.
-  if (selection.pipeline) limit.reset();
-  selection.event_order = {.newest_first = selection.reverse, .limit = limit};
-  return {};
-}
-
 // Sets `after` to the offsets of the consumer group in the parameter `group`, if it exists.
 // A cursor in the request is newer, and takes precedence.
-Result<void> resume_from_group(const HandlerContext& backend, Request& request, TimeOf by) {
+Result<void> resume_from_group(const HandlerContext& backend, Request& request) {
   // The memory of a position while the offsets are loaded.
   constexpr std::size_t kLoadedPositionBytes = 256;
   const std::optional<std::string> name = request.parameter("group");
@@ -500,7 +425,7 @@ Result<void> resume_from_group(const HandlerContext& backend, Request& request, 
                 "group cannot be combined with reverse or order=event-time");
   }
   // An event time limit is a filter, so the cursor would pass the records after it.
-  if (request.parameter("until") && by == TimeOf::kEvent) {
+  if (request.parameter("until") && parse_range_by(request) == TimeOf::kEvent) {
     return fail(Errc::kInvalidArgument,
                 "group would never return the records with a later event time; add "
                 "range_by=append-time to stop at until instead");
@@ -518,20 +443,6 @@ Result<void> resume_from_group(const HandlerContext& backend, Request& request, 
   TRY(backend.memory.add(static_cast<std::size_t>(std::ranges::count(*cursor, '=')) *
                          kLoadedPositionBytes));
   request.parameters.emplace_back("after", *std::move(cursor));
-  return {};
-}
-
-Result<void> check_stages(const query::Pipeline& pipeline, const TailOptions& tail,
-                          const RecordSender::Options& sender) {
-  if (pipeline.collects() && (tail.follow || sender.events || sender.cursor)) {
-    return fail(Errc::kInvalidArgument,
-                "a pipeline that aggregates or sorts cannot be combined with follow, cursor or "
-                "server-sent events; use since and until");
-  }
-  if (pipeline.filters_rows() && tail.start.kind == TailStart::Kind::kLast) {
-    return fail(Errc::kInvalidArgument,
-                "last counts records, not the rows that pass 'where'; use reverse=true and limit");
-  }
   return {};
 }
 
@@ -575,31 +486,25 @@ std::string summary_line(const PipelineReader& reader, json::array hints) {
 }
 
 HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
-                        RecordSelection selection, query::Pipeline pipeline,
+                        RecordSelection selection, ReadSource source,
                         RecordSender::Options options) {
-  TRY(check_stages(pipeline, selection.options, options));
   TRY_ASSIGN(zone, parse_zone(exchange.request()));
   TRY_ASSIGN(summary, exchange.request().flag("summary"));
+  query::Pipeline pipeline = *selection.pipeline;
   if (const auto limit = std::exchange(options.limit, std::nullopt)) pipeline.add_limit(*limit);
-  if (push_down_stages(pipeline, zone, selection.options)) {
-    // The result of such a pipeline does not depend on the order of the records.
-    selection.reverse = false;
-    selection.event_order.reset();
-  }
-  const std::vector<std::string> names = selection.names;
-  SelectedStreams matched;
-  if (pipeline.collects() && are_all_patterns(names)) {
-    TRY_ASSIGN(streams, selected_streams(backend.client, names));
-    matched = std::move(streams);
-  }
-  TRY_ASSIGN(records, open_tail(backend.client, std::move(selection), backend.memory));
+  // With the limit, the nodes keep fewer rows of a sort.
+  if (pipeline.collects()) selection.pipeline = std::make_shared<query::Pipeline>(pipeline);
+  const SelectedStreams matched =
+      pipeline.collects() && source.tail.skip_deleted ? source.matched : SelectedStreams();
+  source.zone = zone;
+  TRY_ASSIGN(records, open_records(backend.client, selection, std::move(source)));
   PipelineReader reader(std::move(records), std::move(pipeline), std::move(zone), backend.memory,
                         backend.client.watchdog());
   TRY(reader.collect(backend.client, matched));
   options.pipeline = &reader;
   if (summary && !options.events) {
     options.summary = [&] {
-      return summary_line(reader, hints_for(reader, backend.client, names));
+      return summary_line(reader, hints_for(reader, backend.client, selection.streams));
     };
   }
   RecordSender(exchange, reader, options).run();
@@ -615,28 +520,38 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
                                 "tz", "summary"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
-  TRY_ASSIGN(time, parse_range_by(request));
-  TRY(resume_from_group(backend, request, time));
-  TRY_ASSIGN(selection, parse_record_selection(request, read_wall_clock(), time, backend.memory));
-  TRY(set_order(request, selection));
+  TRY(resume_from_group(backend, request));
+  TRY_ASSIGN(selection, parse_record_selection(request, backend.memory));
   TRY_ASSIGN(limit, request.number("limit"));
+  selection.count_max = limit;
   TRY_ASSIGN(cursor, request.flag("cursor"));
+  // The ID of an event is a cursor, but it may be empty if the records have another order.
+  const bool is_reordered = (selection.reverse || selection.by_event_time) &&
+                            !(selection.pipeline && selection.pipeline->collects());
+  selection.keeps_cursor = cursor || (events && !is_reordered);
+  TRY(selection.check({.follow = "follow",
+                       .reverse = "reverse",
+                       .event_order = "order=event-time",
+                       .range = "since and until"}));
+  if (!selection.pipeline && request.parameter("summary")) {
+    return fail(Errc::kInvalidArgument,
+                "summary requires a query with stages, as in '| top 10 host'");
+  }
+  TRY_ASSIGN(source, source_of(selection, backend.client, backend.memory));
   std::vector<std::string> warnings;
-  selection.warnings = &warnings;
+  source.report = [&warnings](std::string_view message, bool is_loss) {
+    if (is_loss) warnings.emplace_back(message);
+  };
   const RecordSender::Options options{.events = events,
                                       .cursor = cursor && !events,
                                       .full_cursor = request.parameter("group").has_value(),
                                       .limit = limit,
                                       .memory = &backend.memory,
                                       .warnings = &warnings};
-  if (auto pipeline = std::exchange(selection.pipeline, std::nullopt)) {
-    return send_rows(backend, exchange, std::move(selection), *std::move(pipeline), options);
+  if (selection.pipeline) {
+    return send_rows(backend, exchange, std::move(selection), std::move(source), options);
   }
-  if (request.parameter("summary")) {
-    return fail(Errc::kInvalidArgument,
-                "summary requires a query with stages, as in '| top 10 host'");
-  }
-  TRY_ASSIGN(tail, open_tail(backend.client, std::move(selection), backend.memory));
+  TRY_ASSIGN(tail, open_records(backend.client, selection, std::move(source)));
   RecordSender(exchange, *tail, options).run();
   return std::nullopt;
 }

@@ -10,14 +10,13 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/read_plan.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -25,45 +24,26 @@
 #include "server/http/api/pipeline_reader.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
-#include "storage/query/pipeline/pipeline.h"
 #include "storage/text/time_zone.h"
 
 namespace lignum::server::http {
 
 // The records that a request's parameters select.
-struct RecordSelection {
-  // Stream names and patterns.
-  std::vector<std::string> names;
-  // Holds the filter, the start and the end, but not the streams.
-  TailOptions options;
-  // Newest first.
-  bool reverse = false;
-  // Set if the records are ordered by event time, not by append time.
-  std::optional<EventTimeTail::Order> event_order = std::nullopt;
-  // Set if the query has stages. open_tail() applies only the filter before them.
-  std::optional<query::Pipeline> pipeline = std::nullopt;
-  // If set, receives a message whenever a pattern loses a stream. Must outlive the tail.
-  std::vector<std::string>* warnings = nullptr;
+struct RecordSelection : ReadPlan {
+  std::optional<ShardNumber> shard;
 };
 
 // Reads the parameter tz. The default is UTC.
 [[nodiscard]] Result<TimeZone> parse_zone(const Request& request);
 
-// The timestamp to which `since` and `until` refer.
-enum class TimeOf : std::uint8_t { kEvent, kAppend };
+// Reads the names in the path, and the parameters that select and order records. The query is
+// charged to `memory`.
+[[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request,
+                                                             net::MemoryMeter& memory);
 
-// Reads the parameter range_by. The default is the event time.
-[[nodiscard]] Result<TimeOf> parse_range_by(const Request& request);
-
-// Reads the names in the path, and the parameters query, since, until, shard, from, last, after,
-// reverse and follow. `now` is the wall clock, and `by` the timestamp that since and until refer
-// to. The query is charged to `memory`.
-[[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request, WallTime now,
-                                                             TimeOf by, net::MemoryMeter& memory);
-
-// Opens a tail for `selection`. Blocks until the start position is resolved.
-[[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordSelection selection,
-                                                      net::MemoryMeter& memory);
+// Finds the streams, for open_records().
+[[nodiscard]] Result<ReadSource> source_of(const RecordSelection& selection, Client& client,
+                                           net::MemoryMeter& memory);
 
 // Writes the records of a tail to a client as they arrive: as lines, or as server-sent events
 // (docs/http.md). Used by one thread.
@@ -84,7 +64,7 @@ class RecordSender {
     const PipelineReader* pipeline = nullptr;
     // Optional, and for the line format only. Returns a line to send after the records.
     std::function<std::string()> summary = nullptr;
-    // Optional: RecordSelection::warnings. The sender removes those that it has sent.
+    // Optional: the streams that a pattern has lost. The sender removes those that it has sent.
     std::vector<std::string>* warnings = nullptr;
   };
 

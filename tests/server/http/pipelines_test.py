@@ -118,11 +118,18 @@ class Pipelines(PipelineCase):
         self.assertEqual(self.call(path, key=self.add_user("ben", "--read", "other")).status, 403)
         self.assertEqual(self.call(path, key=self.admin, headers={"X-Scope-OrgID": "a"}).body, b'{"count":0}\n')
 
+    def test_last_counts_the_rows_that_pass(self):
+        self.assertEqual(self.numbers(SLOW, last=3), [1399, 1498, 1499])
+        self.assertEqual(self.numbers(SLOW, last=3, limit=2), [1399, 1498])
+
+    def test_following_ends_at_until(self):
+        self.assertEqual(self.rows("absent", follow="true", until="1s"), [])
+
     def test_unsupported_combinations_are_refused(self):
         self.assert_refused("character 13 ('many'): expected a number of rows", "n=1 | limit many")
         self.assert_refused("cannot be combined with follow", "| top host", follow="true")
         self.assert_refused("cannot be combined with follow", "| sort n", cursor="true")
-        self.assert_refused("use reverse=true and limit", SLOW, last=3)
+        self.assert_refused("use reverse and the stage 'limit'", SLOW + " | top host", last=3)
         self.assert_refused("summary requires a query with stages", "login", summary="true")
         for query in "login|top 3 host", "| limit 3", "| fields host", "| sort n":
             self.assert_refused("a count cannot run the stage", query, route="counts")

@@ -195,6 +195,40 @@ class Comparison:
                 for row in rows if row.get("min") is not None},
                {host: (sum(v), min(v), max(v)) for host, v in groups.items() if v})
 
+    def check_same_options(self):
+        """logctl and HTTP must return the same rows for a combination of options, or both refuse it.
+
+        The differences that the frozen interfaces keep are not drawn: only logctl refuses a reversed
+        range or one pattern without a match, and only HTTP refuses `last` with a start or an order.
+        """
+        streams, parameters, _ = self.selection("app-*", Query("", self.reference.everything))
+        stages = ["", "| where status>=500", "| json | where took>10 | fields took"]
+        command, same = "read", {}
+        if self.rng.random() < 0.3:
+            parameters.pop("since", None)
+            command, same = "tail", {("last", 7): "-n7"}
+            if "until" in parameters and self.rng.random() < 0.5:
+                same["follow", "true"] = "-f"
+        else:
+            stages += ["| stats count() by host", "| sort status | fields status, _time"]
+            same = {option: flag for option, flag in [
+                (("reverse", "true"), "-r"), (("order", "event-time"), "--order=event-time"),
+                (("cursor", "true"), "--show-cursor"), (("range_by", "append-time"), "--range-by=append-time"),
+            ] if self.rng.random() < 0.3} | {("limit", 30): "-n30"}
+        parameters["query"] = "level:>=info " + self.rng.choice(stages)
+
+        def rows(refusal, send):
+            try:
+                return [json.dumps(row) for row in map(json.loads, filter(None, send().split("\n")))
+                        if "cursor" not in row]
+            except Mismatch as error:
+                if not str(error).startswith(refusal):
+                    raise
+                return ["refused"]
+        flags = [f"--{name}={value}" for name, value in parameters.items()]
+        expect(rows("status 400", lambda: self.get(f"/v1/streams/{streams}/records", parameters | dict(same.keys()))),
+               rows("exit code 2", lambda: self.logctl(command, streams, *flags, *same.values(), "-o", "json")))
+
     def check_grep(self):
         word = self.rng.choice([word for word in WORDS if "." not in word])[:self.rng.choice([3, 9])]
         found = self.reference.anywhere(f"-g {word}", text_matcher(word, False, False))
@@ -282,7 +316,7 @@ class Comparison:
         return ([(weight, name, lambda check=check, name=name: check(name))
                  for weight, check in shared for name in ("logctl", "http")]
                 + [(1, "logctl", self.check_grep), (10, "logql", self.check_logql_lines),
-                   (10, "logql", self.check_logql_metric)])
+                   (10, "logql", self.check_logql_metric), (12, "both", self.check_same_options)])
 
 
 def run(node, seed, total):

@@ -1,0 +1,160 @@
+#include "net/client/tail/read_plan.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client/client.h"
+#include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/pattern_tail.h"
+#include "net/client/tail/pipeline_tail.h"
+#include "net/client/tail/reverse_tail.h"
+#include "net/client/tail/stream_selector.h"
+#include "net/client/tail/tail_query.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/pushdown.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/query.h"
+
+namespace lignum {
+
+Result<TimeOf> parse_time_of(std::string_view option, std::string_view text) {
+  if (text == "event-time") return TimeOf::kEvent;
+  if (text == "append-time") return TimeOf::kAppend;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("{} takes event-time or append-time, not '{}'", option, text));
+}
+
+void ReadPlan::start_at(WallTime time, TimeOf by) {
+  start = {.kind = TailStart::Kind::kTime, .time = time, .by_event_time = by == TimeOf::kEvent};
+  if (by == TimeOf::kEvent) event_since = time;
+}
+
+void ReadPlan::end_before(WallTime time, TimeOf by) {
+  if (by == TimeOf::kEvent) event_until = time;
+  // Records with earlier event times can be appended at any later time. A limit on event time
+  // therefore ends only a tail that follows, which would otherwise never end.
+  if (by == TimeOf::kAppend || follow) until = time;
+}
+
+Result<query::Query> ReadPlan::filter() const {
+  std::string range;
+  if (event_since && start.kind != TailStart::Kind::kCursor) range = " " + since_text(*event_since);
+  if (event_until) range += " " + until_text(*event_until);
+  return query::Query::parse(query.empty() || range.empty() ? query + range
+                                                            : "(" + query + ")" + range);
+}
+
+Result<void> ReadPlan::check(const ReadOptionNames& names) const {
+  const auto refuse = [](std::string why) { return fail(Errc::kInvalidArgument, std::move(why)); };
+  if (reverse || by_event_time) {
+    const std::string_view order = reverse ? names.reverse : names.event_order;
+    if (follow) {
+      return refuse(
+          fmt::format("{0} needs a fixed range of records; omit {1} or {0}", order, names.follow));
+    }
+    if (keeps_cursor || start.kind == TailStart::Kind::kCursor) {
+      return refuse(fmt::format("{} has no cursor; continue with {}", order, names.range));
+    }
+  }
+  if (!pipeline) return {};
+  if (pipeline->collects() && (follow || keeps_cursor)) {
+    return refuse(fmt::format(
+        "a pipeline that aggregates or sorts has no cursor, and cannot be combined with {}; use {}",
+        names.follow, names.range));
+  }
+  if ((start.kind == TailStart::Kind::kLast || last_max) && pipeline->filters_rows() &&
+      !std::ranges::all_of(pipeline->stages(), &query::StageSpec::is_streaming)) {
+    return refuse(
+        fmt::format("the last rows that pass 'where' cannot be limited, aggregated or sorted; use "
+                    "{} and the stage 'limit'",
+                    names.reverse));
+  }
+  return {};
+}
+
+Result<ReadSource> find_streams(Client& client, const ReadPlan& plan) {
+  ReadSource source;
+  if (!has_pattern(plan.streams)) {
+    const std::set<std::string> names(plan.streams.begin(), plan.streams.end());
+    source.tail.streams.assign(names.begin(), names.end());
+    return source;
+  }
+  TRY_ASSIGN(matched, selected_streams(client, plan.streams));
+  if (matched.empty() && !plan.follow) {
+    return fail(Errc::kNotFound,
+                fmt::format("no stream matches '{}'", fmt::join(plan.streams, ",")));
+  }
+  for (const auto& [name, id] : matched) source.tail.streams.push_back(name);
+  // A PatternTail needs the error to notice a deletion.
+  source.tail.skip_deleted = !plan.follow && are_all_patterns(plan.streams);
+  source.matched = std::move(matched);
+  return source;
+}
+
+namespace {
+
+Result<std::unique_ptr<Tail>> open_in_order(Client& client, const ReadPlan& plan,
+                                            ReadSource source) {
+  if (plan.by_event_time) {
+    // Stages may need any number of records for their rows.
+    const auto first = plan.pipeline ? std::nullopt : plan.count_max;
+    return EventTimeTail::open(client, std::move(source.tail),
+                               {.newest_first = plan.reverse || plan.last_max,
+                                .limit = plan.last_max ? plan.last_max : first,
+                                .memory = source.memory},
+                               std::chrono::floor<Duration>(std::chrono::system_clock::now()));
+  }
+  if (!plan.reverse) return client.tail(std::move(source.tail));
+  TRY_ASSIGN(oldest, first_creation(client, source.tail.streams));
+  ReverseTail::Range range;
+  if (plan.start.kind == TailStart::Kind::kTime) range.since = plan.start.time;
+  if (plan.start.kind == TailStart::Kind::kOffset) range.from = plan.start.offset;
+  if (plan.to_offset) range.to = Offset(*plan.to_offset);
+  return std::make_unique<ReverseTail>(client, std::move(source.tail), range, oldest,
+                                       *source.memory);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Tail>> open_records(Client& client, const ReadPlan& plan,
+                                           ReadSource source) {
+  TailOptions& tail = source.tail;
+  tail.start = plan.start;
+  tail.follow = plan.follow;
+  tail.until = plan.until;
+  tail.skip_gaps = plan.skip_gaps;
+  tail.results_only = !plan.keeps_cursor;
+  TRY_ASSIGN(filter, plan.filter());
+  apply_query(filter, tail);
+  if (plan.pipeline && (plan.start.kind == TailStart::Kind::kLast || plan.last_max)) {
+    if (plan.pipeline->filters_rows()) filter_by_stages(*plan.pipeline, tail);
+  } else if (plan.pipeline && !plan.to_offset) {
+    tail.count = query::pushdown_request(*plan.pipeline, source.zone);
+  }
+  const bool by_pattern = has_pattern(plan.streams);
+  // A pattern may match other streams than when the cursor was saved.
+  if (by_pattern && plan.start.kind == TailStart::Kind::kCursor) {
+    const auto warning = dropped_streams_warning(plan.start.cursor, source.matched);
+    if (warning) source.report(*warning, true);
+    tail.start = start_after(plan.start.cursor, source.matched);
+  }
+  if (by_pattern && plan.follow) {
+    return PatternTail::open(client, plan.streams, std::move(tail), std::move(source.report));
+  }
+  // What the nodes can compute does not depend on the order of the records.
+  return tail.count ? client.tail(std::move(tail)) : open_in_order(client, plan, std::move(source));
+}
+
+}  // namespace lignum
