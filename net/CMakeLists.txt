@@ -82,6 +82,7 @@ lignum_library(lignum_client
     client/admin/consumer_requests.cc
     client/asio_client.cc
     wire/call.cc
+    wire/operation.cc
     client/client.cc
     client/client_core.cc
     client/client_socket.cc

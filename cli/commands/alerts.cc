@@ -44,6 +44,7 @@
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/query/count_aggregation.h"
@@ -407,7 +408,7 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
     request.set_json(json::serialize(document));
   }
   const Result<json::value> reply = call_alerts(session, request);
-  if (!reply && net::changes_rules(request)) return explain(reply.error(), options.change);
+  if (!reply && net::operation_of(request).changes) return explain(reply.error(), options.change);
   TRY(reply);
   session.terminal.status(fmt::format("{} {}{}", options.change.done, options.change.what,
                                       advice_after(request, *reply)));
@@ -902,13 +903,11 @@ Result<json::value> call_alerts(Session& session, const Alerts& body) {
   if (client == nullptr) return fail(Errc::kUnsupported, "this client does not support alerts");
   wire::Request request;
   *request.mutable_alerts() = body;
-  net::Retry retry =
-      net::changes_rules(body) ? net::Retry::kUnlessStarted : net::Retry::kIdempotent;
-  if (body.action() == Alerts::BACKTEST) retry = net::Retry::kNever;
+  const net::Operation operation = net::operation_of(body);
+  const net::Retry retry = body.action() == Alerts::BACKTEST ? net::Retry::kNever : operation.retry;
   auto future = client->send_request_async(std::move(request), std::nullopt, retry, {});
   while (future.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
-    if (session.interrupted && !net::changes_rules(body))
-      return fail(Errc::kCancelled, "interrupted");
+    if (session.interrupted && !operation.changes) return fail(Errc::kCancelled, "interrupted");
   }
   const net::CallResult result = future.get();
   if (result.error) return std::unexpected(*result.error);

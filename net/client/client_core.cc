@@ -15,6 +15,7 @@
 #include "net/client/routing_cache.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "net/wire/request_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -217,7 +218,7 @@ ClientCore::Route ClientCore::route_for(const Call& call, MonotonicTime now) {
   std::optional<std::string_view> leader;
   if (call.shard) {
     leader = routing_.leader_of(*call.shard);
-  } else if (const auto group = group_of(call.request)) {
+  } else if (const auto group = operation_of(call.request).leader) {
     leader = routing_.leader_of(*group);
   }
   const auto id = leader ? connection_to(*leader) : std::nullopt;
@@ -239,7 +240,8 @@ void ClientCore::attempt(std::uint64_t token, Pending& pending, MonotonicTime no
   pending.connection = route.connection;
   if (route.connection) {
     // Keep the request for another attempt, or for learn(). The payload is shared, not copied.
-    const bool again = pending.call.retry != Retry::kNever || group_of(pending.call.request);
+    const bool again =
+        pending.call.retry != Retry::kNever || operation_of(pending.call.request).leader;
     wire::Request request = again ? pending.call.request : std::move(pending.call.request);
     if (!route.forward_to.empty()) request.set_forward_to(std::string(route.forward_to));
     connections_.at(*route.connection)
@@ -369,7 +371,7 @@ void ClientCore::learn(const Pending& pending, const CallResult& result, Monoton
   // The caller chose the node and the deadline, so the failure says nothing about the cached
   // routes. A user who forwards requests could otherwise keep erasing the leaders that others need.
   if (!pending.call.address.empty()) return;
-  const auto group = group_of(pending.call.request);
+  const auto group = operation_of(pending.call.request).leader;
   if (!pending.call.shard && !group) {
     // No leader is needed, so another node may serve this call.
     const Errc code = result.error->code();

@@ -62,14 +62,6 @@ struct Call {
   std::shared_ptr<const std::atomic<bool>> cancelled{};
 };
 
-// Returns the group whose leader must serve a request that has no shard. Empty if any node can.
-[[nodiscard]] std::optional<GroupId> group_of(const wire::Request& request);
-
-// True if the request changes state, so that a lost response leaves its outcome unknown.
-[[nodiscard]] bool is_mutation(const wire::Request& request);
-// The same for a request about alert rules or receivers.
-[[nodiscard]] bool changes_rules(const wire::AlertsRequest& request);
-
 // Returns the error of an operation whose deadline has passed. `text` says so, and `cause` is the
 // error of the last attempt, if one failed. The code is kTimeout, or kNoSpace if that was the
 // cause.

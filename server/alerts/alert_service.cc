@@ -22,6 +22,7 @@
 #include "net/proto/alerts.pb.h"
 #include "net/rpc/stall_watch.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
@@ -462,7 +463,7 @@ ServiceReply AlertService::Impl::reply_to(const Call& call) {
     if (refusal.error.code() == Errc::kNotLeader) refusal.leader = deps_.node.router.meta_leader();
     return failure(refusal);
   }
-  if (net::changes_rules(call.request.alerts())) {
+  if (net::operation_of(call.request).changes) {
     wake();
   } else if (call.memory) {
     if (const auto charged = call.memory->grow(json->size()); !charged)

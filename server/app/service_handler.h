@@ -4,15 +4,14 @@
 // type of request (server/service/dispatch.h).
 
 #include <atomic>
-#include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "net/proto/client.pb.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
+#include "raft/base/types.h"
 #include "server/process/access_log.h"
 #include "server/process/latencies.h"
 #include "server/service/call.h"
@@ -44,25 +43,11 @@ class ServiceHandler final : public net::RequestHandler {
   void serve(Call call, Respond respond);
   [[nodiscard]] bool is_open() const { return open_; }
 
-  // Describes a request for the access log and the audit log. A request that `changes` something
-  // and is not `frequent` always gets an audit event (server/audit/audit_log.h).
-  struct AuditedAction {
-    std::string_view action;
-    // The object of the action, such as a stream or a user.
-    std::string name{};
-    std::string detail{};
-    // True if the request changes state other than by appending.
-    bool changes = true;
-    // Marks a change that clients make constantly. Its audit event is best effort, and identical
-    // ones appear once a minute.
-    bool frequent = false;
-  };
-
  private:
   // Continues greet() once the login is known.
   void authorize_client(const Caller& caller, net::Reply reply);
   // Empty if the stream does not exist.
-  [[nodiscard]] std::string stream_name(std::uint64_t id) const;
+  [[nodiscard]] std::string stream_name(StreamId id) const;
 
   const ServiceContext& context_;
   AccessLog& log_;

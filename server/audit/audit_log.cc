@@ -19,6 +19,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -90,9 +91,7 @@ std::optional<GroupId> group_that_changes(const Router& router, const wire::Requ
   }
   if (!request.has_trim() && !request.has_erase()) return std::nullopt;
   if (request.has_group()) return GroupId(request.group());
-  // At most one of them is set.
-  const ShardKey shard{.stream = StreamId(request.trim().stream() + request.erase().stream()),
-                       .shard = ShardNumber(request.trim().shard() + request.erase().shard())};
+  const ShardKey shard = net::shard_named_by(request);
   const net::StreamRoute* const stream = table->find(shard);
   if (stream == nullptr) return std::nullopt;
   // Any node serves a shard that has moved.
@@ -480,7 +479,7 @@ void AuditLog::admit(const schema::AuditEvent& event, Sender sender) {
   std::string key = same.SerializeAsString();
   // Anyone with an account at a provider can cause failed logins in the name of the node.
   const bool identified =
-      sender == Sender::kAuthenticated && event.action() != kCreateSessionAction;
+      sender == Sender::kAuthenticated && event.action() != net::kCreateSessionAction;
   std::string_view budget = event.kind() == "query" ? "queries" : "users";
   // A user must not be able to displace the report of a deletion.
   if (event.user() == Caller::kNode) budget = "node";

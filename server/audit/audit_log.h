@@ -44,9 +44,6 @@ namespace lignum::server {
 // The protocol in the events of syslog senders, which have no login.
 inline constexpr std::string_view kSyslogProtocol = "syslog";
 
-// The action of a login through single sign-on, which a node requests in its own name.
-inline constexpr std::string_view kCreateSessionAction = "create session";
-
 // What a caller does or attempts: "delete stream", the name of the stream, and the new values or
 // the reason for a refusal. The last two may be empty, and any bytes.
 struct AuditedChange {

@@ -10,12 +10,16 @@
 #include <string_view>
 
 #include "net/proto/access.pb.h"
+#include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/operation.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/external_identity.h"
+#include "server/base/stream_validation.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/offset_set.h"
 #include "storage/text/eviction_policy.h"
@@ -168,16 +172,134 @@ void add_user_change(const wire::UsersRequest& request, const AccessTable& users
   } else if (request.has_log_in()) {
     add_granted_roles(request.log_in(), users, list);
   }
-  // At most one of them is set.
-  const auto old = users.find(request.set().name() + request.remove() + request.add_key() +
-                              request.set_role().name() + request.remove_role());
+  const bool replaces = request.has_set() || request.has_remove() || request.has_set_role() ||
+                        request.has_remove_role();
+  if (!replaces && !request.has_add_key()) return;
+  const auto old = users.find(net::subject_of(request));
   if (old == users.end()) return;
   if (request.has_add_key()) return list.add(fmt::format("key {}", old->second.next_key));
   list.text +=
       fmt::format("{}(was {})", list.text.empty() ? "" : " ", user_settings_text(old->second));
 }
 
+// Describes the permissions of a user or a role, and the matches of a role.
+std::string detail_of(const wire::User& user) {
+  std::string rules;
+  for (const wire::Rule& rule : user.rules()) {
+    rules += fmt::format("{}{} {}", rules.empty() ? "" : ", ", rule.permission(), rule.names());
+  }
+  if (rules.empty()) rules = "no permissions";
+  const auto has = [&user](std::string_view permission) {
+    return std::ranges::count(user.rules(), permission, &wire::Rule::permission) > 0;
+  };
+  // These permissions must not be lost to truncation, and the first includes all others.
+  if (has("admin")) rules = "admin";
+  if (has("impersonate")) rules = "impersonate; " + rules;
+  for (const std::string& match : user.matches()) rules += "; match " + match;
+  return rules;
+}
+
+// Describes the settings that a request gives a provider, without secrets.
+std::string detail_of(const wire::Provider& provider) {
+  std::string detail;
+  const auto add = [&detail](bool given, const std::string& text) {
+    if (given) detail += (detail.empty() ? "" : ", ") + text;
+  };
+  add(provider.has_issuer(), "issuer " + provider.issuer());
+  add(provider.has_client_id(), "client ID " + provider.client_id());
+  add(provider.has_client_secret(), "client secret");
+  add(provider.has_client_auth(), "client authentication " + provider.client_auth());
+  add(provider.has_device_client_id(), "device client ID " + provider.device_client_id());
+  add(provider.has_device_client_secret(), "device client secret");
+  add(provider.has_audience(), "audience " + provider.audience());
+  add(provider.has_jwks(), "keys");
+  add(provider.has_scopes(), "scopes " + provider.scopes());
+  add(provider.has_label(), "display name " + provider.label());
+  add(provider.has_session_ms(), fmt::format("session {} ms", provider.session_ms()));
+  return detail;
+}
+
+// Describes the values that a change sets, or the key that is removed.
+std::string detail_of(const wire::UsersRequest& users) {
+  if (users.has_remove_key()) return "key " + std::to_string(users.remove_key().number());
+  if (users.log_out() != 0) return "key " + std::to_string(users.log_out());
+  if (users.has_log_in()) {
+    return fmt::format("provider {}, subject {}", users.log_in().provider(),
+                       users.log_in().subject());
+  }
+  if (users.has_add_provider()) return detail_of(users.add_provider());
+  if (users.has_set_provider()) return detail_of(users.set_provider());
+  if (users.has_add_role()) return detail_of(users.add_role());
+  if (users.has_set_role()) return detail_of(users.set_role());
+  if (users.has_set()) return detail_of(users.set());
+  std::string detail = users.has_add() ? detail_of(users.add()) : std::string();
+  if (users.key_lifetime_ms() == 0) return detail;
+  return fmt::format("{}{}expires in {} ms", detail, detail.empty() ? "" : "; ",
+                     users.key_lifetime_ms());
+}
+
+// Never includes the JSON of an alerts request, which may have a receiver's URL. The alert service
+// describes the changes of rules.
+std::string summary_of(const wire::Request& request) {
+  if (request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET)
+    return detail_of(request.users());
+  if (request.has_trim())
+    return fmt::format("records before offset {}", request.trim().before_offset());
+  if (request.shards().has_move())
+    return fmt::format("to group {}", request.shards().move().group());
+  return {};
+}
+
+std::string object_of(const wire::ShardsRequest& shards) {
+  if (shards.has_move()) return fmt::format("{}/{}", shards.move().stream(), shards.move().shard());
+  if (!shards.balance().has_on()) return {};
+  return shards.balance().on() ? "on" : "off";
+}
+
+std::string object_of(const wire::Request& request, const net::RoutingTable& table) {
+  if (request.has_create_stream()) return request.create_stream().name();
+  if (request.has_change_stream()) return request.change_stream().name();
+  if (request.has_delete_stream()) return request.delete_stream().name();
+  if (request.has_describe_stream()) return request.describe_stream().name();
+  if (request.has_join()) return request.join().address();
+  if (request.has_remove_node()) return std::to_string(request.remove_node().node());
+  if (request.has_drain_node()) return std::to_string(request.drain_node().node());
+  if (request.has_add_groups()) return std::to_string(request.add_groups().count());
+  if (request.has_finalize()) return std::to_string(request.finalize().feature_level());
+  if (request.has_read_group()) return std::to_string(request.read_group().group());
+  if (request.has_set_log_level()) return request.set_log_level().level();
+  if (request.has_users()) return std::string(net::subject_of(request.users()));
+  if (request.has_consumers()) return request.consumers().name();
+  if (request.has_shards()) return object_of(request.shards());
+  if (request.alerts().action() == wire::AlertsRequest::ERASE) return std::string(kAlertsStream);
+  if (request.has_alerts()) return request.alerts().name();
+  const ShardKey shard = net::shard_named_by(request);
+  const net::StreamRoute* const stream = table.find(shard.stream);
+  std::string name = stream == nullptr ? std::string() : stream->name;
+  if (request.has_trim() || request.has_erase()) name += fmt::format("/{}", shard.shard.value());
+  return name;
+}
+
 }  // namespace
+
+AuditedAction audited_action_of(const wire::Request& request, const net::RoutingTable& table) {
+  const net::Operation operation = net::operation_of(request);
+  AuditedAction audited{.action = operation.action,
+                        .name = object_of(request, table),
+                        .detail = summary_of(request),
+                        .changes = operation.changes};
+  // Records, including the audit log's own events, are data and not administration.
+  if (request.has_append() || request.has_audit()) audited.changes = false;
+  // A client can safely repeat a join, but operators must see which nodes were admitted.
+  if (request.has_join()) audited.changes = true;
+  if (request.consumers().has_commit()) {
+    // A reader's later commits are routine, like those of a member.
+    audited.changes = !std::ranges::all_of(request.consumers().commit().offsets(),
+                                           &wire::ConsumedShard::has_previous);
+    audited.frequent = true;
+  }
+  return audited;
+}
 
 std::string retention_text(std::int64_t retention_ms) {
   return retention_ms < 0 ? "forever" : exact_period(std::chrono::milliseconds(retention_ms));

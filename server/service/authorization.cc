@@ -16,6 +16,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/client_credentials.h"
+#include "net/wire/operation.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -360,7 +361,7 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
   TRY(check_permission(*users, policy, caller, *requirement));
   // The requirement of a request for one section names no stream.
   if (request.has_group() && (request.has_trim() || request.has_erase())) {
-    const StreamId id(request.trim().stream() + request.erase().stream());
+    const StreamId id = net::shard_named_by(request).stream;
     if (const net::StreamRoute* const stream = table->find(id)) {
       TRY(check_protected_stream(*users, caller, Permission::kManage, stream->name));
     }

@@ -10,6 +10,7 @@
 
 #include "net/routing/routing_table.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -69,7 +70,7 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
   // The other node records the event.
   if (call.audit) call.audit->state = AuditTicket::State::kHandedOver;
   const Errc no_response_code =
-      net::is_mutation(call.request) ? Errc::kUnknownOutcome : Errc::kUnavailable;
+      net::operation_of(call.request).changes ? Errc::kUnknownOutcome : Errc::kUnavailable;
   const bool reads = call.request.has_read() || call.request.has_bulk();
   net::Call inner{.request = std::move(call.request),
                   .payload = std::move(call.payload),

@@ -15,6 +15,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -37,17 +38,6 @@ constexpr Duration kRelay = 5 * kSecond;
 // The client must learn which group is unresponsive before it times out, or it would blame this
 // node.
 constexpr Duration kRelayMargin = 100 * kMillisecond;
-
-template <class Body>
-ShardKey key_of(const Body& body) {
-  return {.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
-}
-
-ShardKey key_of(const wire::Request& request) {
-  if (request.has_read()) return key_of(request.read());
-  if (request.has_erase()) return key_of(request.erase());
-  return request.has_trim() ? key_of(request.trim()) : key_of(request.offsets());
-}
 
 void set_shard(wire::Request& request, ShardKey key) {
   const std::uint32_t number = key.shard.value();
@@ -115,7 +105,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
  public:
   SectionWalk(const Router& router, std::vector<net::Section> sections, Call call, Respond respond)
       : router_(router),
-        shard_(key_of(call.request)),
+        shard_(net::shard_named_by(call.request)),
         sections_(std::move(sections)),
         context_(read_context_of(call)),
         request_(std::move(call.request)),
@@ -427,7 +417,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
     return serve_here(router, GroupId(request.group()), request, context, deadline,
                       std::move(respond));
   }
-  const ShardKey shard = key_of(request);
+  const ShardKey shard = net::shard_named_by(request);
   const auto table = router.table();
   const auto stream = find_stream(router, *table, shard);
   if (!stream)

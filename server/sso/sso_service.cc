@@ -22,6 +22,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
+#include "net/wire/operation.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -273,10 +274,9 @@ Result<std::shared_ptr<OidcClient>> SsoService::login_client(std::string_view pr
 
 Respond SsoService::warn_if_forbidden(const Call& call, Respond respond) {
   const wire::UsersRequest& request = call.request.users();
-  // At most one of them is set.
-  std::string name = request.add_provider().name() + request.set_provider().name();
-  if (name.empty() || is_for_another_node(node_, call)) return respond;
-  return [this, name = std::move(name), caller = call.caller,
+  const bool sets_provider = request.has_add_provider() || request.has_set_provider();
+  if (!sets_provider || is_for_another_node(node_, call)) return respond;
+  return [this, name = std::string(net::subject_of(request)), caller = call.caller,
           respond = std::move(respond)](ServiceReply reply) mutable {
     const auto users = node_.router.users();
     const auto found = users->providers().find(name);

@@ -14,6 +14,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -92,8 +93,9 @@ class InternalClients {
 
   Pending send(const net::Call& call) {
     const std::optional<std::size_t> to =
-        call.address.empty() ? cluster_.leader(net::group_of(call.request).value_or(kMetaGroup))
-                             : std::stoul(call.address.substr(call.address.find(':') + 1)) - 1;
+        call.address.empty()
+            ? cluster_.leader(net::operation_of(call.request).leader.value_or(kMetaGroup))
+            : std::stoul(call.address.substr(call.address.find(':') + 1)) - 1;
     if (!to || !cluster_.up(*to) || loses(call.request)) {
       return std::make_shared<std::optional<ServiceReply>>(failure(Error(Errc::kTimeout, "lost")));
     }

@@ -14,6 +14,7 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/format/feature_level.h"
@@ -25,7 +26,6 @@ namespace {
 Result<CallResult> call_sso(Client& client, wire::UsersRequest body) {
   auto* const admin = dynamic_cast<AdminClient*>(&client);
   if (admin == nullptr) return fail(Errc::kUnsupported, "this client cannot manage single sign-on");
-  const bool changes = body.change_case() != wire::UsersRequest::CHANGE_NOT_SET;
   wire::Request request;
   const wire::Provider& provider =
       body.has_add_provider() ? body.add_provider() : body.set_provider();
@@ -35,7 +35,7 @@ Result<CallResult> call_sso(Client& client, wire::UsersRequest body) {
     request.set_min_feature_level(kSsoExtensionsLevel.value());
   }
   *request.mutable_users() = std::move(body);
-  const Retry retry = changes ? Retry::kUnlessStarted : Retry::kIdempotent;
+  const Retry retry = operation_of(request).retry;
   CallResult result = admin->send_request_async(std::move(request), std::nullopt, retry, {}).get();
   if (result.error) return std::unexpected(*result.error);
   return result;

@@ -23,6 +23,7 @@
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -66,8 +67,7 @@ Result<std::string> json_in(const HandlerContext& backend, const Payload& payloa
 }
 
 Result<std::string> call_leader(const HandlerContext& backend, wire::Request request) {
-  const net::Retry retry =
-      net::is_mutation(request) ? net::Retry::kUnlessStarted : net::Retry::kIdempotent;
+  const net::Retry retry = net::operation_of(request).retry;
   const net::CallResult result =
       backend.client.send_request_async(std::move(request), std::nullopt, retry, {}).get();
   if (result.error) return std::unexpected(*result.error);

@@ -91,8 +91,8 @@ MetaOutcome apply_growth(const schema::GrowStream& command, MetaState& state) {
 // streams that the new one may not read.
 Result<void> check_owns_no_rules(const schema::MetaCommand& command, const UserTable& users,
                                  const RuleTable& rules) {
-  // At most one of them is set.
-  const std::string name = command.add_user().user().name() + command.add_role().name();
+  const std::string& name =
+      (command.has_add_role() ? command.add_role() : command.add_user().user()).name();
   if (name.empty() || users.table()->contains(name)) return {};
   const auto set = rules.table();
   for (const auto& [rule_name, rule] : set->rules) {
