@@ -25,7 +25,6 @@
 #include "net/client/admin/audit_chain.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -74,7 +73,7 @@ Result<wire::AuditReply> await_audit_events(Session& session) {
   while (!session.interrupted.load()) {
     wire::Request request;
     request.mutable_audit();
-    TRY_ASSIGN(response, client->send_request(std::move(request), {}, net::Retry::kIdempotent));
+    TRY_ASSIGN(response, client->call(std::move(request)));
     const wire::AuditReply& state = response.audit();
     if (state.last_event() == 0 && !state.enabled()) {
       return fail(Errc::kNotFound,

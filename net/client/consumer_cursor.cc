@@ -196,8 +196,7 @@ Result<void> ConsumerCursor::send(std::span<const std::pair<ShardKey, Position>>
       out.set_previous(static_cast<std::int64_t>(known->second.first.value()));
     }
   }
-  TRY_ASSIGN(response, admin->send_request(std::move(request), home_, net::Retry::kIdempotent));
-  if (!response.has_consumers()) return std::unexpected(net::unexpected_reply());
+  TRY_ASSIGN(response, admin->call(std::move(request), home_));
   for (const auto& [shard, position] : positions) committed_[shard] = position;
   for (const std::uint32_t skipped : response.consumers().skipped()) {
     if (skipped < positions.size()) committed_.erase(positions[skipped].first);

@@ -16,7 +16,6 @@
 #include "net/client/asio_client.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
-#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -69,7 +68,7 @@ Result<wire::Response> request_once(const JoinOptions& how, wire::Request reques
                           .connect_timeout = kConnectWithin,
                           .request_timeout = kReplyTimeout});
   TRY(client.start());
-  auto response = client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
+  auto response = client.call(std::move(request));
   if (response || !response.error().outcome_unknown()) return response;
   // A retry is safe, because the same incarnation gets the same node id.
   return fail(Errc::kUnavailable,

@@ -314,7 +314,7 @@ Result<void> MessageWriter::create(const std::string& name, const Message& cause
   request.mutable_origin()->set_address(sender_address(cause));
   request.mutable_create_stream()->set_name(name);
   request.mutable_create_stream()->set_for_logs(true);
-  const auto reply = client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
+  const auto reply = client.call(std::move(request));
   if (reply) {
     ++created_streams_;
     ++created_by_sender_[sender_address(cause)];

@@ -34,6 +34,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -130,7 +131,7 @@ std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> 
 Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
   wire::Request request;
   request.mutable_resolve()->add_names(std::string(name));
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY_ASSIGN(response, call(std::move(request)));
   const auto& streams = response.resolve().streams();
   const auto found = std::ranges::find(streams, name, &wire::StreamInfo::name);
   if (found == streams.end()) {
@@ -173,11 +174,7 @@ Result<StreamDescription> AdminClient::create_stream(std::string_view name, Stre
     entry.set_name(setting);
     entry.set_value(value);
   }
-  // Safe to repeat: creating an existing stream with the same settings returns it.
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_create_stream()) {
-    return std::unexpected(unexpected_reply());
-  }
+  TRY_ASSIGN(response, call(std::move(request)));
   return description_of(response.create_stream().stream());
 }
 
@@ -198,10 +195,7 @@ Result<StreamDescription> AdminClient::change_stream(std::string_view name, Stre
     entry.set_value(value);
   }
   if (changes.evict_after) body.set_evict_after_ms(evict_after_ms(*changes.evict_after));
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_change_stream()) {
-    return std::unexpected(unexpected_reply());
-  }
+  TRY_ASSIGN(response, call(std::move(request)));
   return description_of(response.change_stream().stream());
 }
 
@@ -217,10 +211,7 @@ Result<std::vector<StreamDescription>> AdminClient::list_admitted(
   for (bool more = true; more;) {
     wire::Request request;
     request.mutable_list_streams()->set_after(after);
-    TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-    if (!response.has_list_streams()) {
-      return std::unexpected(unexpected_reply());
-    }
+    TRY_ASSIGN(response, call(std::move(request)));
     const wire::ListStreamsReply& page = response.list_streams();
     unconfirmed = unconfirmed || page.unconfirmed();
     // An empty list has no entry that could carry the `unconfirmed` flag.
@@ -246,10 +237,7 @@ Result<std::vector<StreamDescription>> AdminClient::list_admitted(
 Result<StreamDescription> AdminClient::describe_stream(std::string_view name) {
   wire::Request request;
   request.mutable_describe_stream()->set_name(std::string(name));
-  TRY_ASSIGN(response, send_request(request, std::nullopt, Retry::kIdempotent));
-  if (!response.has_describe_stream()) {
-    return std::unexpected(unexpected_reply());
-  }
+  TRY_ASSIGN(response, call(request));
   StreamDescription stream = description_of(response.describe_stream());
   if (reaches_other_nodes()) complete(request, stream);
   return stream;
@@ -298,8 +286,7 @@ Result<StreamDescription> AdminClient::describe_sections(std::string_view name) 
     wire::Request request;
     request.mutable_describe_stream()->set_name(std::string(name));
     request.mutable_describe_stream()->set_sections_from(from);
-    TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-    if (!response.has_describe_stream()) return std::unexpected(unexpected_reply());
+    TRY_ASSIGN(response, call(std::move(request)));
     StreamDescription page = description_of(response.describe_stream());
     page.shards.insert(page.shards.begin(), earlier.begin(), earlier.end());
     if (!response.describe_stream().more()) return page;
@@ -348,13 +335,8 @@ Result<Offset> AdminClient::trim(std::string_view stream, ShardNumber shard, Off
   body.set_stream(info.id());
   body.set_shard(shard.value());
   body.set_before_offset(before.value());
-  // Safe to retry: the start offset never decreases.
-  TRY_ASSIGN(response, send_request(std::move(request),
-                                    ShardKey{.stream = StreamId(info.id()), .shard = shard},
-                                    Retry::kIdempotent));
-  if (!response.has_trim()) {
-    return std::unexpected(unexpected_reply());
-  }
+  TRY_ASSIGN(response,
+             call(std::move(request), ShardKey{.stream = StreamId(info.id()), .shard = shard}));
   return Offset(response.trim().start_offset());
 }
 
@@ -376,10 +358,7 @@ Result<void> AdminClient::erase(std::string_view stream, ShardNumber shard,
     body.set_shard(shard.value());
     for (const std::uint64_t each : OffsetSet(std::move(ranges)).encode()) body.add_offsets(each);
     body.set_last_append_us(to_micros(part.back().append_time));
-    TRY_ASSIGN(response, send_request(std::move(request),
-                                      ShardKey{.stream = StreamId(info.id()), .shard = shard},
-                                      Retry::kIdempotent));
-    if (!response.has_erase()) return std::unexpected(unexpected_reply());
+    TRY(call(std::move(request), ShardKey{.stream = StreamId(info.id()), .shard = shard}));
   }
   return {};
 }
@@ -387,11 +366,7 @@ Result<void> AdminClient::erase(std::string_view stream, ShardNumber shard,
 Result<void> AdminClient::delete_stream(std::string_view name) {
   wire::Request request;
   request.mutable_delete_stream()->set_name(std::string(name));
-  // Not safe to repeat: it could delete a new stream with the same name.
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
-  if (!response.has_delete_stream()) {
-    return std::unexpected(unexpected_reply());
-  }
+  TRY(call(std::move(request)));
   return {};
 }
 
@@ -408,21 +383,26 @@ Result<wire::Response> AdminClient::send_request(wire::Request request,
   return std::move(result.response);
 }
 
+Result<wire::Response> AdminClient::call(wire::Request request, std::optional<ShardKey> shard) {
+  const Retry retry = operation_of(request).retry;
+  // A request and its reply have the same field number.
+  const int body = static_cast<int>(request.body_case());
+  TRY_ASSIGN(response, send_request(std::move(request), shard, retry));
+  if (static_cast<int>(response.body_case()) != body) return std::unexpected(unexpected_reply());
+  return response;
+}
+
 Result<NodeStat> AdminClient::stat() {
   wire::Request request;
   request.mutable_stat();
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_stat()) {
-    return std::unexpected(unexpected_reply());
-  }
+  TRY_ASSIGN(response, call(std::move(request)));
   return stat_of(response.stat());
 }
 
 Result<std::vector<ClusterMember>> AdminClient::members() {
   wire::Request request;
   request.mutable_cluster();
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_cluster()) return std::unexpected(unexpected_reply());
+  TRY_ASSIGN(response, call(std::move(request)));
   std::vector<ClusterMember> members;
   for (const wire::ClusterNode& node : response.cluster().nodes()) {
     members.push_back({.node = NodeId(node.node()),
@@ -436,15 +416,14 @@ Result<std::vector<ClusterMember>> AdminClient::members() {
 Result<Epoch> AdminClient::wait_for_change(Epoch known) {
   wire::Request request;
   request.mutable_cluster()->set_above_epoch(known.value());
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_cluster()) return std::unexpected(unexpected_reply());
+  TRY_ASSIGN(response, call(std::move(request)));
   return Epoch(response.cluster().epoch());
 }
 
 Result<void> AdminClient::remove_node(NodeId node) {
   wire::Request request;
   request.mutable_remove_node()->set_node(node.value());
-  TRY(send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  TRY(call(std::move(request)));
   return {};
 }
 
@@ -453,8 +432,7 @@ Result<std::vector<ReplicaMove>> AdminClient::drain_node(NodeId node, bool dry_r
   request.mutable_drain_node()->set_node(node.value());
   request.mutable_drain_node()->set_draining(true);
   request.mutable_drain_node()->set_dry_run(dry_run);
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_drain_node()) return std::unexpected(unexpected_reply());
+  TRY_ASSIGN(response, call(std::move(request)));
   std::vector<ReplicaMove> moves;
   for (const wire::ReplicaMove& move : response.drain_node().moves()) {
     moves.push_back(
@@ -466,44 +444,35 @@ Result<std::vector<ReplicaMove>> AdminClient::drain_node(NodeId node, bool dry_r
 Result<void> AdminClient::undrain_node(NodeId node) {
   wire::Request request;
   request.mutable_drain_node()->set_node(node.value());
-  TRY(send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY(call(std::move(request)));
   return {};
 }
 
 Result<std::uint32_t> AdminClient::add_groups(std::uint32_t count) {
   wire::Request request;
   request.mutable_add_groups()->set_count(count);
-  // Not safe to retry: it would add the groups twice.
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
-  if (!response.has_add_groups()) return std::unexpected(unexpected_reply());
+  TRY_ASSIGN(response, call(std::move(request)));
   return response.add_groups().groups();
 }
 
 Result<void> AdminClient::finalize(FeatureLevel level) {
   wire::Request request;
   request.mutable_finalize()->set_feature_level(level.value());
-  TRY(send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY(call(std::move(request)));
   return {};
 }
 
 Result<std::string> AdminClient::set_log_level(std::string_view level) {
   wire::Request request;
   request.mutable_set_log_level()->set_level(std::string(level));
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
-  if (!response.has_set_log_level()) {
-    return std::unexpected(unexpected_reply());
-  }
+  TRY_ASSIGN(response, call(std::move(request)));
   return response.set_log_level().previous();
 }
-
-namespace {}  // namespace
 
 Result<wire::UsersReply> AdminClient::change_users(wire::UsersRequest change) {
   wire::Request request;
   *request.mutable_users() = std::move(change);
-  // Not safe to repeat: a second attempt would fail, or make a second key.
-  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
-  if (!response.has_users()) return std::unexpected(unexpected_reply());
+  TRY_ASSIGN(response, call(std::move(request)));
   return std::move(*response.mutable_users());
 }
 
@@ -513,8 +482,7 @@ Result<std::vector<User>> AdminClient::list_users() {
   for (bool more = true; more;) {
     wire::Request request;
     request.mutable_users()->set_after(after);
-    TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-    if (!response.has_users()) return std::unexpected(unexpected_reply());
+    TRY_ASSIGN(response, call(std::move(request)));
     for (const wire::User& user : response.users().users()) {
       // The names must ascend, or a faulty server could keep this loop running forever.
       if (user.name() <= after) return std::unexpected(unexpected_reply());
@@ -564,12 +532,10 @@ Result<void> AdminClient::remove_key(std::string_view user, std::uint32_t number
 
 namespace {
 
-// All of these requests are safe to repeat.
 Result<wire::ShardsReply> request_shards(AdminClient& client, wire::ShardsRequest spec) {
   wire::Request request;
   *request.mutable_shards() = std::move(spec);
-  TRY_ASSIGN(response, client.send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_shards()) return std::unexpected(unexpected_reply());
+  TRY_ASSIGN(response, client.call(std::move(request)));
   return std::move(*response.mutable_shards());
 }
 
@@ -804,7 +770,7 @@ Result<Offset> offset_for(AdminClient& client, const wire::StreamInfo& stream, S
   using Kind = TailStart::Kind;
   wire::Request request = offsets_request(shard);
   if (to.kind == Kind::kTime) request.mutable_offsets()->set_at_us(to_micros(to.time));
-  TRY_ASSIGN(response, client.send_request(std::move(request), shard, Retry::kIdempotent));
+  TRY_ASSIGN(response, client.call(std::move(request), shard));
   const wire::OffsetsReply& reply = response.offsets();
   const Offset start(reply.start_offset());
   const Offset next(reply.watermark());
@@ -894,7 +860,7 @@ Result<std::vector<ConsumerOffset>> AdminClient::seek_consumers(const ConsumerSe
   create.set_create(true);
   TRY_ASSIGN(home, find_home(*this, seek.name, create));
   if (!home) return std::unexpected(unexpected_reply());
-  TRY(send_request(std::move(request), shard_in(*home, seek.name), Retry::kIdempotent));
+  TRY(call(std::move(request), shard_in(*home, seek.name)));
   return offsets;
 }
 
@@ -903,8 +869,7 @@ Result<void> AdminClient::forget_consumers(std::string_view name) {
   if (!home) return std::unexpected(no_such_consumers(name));
   wire::Request request = consumers_request(name);
   request.mutable_consumers()->mutable_forget();
-  const auto forgotten =
-      send_request(std::move(request), shard_in(*home, name), Retry::kUnlessStarted);
+  const auto forgotten = call(std::move(request), shard_in(*home, name));
   if (forgotten) return {};
   const bool missing = forgotten.error().code() == Errc::kNotFound;
   return std::unexpected(missing ? no_such_consumers(name) : forgotten.error());

@@ -60,6 +60,10 @@ class AdminClient : public Client {
   Result<void> forget_consumers(std::string_view name) override;
   Result<std::string> set_log_level(std::string_view level) override;
 
+  // Sends a request with the retry policy of its Operation (net/wire/operation.h), and blocks until
+  // it completes. Fails with kProtocol unless the response has the body that answers the request.
+  [[nodiscard]] Result<wire::Response> call(wire::Request request,
+                                            std::optional<ShardKey> shard = {});
   // Sends a request and blocks until it completes. If `shard` is set, the request goes to the
   // leader of that shard. `retry` says whether it is repeated after a temporary failure, and
   // `payload` holds raw bytes that accompany it. Nodes also use this method, for requests outside

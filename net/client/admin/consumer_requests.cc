@@ -1,7 +1,6 @@
 #include "net/client/admin/consumer_requests.h"
 
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <span>
 #include <string>
@@ -9,11 +8,9 @@
 #include <utility>
 
 #include "net/client/admin/admin_client.h"
-#include "net/client/proto_convert.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/routing/hash_ring.h"
-#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -29,8 +26,7 @@ Result<std::optional<wire::StreamInfo>> find_home(AdminClient& client, std::stri
                                                   const wire::FindConsumers& how) {
   wire::Request request = consumers_request(name);
   *request.mutable_consumers()->mutable_find() = how;
-  TRY_ASSIGN(response, client.send_request(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_consumers()) return std::unexpected(unexpected_reply());
+  TRY_ASSIGN(response, client.call(std::move(request)));
   if (response.consumers().offsets_stream().shards().empty()) return std::nullopt;
   return response.consumers().offsets_stream();
 }

@@ -23,7 +23,6 @@
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -316,8 +315,7 @@ HandlerResult new_producer(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   wire::Request request;
   request.mutable_init_producer();
-  TRY_ASSIGN(response, backend.client.send_request(std::move(request), std::nullopt,
-                                                   net::Retry::kIdempotent));
+  TRY_ASSIGN(response, backend.client.call(std::move(request)));
   return Reply{.body =
                    fmt::format("{{\"producer\":{}}}\n", response.init_producer().producer_id())};
 }

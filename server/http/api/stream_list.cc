@@ -20,7 +20,6 @@
 #include "net/client/proto_convert.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
@@ -54,7 +53,7 @@ Result<std::vector<StreamDescription>> streams_called(const HandlerContext& back
   }
   std::vector<StreamDescription> streams;
   while (resolve.names_size() > 0) {
-    TRY_ASSIGN(reply, backend.client.send_request(request, std::nullopt, net::Retry::kIdempotent));
+    TRY_ASSIGN(reply, backend.client.call(request));
     for (const wire::StreamInfo& stream : reply.resolve().streams()) {
       streams.push_back(net::description_of(stream));
       TRY(backend.memory.add(streams.back().shards.capacity() * sizeof(StreamDescription::Shard)));

@@ -148,8 +148,7 @@ Result<wire::StreamInfo> resolve(net::AdminClient& client, const std::string& na
   wire::Request request;
   request.mutable_resolve()->add_names(name);
   request.mutable_resolve()->set_producer(producer.value());
-  TRY_ASSIGN(response,
-             client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent));
+  TRY_ASSIGN(response, client.call(std::move(request)));
   const auto& streams = response.resolve().streams();
   const auto found = std::ranges::find(streams, name, &wire::StreamInfo::name);
   if (found != streams.end()) return *found;
