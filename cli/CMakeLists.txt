@@ -32,7 +32,6 @@ lignum_library(lignum_cli FRONT_END
     config/cluster_access.cc
     config/contexts.cc
     config/device_login.cc
-    config/flag_value.cc
     config/text_file.cc
     input/input_file.cc
     input/loki_rules.cc

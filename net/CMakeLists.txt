@@ -155,7 +155,7 @@ lignum_library(lignum_audit_chain FRONT_END
   PUBLIC lignum_base lignum_formats
   PRIVATE lignum_text lignum_tls fmt::fmt)
 
-# The combined state of all nodes, and users and consumer groups as JSON.
+# The combined state of all nodes, and streams, users and consumer groups as JSON.
 lignum_library(lignum_cluster_view FRONT_END
   SOURCES
     client/admin/admin_json.cc

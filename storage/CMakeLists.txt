@@ -117,8 +117,8 @@ lignum_library(lignum_verify
 lignum_library(lignum_text
   SOURCES
     text/address_range.cc
-    text/eviction_policy.cc
     text/spelling.cc
+    text/stream_settings_text.cc
     text/stream_template.cc
     text/table_layout.cc
     text/time_buckets.cc

@@ -28,6 +28,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

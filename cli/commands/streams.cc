@@ -12,7 +12,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,13 +25,14 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/text/eviction_policy.h"
+#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -606,50 +606,31 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   remove->add_flag("--dry-run", arguments.remove.dry_run, "Only show what would be deleted");
 }
 
-Result<StreamChanges> stream_settings(const StreamsArguments& arguments) {
-  StreamChanges changes;
+// Settings is StreamOptions or StreamChanges.
+template <class Settings>
+Result<Settings> stream_settings(const StreamsArguments& arguments) {
+  Settings settings;
   for (const std::string& setting : arguments.config) {
     const std::size_t equals = setting.find('=');
     if (equals == std::string::npos || equals == 0) {
       return fail(Errc::kInvalidArgument,
                   fmt::format("--config takes name=value, not '{}'", setting));
     }
-    changes.config[setting.substr(0, equals)] = setting.substr(equals + 1);
+    settings.config[setting.substr(0, equals)] = setting.substr(equals + 1);
   }
-  if (arguments.shards) {
-    constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
-    TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*arguments.shards, kMost)));
-    changes.shards = static_cast<std::uint32_t>(shards);
-  }
-  if (arguments.retention == "forever") {
-    changes.retention = milliseconds(-1);
-  } else if (arguments.retention) {
-    TRY_ASSIGN(retention, flag_value("--retention", parse_duration(*arguments.retention)));
-    changes.retention = std::chrono::ceil<milliseconds>(retention);
-    if (retention.count() == 0) {
-      return fail(
-          Errc::kInvalidArgument,
-          fmt::format("--retention: '{}' would keep nothing; write how long to keep records, "
-                      "like 7d, or 'forever'",
-                      *arguments.retention));
-    }
-  }
-  if (arguments.retention_bytes == "unlimited") {
-    changes.retention_bytes = -1;
-  } else if (arguments.retention_bytes) {
-    TRY_ASSIGN(bytes,
-               flag_value("--retention-bytes", parse_size_limit(*arguments.retention_bytes)));
-    changes.retention_bytes = static_cast<std::int64_t>(bytes);
-    if (bytes == 0) {
-      return fail(Errc::kInvalidArgument,
-                  "--retention-bytes: 0 would keep nothing; write how much to keep, like 10GiB");
-    }
-  }
-  if (arguments.evict) {
-    TRY_ASSIGN(policy, flag_value("--evict", parse_eviction_policy(*arguments.evict)));
-    changes.evict_after = policy;
-  }
-  return changes;
+  const auto take = [](std::string_view flag, const auto& text, auto parse,
+                       auto& setting) -> Result<void> {
+    if (!text) return {};
+    TRY_ASSIGN(value, flag_value(flag, parse(*text)));
+    setting = value;
+    return {};
+  };
+  TRY(take("--shards", arguments.shards, parse_shard_count, settings.shards));
+  TRY(take("--retention", arguments.retention, parse_retention, settings.retention));
+  TRY(take("--retention-bytes", arguments.retention_bytes, parse_retention_bytes,
+           settings.retention_bytes));
+  TRY(take("--evict", arguments.evict, parse_eviction_policy, settings.evict_after));
+  return settings;
 }
 
 Result<void> add_compaction(StreamOptions& settings) {
@@ -666,12 +647,8 @@ Result<void> add_compaction(StreamOptions& settings) {
 
 Result<Action> prepare_create(const StreamsArguments& arguments) {
   StreamsCreateOptions options = arguments.create;
-  TRY_ASSIGN(given, stream_settings(arguments));
-  options.settings.shards = given.shards;
-  options.settings.retention = given.retention;
-  options.settings.retention_bytes = given.retention_bytes;
-  options.settings.evict_after = given.evict_after;
-  options.settings.config = given.config;
+  TRY_ASSIGN(settings, stream_settings<StreamOptions>(arguments));
+  options.settings = std::move(settings);
   if (arguments.compact) TRY(add_compaction(options.settings));
   TRY_ASSIGN(format, parse_list_format(arguments.output));
   options.format = format;
@@ -680,7 +657,7 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
 
 Result<Action> prepare_set(const StreamsArguments& arguments) {
   StreamsSetOptions options = arguments.set;
-  TRY_ASSIGN(changes, stream_settings(arguments));
+  TRY_ASSIGN(changes, stream_settings<StreamChanges>(arguments));
   const bool retains = changes.retention || changes.retention_bytes;
   if (!retains && !changes.evict_after && !changes.shards && changes.config.empty()) {
     return fail(

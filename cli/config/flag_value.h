@@ -3,7 +3,6 @@
 // Parses the values of command line flags.
 
 #include <cstdint>
-#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -13,12 +12,6 @@
 #include "storage/text/units.h"
 
 namespace lignum::cli {
-
-// Parses decimal digits only: 010 is ten; signs, spaces, decimal points and 0x10 are rejected.
-// Numbers above `most` are rejected too, whereas strtoull would saturate and make a trim delete
-// everything.
-[[nodiscard]] Result<std::uint64_t> parse_whole_number(
-    std::string_view text, std::uint64_t most = std::numeric_limits<std::uint64_t>::max());
 
 // Returns `value`. If it is an error, adds the name of the flag to its message.
 template <class T>

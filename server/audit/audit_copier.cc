@@ -23,7 +23,6 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
-#include "server/audit/change_details.h"
 #include "server/base/stream_validation.h"
 #include "server/group/meta/audit_ticket.h"
 #include "server/group/meta/meta_group.h"
@@ -37,6 +36,7 @@
 #include "storage/format/record.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/text/stream_settings_text.h"
 
 namespace lignum::server {
 
@@ -200,8 +200,8 @@ class AuditCopier::Round : public std::enable_shared_from_this<Round> {
     event.set_name(stream.name);
     event.set_user(Caller::kNode);
     event.set_outcome("done");
-    event.set_detail(fmt::format("retention={} (was {})", retention_text(wanted),
-                                 retention_text(stream.retention_ms)));
+    event.set_detail(fmt::format("retention={} (was {})", age_limit_text(wanted),
+                                 age_limit_text(stream.retention_ms)));
     meta.with_audit(ticket, [&] {
       meta.change_stream({.name = stream.name, .retention_ms = wanted, .deadline = deadline()},
                          finish(meta));

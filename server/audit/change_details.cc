@@ -22,7 +22,7 @@
 #include "server/base/stream_validation.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/offset_set.h"
-#include "storage/text/eviction_policy.h"
+#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -47,10 +47,6 @@ struct DetailList {
   }
 };
 
-std::string size_limit_text(std::int64_t bytes) {
-  return bytes < 0 ? "unlimited" : exact_size(static_cast<std::uint64_t>(bytes));
-}
-
 std::string old_topic_setting(const net::StreamRoute* stream, const std::string& name) {
   if (stream == nullptr) return {};
   if (name == "retention.ms") return std::to_string(stream->retention_ms);
@@ -61,8 +57,8 @@ std::string old_topic_setting(const net::StreamRoute* stream, const std::string&
 // `request` creates or changes a stream. `old` may be null.
 void add_stream_settings(const auto& request, const net::StreamRoute* old, DetailList& list) {
   if (request.has_retention_ms()) {
-    list.set("retention", retention_text(request.retention_ms()),
-             old != nullptr ? retention_text(old->retention_ms) : "");
+    list.set("retention", age_limit_text(request.retention_ms()),
+             old != nullptr ? age_limit_text(old->retention_ms) : "");
   }
   if (request.has_retention_bytes()) {
     list.set("retention_bytes", size_limit_text(request.retention_bytes()),
@@ -299,10 +295,6 @@ AuditedAction audited_action_of(const wire::Request& request, const net::Routing
     audited.frequent = true;
   }
   return audited;
-}
-
-std::string retention_text(std::int64_t retention_ms) {
-  return retention_ms < 0 ? "forever" : exact_period(std::chrono::milliseconds(retention_ms));
 }
 
 std::string change_details(const wire::Request& request, std::string_view summary,

@@ -3,7 +3,6 @@
 // Describes a request for the access log and the audit log: its object, and the values that it
 // changes. net/wire/operation.h names the action.
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -36,8 +35,5 @@ struct AuditedAction {
 // caller must escape and truncate the result.
 [[nodiscard]] std::string change_details(const wire::Request& request, std::string_view summary,
                                          const net::RoutingTable& table, const AccessTable& users);
-
-// Returns "7d", or "forever" for a negative value.
-[[nodiscard]] std::string retention_text(std::int64_t retention_ms);
 
 }  // namespace lignum::server

@@ -24,7 +24,7 @@
 #include "raft/base/error.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
-#include "storage/text/eviction_policy.h"
+#include "storage/text/stream_settings_text.h"
 #include "storage/text/stream_template.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -283,12 +283,14 @@ Result<milliseconds> parse_query_timeout(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1), "must be greater than 0, such as 2m or 1h");
 }
 
-Result<milliseconds> parse_retention(std::string_view text) {
+// These two accept more than the parsers of a stream's own settings do: spaces, and small sizes
+// without a unit. Existing configuration files may rely on that.
+Result<milliseconds> parse_default_retention(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1),
                   "a retention of 0 would keep nothing; use forever for no limit");
 }
 
-Result<std::uint64_t> parse_retention_bytes(std::string_view text) {
+Result<std::uint64_t> parse_default_retention_bytes(std::string_view text) {
   return at_least(parse_size(text), std::uint64_t{1},
                   "a retention of 0 bytes would keep nothing; use unlimited for no limit");
 }
@@ -410,10 +412,11 @@ std::vector<Setting> section_settings() {
       {"streams.shards", count(&Options::stream_shards, 1, 1024),
        "default number of shards of a new stream (1-1024)"},
       {"streams.retention",
-       value_or("forever", &Options::stream_retention, parse_retention, exact_period),
+       value_or("forever", &Options::stream_retention, parse_default_retention, exact_period),
        "default age at which records are deleted (such as 7d or 12h, or forever)"},
       {"streams.retention_bytes",
-       value_or("unlimited", &Options::stream_retention_bytes, parse_retention_bytes, exact_size),
+       value_or("unlimited", &Options::stream_retention_bytes, parse_default_retention_bytes,
+                exact_size),
        "default size above which a stream's oldest records are deleted (or unlimited)"},
       {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
        "when limits.disk may delete records of streams that log inputs create (or never)"},

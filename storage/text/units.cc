@@ -232,6 +232,20 @@ std::optional<WallTime> time_of_day(std::string_view text, WallTime now, const T
 
 }  // namespace
 
+Result<std::uint64_t> parse_whole_number(std::string_view text, std::uint64_t most) {
+  std::uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc::invalid_argument || end != text.data() + text.size()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a whole number; use digits only, like 42", text));
+  }
+  if (error != std::errc{} || number > most) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is too large; the maximum is {}", text, most));
+  }
+  return number;
+}
+
 Result<std::uint64_t> parse_size(std::string_view text) {
   if (const auto number = leading_number(text)) {
     for (const auto& [unit, factor] : kSizeUnits) {

@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <limits>
 #include <string>
 #include <string_view>
 
@@ -13,6 +14,12 @@
 #include "raft/base/types.h"
 
 namespace lignum {
+
+// Parses decimal digits only: 010 is ten; signs, spaces, decimal points and 0x10 are rejected.
+// Numbers above `most` are rejected too, whereas strtoull would saturate and make a trim delete
+// everything.
+[[nodiscard]] Result<std::uint64_t> parse_whole_number(
+    std::string_view text, std::uint64_t most = std::numeric_limits<std::uint64_t>::max());
 
 // "4096", "64KiB", "1MiB", "2GiB" (binary) or "1kB", "5MB" (decimal). Below 2^63.
 [[nodiscard]] Result<std::uint64_t> parse_size(std::string_view text);

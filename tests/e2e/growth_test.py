@@ -184,7 +184,7 @@ class Growth(GrowthCase):
         self.logctl("consumers", "seek", "readers", "fixed", "--from", "start")
         for stream, flags, message in [
                 ("fixed", ("--shards", "2", "--retention", "2d"), "has 3 shards, and shards cannot be removed"),
-                ("fixed", ("--shards", "0"), "between 1 and 1024"),
+                ("fixed", ("--shards", "0"), "at least 1 shard"),
                 ("fixed", ("--shards", "1025"), "between 1 and 1024"),
                 ("table", ("--shards", "2"), "cleanup.policy=compact, so it cannot get more shards"),
                 ("__consumer_offsets", ("--shards", "64"), "is internal")]:

@@ -1,19 +1,27 @@
 #include "net/client/admin/admin_json.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/string.hpp>
 #include <chrono>
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "net/client/admin/admin_types.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -30,7 +38,120 @@ void add_consumer_lag(const ConsumerLag& lag, json::object& out) {
   if (lag.partial) out["lag_partial"] = true;
 }
 
+Result<std::chrono::milliseconds> milliseconds_or_null(const std::optional<std::string>& text) {
+  if (!text) return std::chrono::milliseconds(-1);
+  TRY_ASSIGN(count, parse_whole_number(*text, INT64_MAX));
+  return std::chrono::milliseconds(count);
+}
+
+Result<void> read_common_setting(std::string_view name, const std::optional<std::string>& text,
+                                 auto& settings) {
+  const auto set = [name](auto& setting, const auto& parsed) -> Result<void> {
+    if (!parsed)
+      return fail(parsed.error().code(), fmt::format("{}: {}", name, parsed.error().message()));
+    setting = *parsed;
+    return {};
+  };
+  if (name == "shard_count") return set(settings.shards, parse_shard_count(text.value_or("null")));
+  if (name == "retention")
+    return set(settings.retention, parse_retention(text.value_or("forever")));
+  if (name == "retention_ms") {
+    const auto age = milliseconds_or_null(text);
+    if (!age || age->count() != 0) return set(settings.retention, age);
+    return fail(Errc::kInvalidArgument,
+                "a retention of 0 would keep nothing; write null for no limit");
+  }
+  if (name == "retention_bytes")
+    return set(settings.retention_bytes, parse_retention_bytes(text.value_or("unlimited")));
+  if (name == "evict")
+    return set(settings.evict_after, parse_eviction_policy(text.value_or("never")));
+  if (name == "evict_after_ms") return set(settings.evict_after, milliseconds_or_null(text));
+  return fail(Errc::kInvalidArgument,
+              fmt::format("unknown setting '{}'; use shard_count, retention, retention_ms, "
+                          "retention_bytes, evict, evict_after_ms or compact",
+                          name));
+}
+
 }  // namespace
+
+Result<void> read_stream_setting(std::string_view name, const std::optional<std::string>& text,
+                                 StreamOptions& settings) {
+  if (name != "compact") return read_common_setting(name, text, settings);
+  if (text != "true" && text != "false") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("compact: '{}' is not true or false", text.value_or("null")));
+  }
+  if (text == "true") settings.config["cleanup.policy"] = "compact";
+  return {};
+}
+
+Result<void> read_stream_setting(std::string_view name, const std::optional<std::string>& text,
+                                 StreamChanges& settings) {
+  if (name != "compact") return read_common_setting(name, text, settings);
+  return fail(Errc::kInvalidArgument, "compact can be set only when a stream is created");
+}
+
+json::object json_stream(const StreamDescription& stream) {
+  json::object out;
+  out["name"] = stream.name;
+  out["id"] = stream.id.value();
+  out["shard_count"] = stream.shards.size();
+  if (stream.retention) out["retention_ms"] = stream.retention->count();
+  if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
+  if (stream.evict_after) out["evict_after_ms"] = stream.evict_after->count();
+  if (!stream.config.empty()) {
+    json::object& config = out["config"].emplace_object();
+    for (const auto& [name, value] : stream.config) config[name] = value;
+  }
+  out["created"] = rfc3339(stream.created, Zone::kUtc);
+  return out;
+}
+
+void add_stream_counters(const StreamDescription& stream, json::object& out) {
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  std::uint64_t appended = 0;
+  WallTime last;
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) return;
+    records += shard.records();
+    bytes += shard.bytes;
+    appended += shard.next.value();
+    last = std::max(last, shard.last_append);
+  }
+  out["records"] = records;
+  out["bytes"] = bytes;
+  out["appended_records"] = appended;
+  if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
+}
+
+json::object json_shard(const StreamDescription::Shard& shard) {
+  json::object out;
+  out["shard"] = shard.number.value();
+  out["group"] = shard.group.value();
+  if (shard.unavailable) {
+    out["unavailable"] = shard.unavailable->describe();
+    return out;
+  }
+  out["start_offset"] = shard.start.value();
+  out["end_offset"] = shard.next.value();
+  out["bytes"] = shard.bytes;
+  if (shard.last_append != WallTime()) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
+  out["producers"] = shard.producers;
+  if (!shard.compaction) return out;
+  const StreamDescription::Compaction& state = *shard.compaction;
+  json::object& compaction = out["compaction"].emplace_object();
+  compaction["compacted_below"] = state.below.value();
+  compaction["removed_records"] = state.removed_records;
+  compaction["dirty_bytes"] = state.dirty_bytes;
+  if (state.finished != WallTime())
+    compaction["last_finished"] = rfc3339(state.finished, Zone::kUtc);
+  if (state.running_below) {
+    compaction["running_below"] = state.running_below->value();
+    compaction["running_offset"] = state.running_offset.value();
+  }
+  return out;
+}
 
 ConsumerLag lag_of(std::span<const ConsumerGroup::Shard> shards) {
   ConsumerLag lag;

@@ -1,7 +1,7 @@
 #pragma once
 
-// Users, consumer groups and resource pools as JSON, for `logctl` and the HTTP API. docs/cli.md
-// describes the members.
+// Streams, users, consumer groups and resource pools as JSON, for `logctl` and the HTTP API.
+// docs/cli.md describes the members.
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
@@ -9,14 +9,36 @@
 #include <chrono>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
 
 #include "net/client/admin/admin_types.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
 #include "raft/base/types.h"
 
 namespace lignum {
+
+// Describes a stream without its shards.
+[[nodiscard]] boost::json::object json_stream(const StreamDescription& stream);
+// Adds the totals over the shards of a stream that Client::measure_streams() has measured. Adds
+// nothing if a shard is unavailable.
+void add_stream_counters(const StreamDescription& stream, boost::json::object& out);
+// A shard as describe_stream() returns it.
+[[nodiscard]] boost::json::object json_shard(const StreamDescription::Shard& shard);
+
+// Applies one member of a JSON object of settings, which can have the settings of json_stream() and
+// their text forms. `text` is the value without quotes, or nothing for null, which removes a limit.
+// Fails with kInvalidArgument.
+[[nodiscard]] Result<void> read_stream_setting(std::string_view name,
+                                               const std::optional<std::string>& text,
+                                               StreamOptions& settings);
+[[nodiscard]] Result<void> read_stream_setting(std::string_view name,
+                                               const std::optional<std::string>& text,
+                                               StreamChanges& settings);
 
 // The lag of a consumer group over a set of shards.
 struct ConsumerLag {

@@ -4,7 +4,6 @@
 #include <fnmatch.h>
 
 #include <algorithm>
-#include <boost/json/object.hpp>
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
@@ -21,7 +20,6 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/text/units.h"
 
 namespace lignum {
 
@@ -142,69 +140,5 @@ std::string epoch_seconds_text(WallTime time) {
 std::string since_text(WallTime time) { return "_time:>=" + epoch_seconds_text(time); }
 
 std::string until_text(WallTime time) { return "_time:<" + epoch_seconds_text(time); }
-
-namespace json = boost::json;
-
-json::object json_stream(const StreamDescription& stream) {
-  json::object out;
-  out["name"] = stream.name;
-  out["id"] = stream.id.value();
-  out["shard_count"] = stream.shards.size();
-  if (stream.retention) out["retention_ms"] = stream.retention->count();
-  if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
-  if (stream.evict_after) out["evict_after_ms"] = stream.evict_after->count();
-  if (!stream.config.empty()) {
-    json::object& config = out["config"].emplace_object();
-    for (const auto& [name, value] : stream.config) config[name] = value;
-  }
-  out["created"] = rfc3339(stream.created, Zone::kUtc);
-  return out;
-}
-
-void add_stream_counters(const StreamDescription& stream, json::object& out) {
-  std::uint64_t records = 0;
-  std::uint64_t bytes = 0;
-  std::uint64_t appended = 0;
-  WallTime last;
-  for (const auto& shard : stream.shards) {
-    if (shard.unavailable) return;
-    records += shard.records();
-    bytes += shard.bytes;
-    appended += shard.next.value();
-    last = std::max(last, shard.last_append);
-  }
-  out["records"] = records;
-  out["bytes"] = bytes;
-  out["appended_records"] = appended;
-  if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
-}
-
-json::object json_shard(const StreamDescription::Shard& shard) {
-  json::object out;
-  out["shard"] = shard.number.value();
-  out["group"] = shard.group.value();
-  if (shard.unavailable) {
-    out["unavailable"] = shard.unavailable->describe();
-    return out;
-  }
-  out["start_offset"] = shard.start.value();
-  out["end_offset"] = shard.next.value();
-  out["bytes"] = shard.bytes;
-  if (shard.last_append != WallTime()) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
-  out["producers"] = shard.producers;
-  if (!shard.compaction) return out;
-  const StreamDescription::Compaction& state = *shard.compaction;
-  json::object& compaction = out["compaction"].emplace_object();
-  compaction["compacted_below"] = state.below.value();
-  compaction["removed_records"] = state.removed_records;
-  compaction["dirty_bytes"] = state.dirty_bytes;
-  if (state.finished != WallTime())
-    compaction["last_finished"] = rfc3339(state.finished, Zone::kUtc);
-  if (state.running_below) {
-    compaction["running_below"] = state.running_below->value();
-    compaction["running_offset"] = state.running_offset.value();
-  }
-  return out;
-}
 
 }  // namespace lignum

@@ -1,10 +1,8 @@
 #pragma once
 
 // Turns the stream names and patterns that a user gives to `logctl` or the HTTP API into the
-// options of a tail, the merged reader in client.h. Also builds query conditions for time ranges,
-// and describes streams as JSON.
+// options of a tail, the merged reader in client.h. Also builds query conditions for time ranges.
 
-#include <boost/json/object.hpp>
 #include <map>
 #include <optional>
 #include <string>
@@ -60,13 +58,5 @@ using SelectedStreams = std::map<std::string, StreamId>;
 // Return query conditions for event times at or after `time`, and before `time`.
 [[nodiscard]] std::string since_text(WallTime time);
 [[nodiscard]] std::string until_text(WallTime time);
-
-// Streams and their shards as JSON objects. docs/cli.md describes the members.
-[[nodiscard]] boost::json::object json_stream(const StreamDescription& stream);
-// Adds the totals over the shards of a stream that Client::measure_streams() has measured. Adds
-// nothing if a shard is unavailable.
-void add_stream_counters(const StreamDescription& stream, boost::json::object& out);
-// A shard as describe_stream() returns it.
-[[nodiscard]] boost::json::object json_shard(const StreamDescription::Shard& shard);
 
 }  // namespace lignum

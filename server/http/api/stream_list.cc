@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
 #include "net/client/tail/stream_selector.h"

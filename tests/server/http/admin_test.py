@@ -146,6 +146,8 @@ class Administration(HttpCase):
         seek = "/v1/consumers/g/seek"
         for method, path, body, message in [
                 ("PATCH", "/v1/streams/a", {"shard_count": 0}, "not a valid shard count"),
+                ("PUT", "/v1/streams/a", {"shard_count": "1KiB"}, "not a whole number"),
+                ("PUT", "/v1/streams/a", {"shard_count": 2.5}, "not a whole number"),
                 ("PATCH", "/v1/streams/a", {"retention_ms": 0}, "would keep nothing"),
                 ("PATCH", "/v1/streams/a", {"retention_ms": -1}, "not a whole number"),
                 ("PATCH", "/v1/streams/a", {"evict_after_ms": "6h"}, "not a whole number"),
