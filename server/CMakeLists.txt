@@ -28,7 +28,8 @@ lignum_library(lignum_state
     state/shard/retention.cc
     state/shard/shard_state_codec.cc
     state/shard/shard_state.cc
-  PUBLIC lignum_base lignum_raft lignum_formats lignum_routing lignum_schema lignum_tls fmt::fmt)
+  PUBLIC lignum_base lignum_raft lignum_formats lignum_routing lignum_schema lignum_tls fmt::fmt
+  PRIVATE lignum_text)
 
 lignum_library(lignum_group
   SOURCES

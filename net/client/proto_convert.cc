@@ -5,12 +5,15 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/counts.pb.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -28,7 +31,34 @@ Errc code_of(std::uint32_t code) {
   return known ? static_cast<Errc>(code) : Errc::kInternal;
 }
 
+// `given` is StreamOptions or StreamChanges, in which any negative age means no limit.
+StreamSettings settings_given_by(const auto& given) {
+  const auto to_ms = [](std::chrono::milliseconds age) {
+    return std::max<std::int64_t>(age.count(), -1);
+  };
+  return {.shards = given.shards,
+          .retention_ms = given.retention.transform(to_ms),
+          .retention_bytes = given.retention_bytes,
+          .config = ConfigChanges(given.config.begin(), given.config.end()),
+          .evict_after_ms = given.evict_after.transform(to_ms)};
+}
+
 }  // namespace
+
+wire::Request create_stream_request(std::string_view name, const StreamOptions& options) {
+  wire::Request request;
+  request.mutable_create_stream()->set_name(std::string(name));
+  request.mutable_create_stream()->set_for_logs(options.for_logs);
+  encode_settings(settings_given_by(options), *request.mutable_create_stream());
+  return request;
+}
+
+wire::Request change_stream_request(std::string_view name, const StreamChanges& changes) {
+  wire::Request request;
+  request.mutable_change_stream()->set_name(std::string(name));
+  encode_settings(settings_given_by(changes), *request.mutable_change_stream());
+  return request;
+}
 
 Error unexpected_reply() { return {Errc::kProtocol, "the reply does not match the request"}; }
 

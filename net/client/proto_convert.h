@@ -1,8 +1,9 @@
 #pragma once
 
-// Converts the protobuf replies of nodes to the public types of the client library (client.h).
+// Converts between protobuf messages and the public types of the client library (client.h).
 
 #include <optional>
+#include <string_view>
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -10,6 +11,11 @@
 #include "raft/base/payload.h"
 
 namespace lignum::net {
+
+[[nodiscard]] wire::Request create_stream_request(std::string_view name,
+                                                  const StreamOptions& options);
+[[nodiscard]] wire::Request change_stream_request(std::string_view name,
+                                                  const StreamChanges& changes);
 
 // Returns the error for a reply whose type does not match the request.
 [[nodiscard]] Error unexpected_reply();

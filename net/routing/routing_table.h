@@ -26,65 +26,11 @@
 #include <vector>
 
 #include "net/routing/shard_moves.h"
-#include "raft/base/time.h"
+#include "net/routing/stream_route.h"  // IWYU pragma: export
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::net {
-
-// Kafka's topic settings by name (server/state/meta/stream_config.h).
-using StreamConfig = std::map<std::string, std::string, std::less<>>;
-
-// One increase of a stream's number of shards (docs/design/0047-adding-shards.md).
-struct Growth {
-  // The first added shard, which is also the number of shards before.
-  ShardNumber first_shard;
-  // The records of the added shards have later append times than this.
-  WallTime after{};
-  // Lower producer ids were allocated before the shards were added.
-  ProducerId first_producer;
-  friend bool operator==(const Growth&, const Growth&) = default;
-};
-
-// One stream: its settings and the placement of its shards.
-struct StreamRoute {
-  StreamId id;
-  std::string name;
-  // For each shard, indexed by shard number, the group that currently takes its appends.
-  std::vector<GroupId> shards;
-  std::int64_t retention_ms = -1;     // -1: forever
-  std::int64_t retention_bytes = -1;  // -1: unlimited
-  WallTime created{};
-  // The move history, only for shards that have moved to another group, or have a planned move.
-  std::map<ShardNumber, MovedShard> moved{};
-  // The oldest first. Empty if the stream has the shards with which it was created.
-  std::vector<Growth> growths{};
-  // The groups of the shards that will follow `shards` once shard 0 has announced them.
-  std::vector<GroupId> planned_shards{};
-  // Only the settings that were set explicitly.
-  StreamConfig config{};
-  // The user who created the stream; its shards count against that user's --max-shards limit. Empty
-  // if no user created it.
-  std::string creator{};
-  // The age from which a node that is above its disk limit may have records deleted. -1: never.
-  std::int64_t evict_after_ms = -1;
-
-  // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
-  // is the contiguous offset range of a shard that one group stores; each move starts a new one, so
-  // a shard that has never moved has only section 0. `shard` must exist.
-  [[nodiscard]] std::vector<Section> sections(ShardNumber shard) const;
-  [[nodiscard]] Section newest(ShardNumber shard) const;
-  [[nodiscard]] Section oldest(ShardNumber shard) const;
-  // Returns the planned move of `shard`, or null. Valid as long as this object.
-  [[nodiscard]] const PlannedMove* plan(ShardNumber shard) const;
-  // Returns the growth that has added `shard`, or null. Valid as long as this object.
-  [[nodiscard]] const Growth* growth_of(ShardNumber shard) const;
-  // The number of shards that the stream had when the id `producer` was allocated.
-  [[nodiscard]] std::uint32_t shards_for(ProducerId producer) const;
-  // The number of shards, including the planned ones.
-  [[nodiscard]] std::size_t target_shards() const { return shards.size() + planned_shards.size(); }
-  friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
-};
 
 // One node of the cluster.
 struct NodeRoute {

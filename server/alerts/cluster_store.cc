@@ -131,9 +131,9 @@ Result<AlertStore::Bounds> ClusterStore::open() {
   if (node_.router.table()->find(kAlertsStream) == nullptr) {
     TRY(call_meta([](MetaGroup& meta, MonotonicTime deadline, Reply<Done> reply) {
       meta.create_stream({.name = std::string(kAlertsStream),
-                          .shards = 1,
-                          .retention_ms = to_millis(kHistoryAge),
-                          .retention_bytes = kHistoryBytes,
+                          .settings = {.shards = 1,
+                                       .retention_ms = to_millis(kHistoryAge),
+                                       .retention_bytes = kHistoryBytes},
                           .deadline = deadline,
                           .internal = true},
                          [reply = std::move(reply)](

@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 
+#include "net/routing/routing_table.h"
 #include "net/rpc/rpc_server.h"
 #include "net/wire/call.h"
 #include "raft/base/time.h"
@@ -38,7 +39,7 @@ class FrontEnds {
     // Returns false for a node that has been silent for some seconds.
     std::function<bool(NodeId)> is_alive;
     // The default settings of new streams.
-    MetaDefaults defaults;
+    net::StreamDefaults defaults;
     std::string cluster_id;
     OutboundPolicy outbound{};
   };

@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
 #include "net/rpc/stall_watch.h"
@@ -37,7 +38,6 @@
 #include "server/group/disk_limit.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
-#include "server/group/meta/meta_group.h"
 #include "server/peer/join.h"
 #include "server/process/credentials.h"
 #include "server/process/logging.h"
@@ -398,7 +398,7 @@ raft::Options raft_options(std::uint64_t seed) {
   return {.election_ticks = 5, .heartbeat_ticks = 2, .seed = seed};
 }
 
-MetaDefaults stream_defaults(const Options& options) {
+net::StreamDefaults stream_defaults(const Options& options) {
   return {.shards = options.stream_shards,
           .retention_ms = options.stream_retention ? options.stream_retention->count() : -1,
           .retention_bytes = options.stream_retention_bytes

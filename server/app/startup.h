@@ -14,6 +14,7 @@
 #include <string>
 
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/rpc/rpc_server.h"
 #include "net/rpc/stall_watch.h"
 #include "net/wire/message_framing.h"
@@ -114,7 +115,7 @@ inline constexpr Duration kTick = 200 * kMillisecond;
 // Stalls are logged to `logging`, which must outlive the watch. They abort the process only if a
 // test has set LIGNUM_STALL_ABORT_MS (docs/testing.md).
 [[nodiscard]] net::StallWatchOptions stall_watch_options(Logging& logging);
-[[nodiscard]] MetaDefaults stream_defaults(const Options& options);
+[[nodiscard]] net::StreamDefaults stream_defaults(const Options& options);
 // Resolves limits.disk for a file system of `capacity` bytes. A percentage is lowered if it would
 // leave the node no room to work.
 [[nodiscard]] DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity);

@@ -181,9 +181,9 @@ class AuditCopier::Round : public std::enable_shared_from_this<Round> {
 
   void create_stream(MetaGroup& meta) {
     meta.create_stream({.name = std::string(kAuditStream),
-                        .shards = 1,
-                        .retention_ms = copier_.options_.retention_ms,
-                        .retention_bytes = -1,
+                        .settings = {.shards = 1,
+                                     .retention_ms = copier_.options_.retention_ms,
+                                     .retention_bytes = -1},
                         .deadline = deadline(),
                         .internal = true},
                        finish(meta));
@@ -203,8 +203,7 @@ class AuditCopier::Round : public std::enable_shared_from_this<Round> {
     event.set_detail(fmt::format("retention={} (was {})", age_limit_text(wanted),
                                  age_limit_text(stream.retention_ms)));
     meta.with_audit(ticket, [&] {
-      meta.change_stream({.name = stream.name, .retention_ms = wanted, .deadline = deadline()},
-                         finish(meta));
+      meta.change_stream(stream.name, {.retention_ms = wanted}, deadline(), finish(meta));
     });
   }
 

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -20,9 +19,9 @@
 #include "server/access/access_table.h"
 #include "server/access/external_identity.h"
 #include "server/base/stream_validation.h"
+#include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/offset_set.h"
-#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -56,20 +55,8 @@ std::string old_topic_setting(const net::StreamRoute* stream, const std::string&
 
 // `request` creates or changes a stream. `old` may be null.
 void add_stream_settings(const auto& request, const net::StreamRoute* old, DetailList& list) {
-  if (request.has_retention_ms()) {
-    list.set("retention", age_limit_text(request.retention_ms()),
-             old != nullptr ? age_limit_text(old->retention_ms) : "");
-  }
-  if (request.has_retention_bytes()) {
-    list.set("retention_bytes", size_limit_text(request.retention_bytes()),
-             old != nullptr ? size_limit_text(old->retention_bytes) : "");
-  }
-  if (request.has_evict_after_ms()) {
-    const auto text = [](std::int64_t ms) {
-      return eviction_policy_text(std::chrono::milliseconds(ms));
-    };
-    list.set("evict", text(request.evict_after_ms()),
-             old != nullptr ? text(old->evict_after_ms) : "");
+  for (const SettingText& setting : describe_settings(net::settings_of(request), old)) {
+    list.set(setting.name, setting.value, setting.old_value);
   }
   for (const wire::ConfigEntry& entry : request.config()) {
     list.set(entry.name(), entry.has_value() ? entry.value() : "default",
@@ -303,17 +290,9 @@ std::string change_details(const wire::Request& request, std::string_view summar
   if (request.has_users()) {
     add_user_change(request.users(), users, list);
   } else if (request.has_create_stream()) {
-    const wire::CreateStreamRequest& create = request.create_stream();
-    if (create.has_shards()) list.set("shards", std::to_string(create.shards()));
-    add_stream_settings(create, nullptr, list);
+    add_stream_settings(request.create_stream(), nullptr, list);
   } else if (request.has_change_stream()) {
-    const wire::ChangeStreamRequest& change = request.change_stream();
-    const net::StreamRoute* const old = table.find(change.name());
-    if (change.has_shards()) {
-      list.set("shards", std::to_string(change.shards()),
-               old != nullptr ? std::to_string(old->shards.size()) : "");
-    }
-    add_stream_settings(change, old, list);
+    add_stream_settings(request.change_stream(), table.find(request.change_stream().name()), list);
   } else if (request.has_erase()) {
     add_erased_offsets(request.erase(), list);
   }

@@ -1,19 +1,11 @@
 #include "server/base/stream_validation.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdint>
-#include <functional>
-#include <optional>
-#include <string>
 #include <string_view>
-#include <utility>
-#include <vector>
 
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 
 namespace lignum::server {
@@ -94,48 +86,6 @@ Result<void> check_retention(std::string_view field, std::int64_t value) {
                 fmt::format("{} = {}; must be 0 or more, or -1 for no limit", field, value));
   }
   return {};
-}
-
-namespace {
-
-// Formats a limit in the syntax that users write.
-std::string print_time(std::int64_t ms) {
-  constexpr std::array<std::pair<std::int64_t, char>, 4> kUnits = {
-      {{86'400'000, 'd'}, {3'600'000, 'h'}, {60'000, 'm'}, {1'000, 's'}}};
-  if (ms < 0) return "forever";
-  for (const auto& [length, unit] : kUnits) {
-    if (ms != 0 && ms % length == 0) return fmt::format("{}{}", ms / length, unit);
-  }
-  return fmt::format("{}ms", ms);
-}
-
-std::string print_eviction(std::int64_t ms) { return ms < 0 ? "never" : "after:" + print_time(ms); }
-
-std::string print_bytes(std::int64_t bytes) {
-  return bytes < 0 ? "unlimited" : fmt::format("{}B", bytes);
-}
-
-}  // namespace
-
-Result<void> check_same_settings(const net::StreamRoute& stream, const StreamSettings& wanted) {
-  std::vector<std::string> differ;
-  const auto compare = [&differ](std::string_view name, auto is, const auto& requested,
-                                 auto print) {
-    if (!requested || *requested == is) return;
-    differ.push_back(fmt::format("{} = {}, not {}", name, print(is), print(*requested)));
-  };
-  compare("shards", stream.shards.size(), wanted.shards, std::identity());
-  compare("retention", stream.retention_ms, wanted.retention_ms, print_time);
-  compare("retention_bytes", stream.retention_bytes, wanted.retention_bytes, print_bytes);
-  compare("evict", stream.evict_after_ms, wanted.evict_after_ms, print_eviction);
-  for (const auto& [name, value] : wanted.config) {
-    const auto found = stream.config.find(name);
-    compare(name, found == stream.config.end() ? "the default" : found->second,
-            std::optional(value), std::identity());
-  }
-  if (differ.empty()) return {};
-  return fail(Errc::kAlreadyExists,
-              fmt::format("stream '{}' exists with {}", stream.name, fmt::join(differ, ", ")));
 }
 
 }  // namespace lignum::server

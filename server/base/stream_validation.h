@@ -5,10 +5,8 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string_view>
 
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 
 namespace lignum::server {
@@ -51,20 +49,5 @@ inline constexpr std::string_view kReservedStreamPrefix = "__lignum";
 
 // Valid: -1 (no limit) and 0 or more. `field` names the setting in the message.
 [[nodiscard]] Result<void> check_retention(std::string_view field, std::int64_t value);
-
-// The settings that a client requests for a stream. Absent ones were not requested.
-struct StreamSettings {
-  std::optional<std::uint32_t> shards;
-  std::optional<std::int64_t> retention_ms;
-  std::optional<std::int64_t> retention_bytes;
-  // Further topic settings.
-  net::StreamConfig config{};
-  std::optional<std::int64_t> evict_after_ms{};
-};
-
-// Fails with kAlreadyExists if the stream's settings differ from `wanted`. The message lists each
-// difference.
-[[nodiscard]] Result<void> check_same_settings(const net::StreamRoute& stream,
-                                               const StreamSettings& wanted);
 
 }  // namespace lignum::server

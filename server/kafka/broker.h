@@ -13,6 +13,7 @@
 #include <set>
 #include <string>
 
+#include "net/routing/routing_table.h"
 #include "net/wire/call.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -82,7 +83,7 @@ struct Broker {
   // Writes a warning to the node's log.
   std::function<void(const std::string&)> warn;
   // The stream settings used where a client specifies none.
-  MetaDefaults defaults;
+  net::StreamDefaults defaults;
   // The cluster's ID in the form that `logctl stat` shows.
   std::string cluster_id;
 

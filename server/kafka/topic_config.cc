@@ -99,7 +99,7 @@ Checked<std::string> edited_list(const IncrementalAlterConfigs::Change& change,
 
 // The value of a setting that no Kafka client has set. Empty if it is not reported.
 std::optional<ConfigEntry> unset_entry(const ConfigDef& def, const net::StreamRoute& stream,
-                                       const MetaDefaults& defaults) {
+                                       const net::StreamDefaults& defaults) {
   if (!def.default_value) return std::nullopt;
   ConfigEntry entry{
       .name = std::string(def.name), .value = std::string(*def.default_value), .is_default = true};
@@ -153,8 +153,8 @@ Checked<void> check_timestamps(const net::StreamRoute& stream, Bytes batch, Time
 
 }  // namespace
 
-Checked<ConfigChanges> changes_in(const std::vector<Setting>& settings) {
-  ConfigChanges changes;
+Checked<net::ConfigChanges> changes_in(const std::vector<Setting>& settings) {
+  net::ConfigChanges changes;
   for (const Setting& setting : settings) {
     const auto def = find_config_def(setting.name);
     if (!def) return kafka_error(Code::kInvalidConfig, def.error().message());
@@ -165,8 +165,8 @@ Checked<ConfigChanges> changes_in(const std::vector<Setting>& settings) {
   return changes;
 }
 
-Checked<ConfigChanges> changes_in(const AlterConfigs::Resource& resource,
-                                  const net::StreamRoute& stream) {
+Checked<net::ConfigChanges> changes_in(const AlterConfigs::Resource& resource,
+                                       const net::StreamRoute& stream) {
   TRY_ASSIGN(changes, changes_in(resource.settings));
   for (const ConfigDef& def : config_defs()) {
     // A compacted topic stays compacted, so a request need not repeat that.
@@ -176,8 +176,8 @@ Checked<ConfigChanges> changes_in(const AlterConfigs::Resource& resource,
   return changes;
 }
 
-Checked<ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& resource,
-                                  const net::StreamRoute& stream) {
+Checked<net::ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& resource,
+                                       const net::StreamRoute& stream) {
   std::vector<Setting> settings;
   for (const IncrementalAlterConfigs::Change& change : resource.changes) {
     settings.push_back({.name = change.name, .value = std::nullopt});
@@ -191,9 +191,10 @@ Checked<ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& resou
   return changes_in(settings);
 }
 
-Checked<StreamUpdate> checked_update(const net::StreamRoute& stream, ConfigChanges changes,
-                                     const MetaDefaults& defaults) {
-  StreamUpdate update{.config = std::move(changes)};
+Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
+                                            net::ConfigChanges changes,
+                                            const net::StreamDefaults& defaults) {
+  net::StreamSettings update{.config = std::move(changes)};
   const auto resets = [&update](std::string_view name) {
     const auto found = update.config.find(name);
     return found != update.config.end() && !found->second;
@@ -206,7 +207,7 @@ Checked<StreamUpdate> checked_update(const net::StreamRoute& stream, ConfigChang
 }
 
 std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream,
-                                         const MetaDefaults& defaults) {
+                                         const net::StreamDefaults& defaults) {
   using Response = DescribeConfigs::Response;
   std::vector<ConfigEntry> entries;
   for (const ConfigDef& def : config_defs()) {
@@ -223,7 +224,7 @@ std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream,
 }
 
 std::vector<ConfigEntry> describe_broker_config(const net::RoutingTable& table,
-                                                const MetaDefaults& defaults) {
+                                                const net::StreamDefaults& defaults) {
   std::vector<ConfigEntry> entries;
   const auto add = [&entries](std::string_view name, const auto& value, ConfigType type) {
     entries.push_back({.name = std::string(name),

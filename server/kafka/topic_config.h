@@ -13,36 +13,34 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/group/meta/meta_group.h"
 #include "server/kafka/protocol/topic_messages.h"
 #include "server/kafka/request_context.h"
-#include "server/state/meta/stream_config.h"
 
 namespace lignum::server::kafka {
 
 // The settings that a request changes in `stream`. kInvalidRequest if it names one twice,
 // kInvalidConfig if it appends to or subtracts from one that is not a list.
-[[nodiscard]] Checked<ConfigChanges> changes_in(const std::vector<Setting>& settings);
-[[nodiscard]] Checked<ConfigChanges> changes_in(const AlterConfigs::Resource& resource,
-                                                const net::StreamRoute& stream);
-[[nodiscard]] Checked<ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& resource,
-                                                const net::StreamRoute& stream);
+[[nodiscard]] Checked<net::ConfigChanges> changes_in(const std::vector<Setting>& settings);
+[[nodiscard]] Checked<net::ConfigChanges> changes_in(const AlterConfigs::Resource& resource,
+                                                     const net::StreamRoute& stream);
+[[nodiscard]] Checked<net::ConfigChanges> changes_in(
+    const IncrementalAlterConfigs::Resource& resource, const net::StreamRoute& stream);
 
 // Returns the update that applies `changes` to `stream`. A retention that is reset gets the node's
 // default. Fails with kInvalidConfig if the Raft group that stores the cluster metadata would
 // reject the update.
-[[nodiscard]] Checked<StreamUpdate> checked_update(const net::StreamRoute& stream,
-                                                   ConfigChanges changes,
-                                                   const MetaDefaults& defaults);
+[[nodiscard]] Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
+                                                          net::ConfigChanges changes,
+                                                          const net::StreamDefaults& defaults);
 
 // The current value and the source of each setting of `stream`, sorted by name.
 [[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_config(
-    const net::StreamRoute& stream, const MetaDefaults& defaults);
+    const net::StreamRoute& stream, const net::StreamDefaults& defaults);
 
 // The settings of every broker, sorted by name: the defaults of topics under their broker names,
 // and the limits of consumer groups. All are read-only.
 [[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_broker_config(
-    const net::RoutingTable& table, const MetaDefaults& defaults);
+    const net::RoutingTable& table, const net::StreamDefaults& defaults);
 
 // The number of replicas that the cluster keeps of each partition.
 [[nodiscard]] std::int16_t replication_factor(const net::RoutingTable& table);

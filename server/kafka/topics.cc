@@ -21,7 +21,6 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/stream_validation.h"
-#include "server/group/meta/meta_group.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/record_messages.h"
@@ -87,7 +86,7 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
     return kafka_error(Code::kInvalidReplicationFactor,
                        "the replication factor must be at least 1, or -1 for the default");
   }
-  const MetaDefaults& defaults = exchange.broker().defaults;
+  const net::StreamDefaults& defaults = exchange.broker().defaults;
   const auto shards =
       topic.partitions == -1 ? defaults.shards : static_cast<std::uint32_t>(topic.partitions);
   if (!check_shard_count(shards)) {
@@ -129,8 +128,8 @@ Checked<void> create_topic(Job<CreateTopics>& job, const CreateTopics::Topic& to
   wire::CreateStreamRequest params;
   params.set_name(topic.name);
   params.set_shards(static_cast<std::uint32_t>(stream.shards.size()));
-  encode_config(ConfigChanges(stream.config.begin(), stream.config.end()),
-                *params.mutable_config());
+  net::encode_config(net::ConfigChanges(stream.config.begin(), stream.config.end()),
+                     *params.mutable_config());
   auto on_reply = [&job, &response, stream = std::move(stream)](
                       const Result<wire::CreateStreamReply>& made) mutable {
     if (!made) return set_error(response, kafka_error_of(made.error()));
@@ -220,9 +219,7 @@ Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_
   net::Call call;
   wire::ChangeStreamRequest& params = *call.request.mutable_change_stream();
   params.set_name(response.name);
-  if (update.retention_ms) params.set_retention_ms(*update.retention_ms);
-  if (update.retention_bytes) params.set_retention_bytes(*update.retention_bytes);
-  encode_config(update.config, *params.mutable_config());
+  net::encode_settings(update, params);
   change_metadata(exchange, std::move(call), "change stream", resource.name, response);
   return {};
 }

@@ -145,9 +145,8 @@ Result<void> check_permission(const AccessTable& users, const AccessPolicy& poli
 
 // A writer may create a stream only with the default settings.
 Requirement create_requirement(const wire::CreateStreamRequest& create) {
-  const bool plain = !create.has_shards() && !create.has_retention_ms() &&
-                     !create.has_retention_bytes() && !create.has_evict_after_ms() &&
-                     create.config().empty();
+  // The first condition avoids decoding a long list for a caller who may be refused.
+  const bool plain = create.config().empty() && net::settings_of(create) == net::StreamSettings();
   return Requirement{.permission = plain ? Permission::kWrite : Permission::kManage,
                      .name = create.name()};
 }

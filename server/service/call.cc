@@ -20,7 +20,6 @@
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
-#include "server/state/meta/stream_config.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compacted_chunk.h"
 #include "storage/format/frame_codec.h"
@@ -124,11 +123,8 @@ void encode_stream(const net::StreamRoute& stream, wire::StreamInfo& info) {
     placement.set_shard(number++);
     placement.set_group(group.value());
   }
-  info.set_retention_ms(stream.retention_ms);
-  info.set_retention_bytes(stream.retention_bytes);
-  if (stream.evict_after_ms >= 0) info.set_evict_after_ms(stream.evict_after_ms);
   info.set_created_us(to_micros(stream.created));
-  encode_config(stream.config, *info.mutable_config());
+  net::encode_current_settings(stream, info);
 }
 
 bool StreamsPage::add(const net::StreamRoute& stream) {

@@ -114,16 +114,15 @@ void find_consumers(const Router& router, const Call& call, Respond respond) {
         [](const Router::TablePtr& current, Respond back) { back(home_reply(*current)); });
   }
   router.on_meta([&router, deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.create_stream({.name = std::string(kConsumersStream),
-                        .shards = kConsumersShards,
-                        .retention_ms = -1,
-                        .retention_bytes = -1,
-                        .deadline = deadline,
-                        .internal = true},
-                       [&router, respond = std::move(respond)](
-                           const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
-                         respond(made ? home_reply(*router.table()) : failure(made.error()));
-                       });
+    meta.create_stream(
+        {.name = std::string(kConsumersStream),
+         .settings = {.shards = kConsumersShards, .retention_ms = -1, .retention_bytes = -1},
+         .deadline = deadline,
+         .internal = true},
+        [&router, respond = std::move(respond)](
+            const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
+          respond(made ? home_reply(*router.table()) : failure(made.error()));
+        });
   });
 }
 

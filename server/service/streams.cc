@@ -99,14 +99,10 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
 void serve_create_stream(const Router& router, const Call& call, Respond respond) {
   const wire::CreateStreamRequest& wanted = call.request.create_stream();
   CreateStreamRequest request{.name = wanted.name(),
+                              .settings = net::settings_of(wanted),
                               .deadline = call.deadline,
-                              .config = decode_config(wanted.config()),
-                              .creator = acting_user_name(*router.users(), call.caller)};
-  if (wanted.has_shards()) request.shards = wanted.shards();
-  request.for_logs = wanted.for_logs();
-  if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
-  if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
-  if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
+                              .creator = acting_user_name(*router.users(), call.caller),
+                              .for_logs = wanted.for_logs()};
   router.on_meta(call.audit, [request = std::move(request),
                               respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.create_stream(request,
@@ -395,20 +391,16 @@ void propose_stream_change(const Router& router, const Call& call, Respond respo
   const wire::ChangeStreamRequest& wanted = call.request.change_stream();
   const auto valid = check_stream_name(wanted.name());
   if (!valid) return respond(failure(valid.error()));
-  ChangeStreamRequest request{
-      .name = wanted.name(), .deadline = call.deadline, .config = decode_config(wanted.config())};
-  if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
-  if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
-  if (wanted.has_evict_after_ms()) request.evict_after_ms = wanted.evict_after_ms();
-  if (wanted.has_shards()) request.shards = wanted.shards();
-  router.on_meta(call.audit, [&router, request = std::move(request),
+  router.on_meta(call.audit, [&router, name = wanted.name(), settings = net::settings_of(wanted),
+                              deadline = call.deadline,
                               respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.change_stream(
-        request, [&router, &meta, request, respond = std::move(respond)](
-                     const std::expected<net::StreamRoute, Refusal>& changed) mutable {
+        name, settings, deadline,
+        [&router, &meta, grows = settings.shards.has_value(), deadline,
+         respond =
+             std::move(respond)](const std::expected<net::StreamRoute, Refusal>& changed) mutable {
           if (!changed) return respond(failure(changed.error()));
-          if (request.shards)
-            return reply_when_grown(router, meta, *changed, request.deadline, std::move(respond));
+          if (grows) return reply_when_grown(router, meta, *changed, deadline, std::move(respond));
           ServiceReply result;
           encode_stream(*changed, *result.response.mutable_change_stream()->mutable_stream());
           respond(std::move(result));
@@ -458,7 +450,7 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(wanted.name());
       stream != nullptr && !is_compacted(*stream)) {
-    const auto updated = update_stream(*stream, {.config = decode_config(wanted.config())});
+    const auto updated = update_stream(*stream, {.config = net::decode_config(wanted.config())});
     if (updated && is_compacted(*updated)) {
       return compact_unless_sealed(router, std::make_shared<const net::StreamRoute>(*stream), 0,
                                    call, std::make_shared<Respond>(std::move(respond)));

@@ -48,9 +48,10 @@ Payload take_command(Input& input) {
   switch (input.take<std::uint8_t>() % 10) {
     case 0:
       return server::encode_init_cluster({.data_groups = {GroupId(1), GroupId(2)}});
-    case 1:
-      return server::encode_create_stream(
-          {.name = take_name(), .shards = input.take<std::uint8_t>()});
+    case 1: {
+      const std::string name = take_name();
+      return server::encode_create_stream(name, {.shards = input.take<std::uint8_t>()});
+    }
     case 2:
       return server::encode_delete_stream(take_name());
     case 3:

@@ -324,11 +324,7 @@ void BootstrapScenario::request_stream(const Host& host) {
   };
   host.node->host()->router().on_meta(
       [on_reply, deadline = host.node->clocks().monotonic + kSecond](server::MetaGroup& meta) {
-        meta.create_stream({.name = "probe",
-                            .shards = 1,
-                            .retention_ms = {},
-                            .retention_bytes = {},
-                            .deadline = deadline},
+        meta.create_stream({.name = "probe", .settings = {.shards = 1}, .deadline = deadline},
                            on_reply);
       });
 }

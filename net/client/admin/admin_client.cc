@@ -140,14 +140,6 @@ Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
   return *found;
 }
 
-namespace {
-
-std::int64_t evict_after_ms(std::chrono::milliseconds policy) {
-  return policy.count() < 0 ? -1 : policy.count();
-}
-
-}  // namespace
-
 Result<StreamDescription> AdminClient::create_stream(std::string_view name, StreamOptions options) {
   // The server checks the whole name. This check gives a better message.
   if (name.starts_with('-')) {
@@ -155,47 +147,12 @@ Result<StreamDescription> AdminClient::create_stream(std::string_view name, Stre
         Errc::kInvalidArgument,
         "a stream name must not begin with '-', because command lines would parse it as a flag");
   }
-  wire::Request request;
-  wire::CreateStreamRequest& body = *request.mutable_create_stream();
-  body.set_name(std::string(name));
-  if (options.shards) {
-    body.set_shards(*options.shards);
-  }
-  if (options.retention) {
-    body.set_retention_ms(options.retention->count() < 0 ? -1 : options.retention->count());
-  }
-  if (options.retention_bytes) {
-    body.set_retention_bytes(*options.retention_bytes);
-  }
-  if (options.evict_after) body.set_evict_after_ms(evict_after_ms(*options.evict_after));
-  body.set_for_logs(options.for_logs);
-  for (const auto& [setting, value] : options.config) {
-    wire::ConfigEntry& entry = *body.add_config();
-    entry.set_name(setting);
-    entry.set_value(value);
-  }
-  TRY_ASSIGN(response, call(std::move(request)));
+  TRY_ASSIGN(response, call(create_stream_request(name, options)));
   return description_of(response.create_stream().stream());
 }
 
 Result<StreamDescription> AdminClient::change_stream(std::string_view name, StreamChanges changes) {
-  wire::Request request;
-  wire::ChangeStreamRequest& body = *request.mutable_change_stream();
-  body.set_name(std::string(name));
-  if (changes.retention) {
-    body.set_retention_ms(changes.retention->count() < 0 ? -1 : changes.retention->count());
-  }
-  if (changes.retention_bytes) {
-    body.set_retention_bytes(*changes.retention_bytes);
-  }
-  if (changes.shards) body.set_shards(*changes.shards);
-  for (const auto& [setting, value] : changes.config) {
-    wire::ConfigEntry& entry = *body.add_config();
-    entry.set_name(setting);
-    entry.set_value(value);
-  }
-  if (changes.evict_after) body.set_evict_after_ms(evict_after_ms(*changes.evict_after));
-  TRY_ASSIGN(response, call(std::move(request)));
+  TRY_ASSIGN(response, call(change_stream_request(name, changes)));
   return description_of(response.change_stream().stream());
 }
 

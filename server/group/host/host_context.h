@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "net/peer/snapshot_messages.h"
+#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -87,7 +88,7 @@ struct GroupHostDeps {
   // opened, and later raises the node's feature level.
   Env& boot_env;
   // The default settings of new streams.
-  MetaDefaults defaults;
+  net::StreamDefaults defaults;
   // The public key that is derived from this node's token (the cluster's shared secret). If empty,
   // this node records no key in the cluster metadata.
   std::string cluster_key{};

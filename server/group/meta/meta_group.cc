@@ -73,46 +73,20 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
   }
 }
 
-// The reserve of a full disk holds only about 50 entries, so it is kept for the changes that decide
-// which records are deleted. Stricter settings free the disk, and more generous ones cannot wait
-// either, because the records that they protect would be gone by then.
-EntryUse entry_use_of(const ChangeStreamRequest& request, const net::RoutingTable& table) {
-  const net::StreamRoute* const before = table.find(request.name);
-  if (before == nullptr || request.shards) return EntryUse::kTakesSpace;
-  const auto after = update_stream(*before, {.retention_ms = request.retention_ms,
-                                             .retention_bytes = request.retention_bytes,
-                                             .config = request.config,
-                                             .evict_after_ms = request.evict_after_ms});
-  const bool affects_deletion = after && (after->retention_ms != before->retention_ms ||
-                                          after->retention_bytes != before->retention_bytes ||
-                                          after->evict_after_ms != before->evict_after_ms);
-  return affects_deletion ? EntryUse::kFreesSpace : EntryUse::kTakesSpace;
-}
-
-// Validates the settings that a request gives for a stream with `shards` shards. Only those can
-// differ from an existing stream.
-Result<StreamSettings> requested_settings(const CreateStreamRequest& request, std::size_t shards) {
-  const StreamUpdate update{.retention_ms = request.retention_ms,
-                            .retention_bytes = request.retention_bytes,
-                            .config = request.config,
-                            .evict_after_ms = request.evict_after_ms};
+// Validates the settings that a request gives for a stream with `shards` shards, and returns them
+// in canonical form. Only those can differ from an existing stream.
+Result<net::StreamSettings> requested_settings(const CreateStreamRequest& request,
+                                               std::size_t shards) {
+  net::StreamSettings settings = request.settings;
   TRY_ASSIGN(stream,
              update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
-                           update));
-  TRY(check_retention_applies(stream, update));
-  return StreamSettings{
-      .shards = request.shards,
-      .retention_ms = request.retention_ms ? std::optional(stream.retention_ms) : std::nullopt,
-      .retention_bytes =
-          request.retention_bytes ? std::optional(stream.retention_bytes) : std::nullopt,
-      .config = std::move(stream.config),
-      .evict_after_ms = request.evict_after_ms};
-}
-
-std::int64_t eviction_of_new_stream(const CreateStreamRequest& request,
-                                    const MetaDefaults& defaults) {
-  if (request.evict_after_ms) return *request.evict_after_ms;
-  return request.for_logs && request.config.empty() ? defaults.logs_evict_after_ms : -1;
+                           settings));
+  TRY(check_retention_applies(stream, settings));
+  // Topic settings can override these two.
+  if (settings.retention_ms) settings.retention_ms = stream.retention_ms;
+  if (settings.retention_bytes) settings.retention_bytes = stream.retention_bytes;
+  settings.config = net::ConfigChanges(stream.config.begin(), stream.config.end());
+  return settings;
 }
 
 // The shards of the streams that were created or changed since `before`. Returns nothing if the
@@ -481,25 +455,18 @@ void MetaGroup::reconcile_now(MonotonicTime deadline, Reply<Done> done) {
 void MetaGroup::create_stream(const CreateStreamRequest& request,
                               Reply<CreateStreamOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  const CreateStreamCommand command{
-      .name = request.name,
-      .shards = request.shards.value_or(defaults_.shards),
-      .retention_ms = request.retention_ms.value_or(defaults_.retention_ms),
-      .retention_bytes = request.retention_bytes.value_or(defaults_.retention_bytes),
-      .pick = pick_id(),
-      .config = request.config,
-      .creator = request.creator,
-      .evict_after_ms = eviction_of_new_stream(request, defaults_)};
-  const bool exists = state_->table()->find(command.name) != nullptr;
+  const net::StreamSettings settings = with_defaults(request.settings, defaults_, request.for_logs);
+  const std::uint32_t shards = settings.shards.value_or(0);
+  const bool exists = state_->table()->find(request.name) != nullptr;
   // A stream from a restored backup may have a name that is no longer allowed.
-  if (const auto valid = check_new_stream_name(command.name);
+  if (const auto valid = check_new_stream_name(request.name);
       !valid && !exists && !request.internal) {
     return reply(refuse(valid.error()));
   }
-  if (const auto valid = check_shard_count(command.shards); !valid) {
+  if (const auto valid = check_shard_count(shards); !valid) {
     return reply(refuse(valid.error()));
   }
-  if (const auto valid = requested_settings(request, command.shards); !valid) {
+  if (const auto valid = requested_settings(request, shards); !valid) {
     return reply(refuse(valid.error()));
   }
   if (exists) {
@@ -509,7 +476,8 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
                           created(request, true, std::move(reply));
                         });
   }
-  propose(encode_create_stream(command), request.deadline,
+  propose(encode_create_stream(request.name, settings, request.creator, pick_id()),
+          request.deadline,
           [this, request,
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
@@ -555,31 +523,28 @@ void MetaGroup::settle_shards(const net::StreamRoute& stream, MonotonicTime dead
       });
 }
 
-void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply) {
+void MetaGroup::change_stream(const std::string& name, const net::StreamSettings& settings,
+                              MonotonicTime deadline, Reply<net::StreamRoute> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
-  if (const net::StreamRoute* const current = table->find(request.name)) {
-    const StreamUpdate update{.retention_ms = request.retention_ms,
-                              .retention_bytes = request.retention_bytes,
-                              .config = request.config};
+  EntryUse use = EntryUse::kTakesSpace;
+  if (const net::StreamRoute* const current = table->find(name)) {
     // The state machine reports an invalid update.
-    const auto updated = update_stream(*current, update);
-    const auto applies = updated ? check_retention_applies(*updated, update) : Result<void>();
+    const auto updated = update_stream(*current, settings);
+    const auto applies = updated ? check_retention_applies(*updated, settings) : Result<void>();
     if (!applies) return reply(refuse(applies.error()));
+    // The reserve of a full disk holds only about 50 entries, so it is kept for the changes that
+    // decide which records are deleted. Stricter settings free the disk, and more generous ones
+    // cannot wait either, because the records that they protect would be gone by then.
+    if (updated && !settings.shards && affects_deletion(*current, *updated))
+      use = EntryUse::kFreesSpace;
   }
-  propose(
-      encode_change_stream({.name = request.name,
-                            .retention_ms = request.retention_ms,
-                            .retention_bytes = request.retention_bytes,
-                            .config = request.config,
-                            .evict_after_ms = request.evict_after_ms,
-                            .shards = request.shards}),
-      request.deadline,
-      [this, deadline = request.deadline,
+  execute(
+      encode_change_stream(name, settings), deadline,
+      [this, deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));
         const MetaOutcome& became = state_->last_outcome();
-        if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
         const net::StreamRoute stream = *state_->table()->find(std::get<StreamChanged>(became).id);
         if (!stream.planned_shards.empty()) reconcile_soon();
         settle_shards(stream, deadline,
@@ -591,7 +556,7 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
                         reply(stream);
                       });
       },
-      entry_use_of(request, *state_->table()));
+      use);
 }
 
 void MetaGroup::delete_stream(const std::string& name, StreamId id, MonotonicTime deadline,

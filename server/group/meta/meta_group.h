@@ -41,52 +41,23 @@
 #include "server/state/meta/audit_outbox.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
-#include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {
 
-// Default settings for new streams. A retention of -1 means no limit.
-struct MetaDefaults {
-  std::uint32_t shards = 4;
-  std::int64_t retention_ms = -1;
-  std::int64_t retention_bytes = -1;
-  // The eviction policy of streams that log inputs create. -1 means never.
-  std::int64_t logs_evict_after_ms = -1;
-};
-
-// Settings that are nullopt take their values from MetaDefaults.
 struct CreateStreamRequest {
   std::string name;
-  std::optional<std::uint32_t> shards;
-  std::optional<std::int64_t> retention_ms;
-  std::optional<std::int64_t> retention_bytes;
+  net::StreamSettings settings;
   MonotonicTime deadline{};
   // True for an internal stream, which may have a reserved name.
   bool internal = false;
-  // Kafka's topic settings, by name. They take precedence over the retention above.
-  ConfigChanges config{};
   // The user against whose shard quota the stream counts. An empty string if the request has no
   // user.
   std::string creator{};
-  // The minimum age for eviction; -1 means never. MetaDefaults applies only if a log input creates
-  // the stream (`for_logs`).
-  std::optional<std::int64_t> evict_after_ms{};
+  // True if a log input creates the stream, which selects other defaults.
   bool for_logs = false;
-};
-
-// Settings that are nullopt, or missing from `config`, stay unchanged.
-struct ChangeStreamRequest {
-  std::string name;
-  std::optional<std::int64_t> retention_ms;
-  std::optional<std::int64_t> retention_bytes;
-  MonotonicTime deadline{};
-  ConfigChanges config{};
-  std::optional<std::int64_t> evict_after_ms{};
-  // The new number of shards. The additional ones are only planned when the reply is sent.
-  std::optional<std::uint32_t> shards{};
 };
 
 struct CreateStreamOutcome {
@@ -167,7 +138,7 @@ class MetaGroup final : public Group {
     std::vector<GroupId> data_groups;
     // The nodes that must join a cluster that this node creates (--peers), as host:port.
     std::vector<std::string> founders;
-    MetaDefaults defaults;
+    net::StreamDefaults defaults;
     // The replicas of a node that has been unresponsive for this long are replaced.
     Duration replace_after{};
     // The public key derived from this node's token. If empty, this node records no key.
@@ -198,8 +169,10 @@ class MetaGroup final : public Group {
   // that name has other settings.
   void create_stream(const CreateStreamRequest& request, Reply<CreateStreamOutcome> reply);
   // Changes a stream's settings, and replies once its shards have them too. Fails with kNotFound if
-  // there is no such stream, or with kInvalidArgument if a setting is invalid.
-  void change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply);
+  // there is no such stream, or with kInvalidArgument if a setting is invalid. Additional
+  // shards are only planned when the reply is sent.
+  void change_stream(const std::string& name, const net::StreamSettings& settings,
+                     MonotonicTime deadline, Reply<net::StreamRoute> reply);
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Deletes a stream and replies with its id. Fails with kNotFound if there is no such stream.
@@ -350,7 +323,7 @@ class MetaGroup final : public Group {
   storage::NodeIdentity identity_;
   std::vector<GroupId> data_groups_;
   const std::vector<std::string> founders_;
-  MetaDefaults defaults_;
+  net::StreamDefaults defaults_;
   const std::string cluster_key_;
   bool setting_token_ = false;
   // The last hello of each node. A new metadata leader records them in the cluster metadata.

@@ -97,14 +97,11 @@ std::string stream_record(const net::StreamRoute& stream) {
   schema::StreamRecord record;
   record.set_name(stream.name);
   for (const GroupId group : stream.shards) record.add_shard_groups(group.value());
-  record.set_retention_ms(stream.retention_ms);
-  record.set_retention_bytes(stream.retention_bytes);
-  if (stream.evict_after_ms >= 0) record.set_evict_after_ms(stream.evict_after_ms);
   record.set_created_us(to_micros(stream.created));
   record.set_creator(stream.creator);
   encode_moved(stream, record);
   encode_growths(stream, record);
-  encode_config(stream.config, *record.mutable_config());
+  net::encode_current_settings(stream, record);
   return record.SerializeAsString();
 }
 
@@ -140,29 +137,22 @@ Payload encode_complete_bootstrap() {
   return payload_of(out);
 }
 
-Payload encode_create_stream(const CreateStreamCommand& command) {
+Payload encode_create_stream(const std::string& name, const net::StreamSettings& settings,
+                             const std::string& creator, std::uint64_t pick) {
   schema::MetaCommand out;
   schema::CreateStream& body = *out.mutable_create_stream();
-  body.set_name(command.name);
-  body.set_shards(command.shards);
-  body.set_retention_ms(command.retention_ms);
-  body.set_retention_bytes(command.retention_bytes);
-  if (command.evict_after_ms >= 0) body.set_evict_after_ms(command.evict_after_ms);
-  body.set_pick(command.pick);
-  body.set_creator(command.creator);
-  encode_config(command.config, *body.mutable_config());
+  body.set_name(name);
+  body.set_pick(pick);
+  body.set_creator(creator);
+  // In this message an absent retention would mean 0.
+  net::encode_settings(with_defaults(settings, {}, false), body);
   return payload_of(out);
 }
 
-Payload encode_change_stream(const ChangeStreamCommand& command) {
+Payload encode_change_stream(const std::string& name, const net::StreamSettings& settings) {
   schema::MetaCommand out;
-  schema::ChangeStream& body = *out.mutable_change_stream();
-  body.set_name(command.name);
-  if (command.shards) body.set_shards(*command.shards);
-  if (command.retention_ms) body.set_retention_ms(*command.retention_ms);
-  if (command.retention_bytes) body.set_retention_bytes(*command.retention_bytes);
-  if (command.evict_after_ms) body.set_evict_after_ms(*command.evict_after_ms);
-  encode_config(command.config, *body.mutable_config());
+  out.mutable_change_stream()->set_name(name);
+  net::encode_settings(settings, *out.mutable_change_stream());
   return payload_of(out);
 }
 
@@ -390,15 +380,10 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
   net::StreamRoute stream{.id = id,
                           .name = record.name(),
                           .shards = {},
-                          .retention_ms = record.retention_ms(),
-                          .retention_bytes = record.retention_bytes(),
                           .created = wall_time(record.created_us()),
                           .creator = record.creator()};
-  if (record.has_evict_after_ms()) stream.evict_after_ms = record.evict_after_ms();
+  net::decode_current_settings(record, stream);
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
-  for (const schema::ConfigRecord& entry : record.config()) {
-    stream.config.emplace(entry.name(), entry.value());
-  }
   TRY(decode_moved(record, stream));
   TRY(decode_growths(record, stream));
   shards_by_creator_[stream.creator] += stream.target_shards();

@@ -268,10 +268,7 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   if (auto checked = check_shard_count(command.shards()); !checked) return checked.error();
   auto wanted = update_stream(
       {.id = {}, .name = command.name(), .shards = std::vector<GroupId>(command.shards())},
-      {.retention_ms = command.retention_ms(),
-       .retention_bytes = command.retention_bytes(),
-       .config = decode_config(command.config()),
-       .evict_after_ms = command.has_evict_after_ms() ? command.evict_after_ms() : -1});
+      net::settings_of(command));
   if (!wanted) return wanted.error();
   if (const net::StreamRoute* stream = find(command.name())) {
     const auto same = check_same_settings(*stream, {.shards = command.shards(),
@@ -322,11 +319,7 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
   if (found == nullptr) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", command.name()));
   }
-  StreamUpdate update{.config = decode_config(command.config())};
-  if (command.has_retention_ms()) update.retention_ms = command.retention_ms();
-  if (command.has_retention_bytes()) update.retention_bytes = command.retention_bytes();
-  if (command.has_evict_after_ms()) update.evict_after_ms = command.evict_after_ms();
-  auto updated = update_stream(*found, update);
+  auto updated = update_stream(*found, net::settings_of(command));
   if (updated && command.has_shards()) updated = with_shards(*updated, command.shards());
   if (!updated) return updated.error();
   replace_stream(*std::move(updated));

@@ -57,7 +57,6 @@
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
-#include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
@@ -97,42 +96,20 @@ struct InitClusterCommand {
   FeatureLevel feature_level = kFirstFeatureLevel;
 };
 
-struct CreateStreamCommand {
-  std::string name;
-  std::uint32_t shards = 0;
-  // The age limit, and the size limit of the whole stream. -1: no limit.
-  std::int64_t retention_ms = -1;
-  std::int64_t retention_bytes = -1;
-  // A random number. Each new stream uses up a range of kIdsPerStream ids, and this number selects
-  // its id in that range, for the reason given at kIdsPerProducer.
-  std::uint64_t pick = 0;
-  // Kafka topic settings by name.
-  ConfigChanges config{};
-  // The user whose shard quota the stream counts against. Empty if no user has created it.
-  std::string creator{};
-  // As in net::StreamRoute.
-  std::int64_t evict_after_ms = -1;
-};
-
-// Settings that are absent stay as they are.
-struct ChangeStreamCommand {
-  std::string name;
-  std::optional<std::int64_t> retention_ms;
-  std::optional<std::int64_t> retention_bytes;
-  // Kafka topic settings by name. A nullopt value resets a setting to its default.
-  ConfigChanges config{};
-  std::optional<std::int64_t> evict_after_ms{};
-  // The new number of shards (stream_growth.h).
-  std::optional<std::uint32_t> shards{};
-};
-
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
 // The caller must check names and counts (stream_validation.h); apply() checks them again.
 [[nodiscard]] Payload encode_init_cluster(const InitClusterCommand& command);
 // Records that all of InitClusterCommand::founders have joined.
 [[nodiscard]] Payload encode_complete_bootstrap();
-[[nodiscard]] Payload encode_create_stream(const CreateStreamCommand& command);
-[[nodiscard]] Payload encode_change_stream(const ChangeStreamCommand& command);
+// Absent settings take the built-in defaults. `pick` is a random number: each new stream uses up a
+// range of kIdsPerStream ids, and `pick` selects its id in that range, for the reason given at
+// kIdsPerProducer. The stream counts against the shard quota of the user `creator`, if there is
+// one.
+[[nodiscard]] Payload encode_create_stream(const std::string& name,
+                                           const net::StreamSettings& settings,
+                                           const std::string& creator = {}, std::uint64_t pick = 0);
+[[nodiscard]] Payload encode_change_stream(const std::string& name,
+                                           const net::StreamSettings& settings);
 // Unless `id` is 0, the command deletes the stream only if it has that ID.
 [[nodiscard]] Payload encode_delete_stream(std::string_view name, StreamId id = StreamId());
 // Reserves producer ids for `count` producers; see ProducersAllocated.

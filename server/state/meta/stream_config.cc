@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -21,6 +22,7 @@
 #include "server/base/stream_validation.h"
 #include "storage/format/record_batch.h"
 #include "storage/text/encoding.h"
+#include "storage/text/stream_settings_text.h"
 
 namespace lignum::server {
 
@@ -205,7 +207,7 @@ Result<std::string> check_config_value(const ConfigDef& def, std::string_view te
                           def.restriction.empty() ? "" : ": ", def.restriction));
 }
 
-Result<void> apply_config(const ConfigChanges& changes, net::StreamConfig& config) {
+Result<void> apply_config(const net::ConfigChanges& changes, net::StreamConfig& config) {
   for (const auto& [name, given] : changes) {
     TRY_ASSIGN(def, find_config_def(name));
     config.erase(name);
@@ -251,7 +253,69 @@ std::string_view cleanup_policy(const net::StreamRoute& stream) {
   return found == stream.config.end() ? std::string_view() : found->second;
 }
 
+std::string eviction_text(std::int64_t after_ms) {
+  return eviction_policy_text(std::chrono::milliseconds(after_ms));
+}
+
 }  // namespace
+
+net::StreamSettings with_defaults(net::StreamSettings settings, const net::StreamDefaults& defaults,
+                                  bool for_logs) {
+  if (!settings.shards) settings.shards = defaults.shards;
+  if (!settings.retention_ms) settings.retention_ms = defaults.retention_ms;
+  if (!settings.retention_bytes) settings.retention_bytes = defaults.retention_bytes;
+  if (!settings.evict_after_ms && for_logs && settings.config.empty()) {
+    settings.evict_after_ms = defaults.logs_evict_after_ms;
+  }
+  // The command says "never" by omitting the field.
+  if (settings.evict_after_ms.value_or(-1) < 0) settings.evict_after_ms.reset();
+  return settings;
+}
+
+std::vector<SettingText> describe_settings(const net::StreamSettings& settings,
+                                           const net::StreamRoute* old) {
+  std::vector<SettingText> texts;
+  const auto add = [&](std::string_view name, const auto& value, auto old_value, auto print) {
+    if (!value) return;
+    texts.push_back({.name = name,
+                     .value = print(*value),
+                     .old_value = old == nullptr ? "" : print(old_value)});
+  };
+  const net::StreamRoute none;
+  const net::StreamRoute& was = old == nullptr ? none : *old;
+  add("shards", settings.shards, was.shards.size(),
+      [](auto count) { return std::to_string(count); });
+  add("retention", settings.retention_ms, was.retention_ms, age_limit_text);
+  add("retention_bytes", settings.retention_bytes, was.retention_bytes, size_limit_text);
+  add("evict", settings.evict_after_ms, was.evict_after_ms, eviction_text);
+  return texts;
+}
+
+Result<void> check_same_settings(const net::StreamRoute& stream,
+                                 const net::StreamSettings& wanted) {
+  // The texts are exact, so two valid values differ if and only if their texts do.
+  std::vector<SettingText> texts = describe_settings(wanted, &stream);
+  for (const auto& [name, value] : wanted.config) {
+    const auto found = stream.config.find(name);
+    texts.push_back({.name = name,
+                     .value = value.value_or("the default"),
+                     .old_value = found == stream.config.end() ? "the default" : found->second});
+  }
+  std::vector<std::string> differ;
+  for (const auto& [name, value, old_value] : texts) {
+    if (value != old_value)
+      differ.push_back(fmt::format("{} = {}, not {}", name, old_value, value));
+  }
+  if (differ.empty()) return {};
+  return fail(Errc::kAlreadyExists,
+              fmt::format("stream '{}' exists with {}", stream.name, fmt::join(differ, ", ")));
+}
+
+bool affects_deletion(const net::StreamRoute& before, const net::StreamRoute& after) {
+  return after.retention_ms != before.retention_ms ||
+         after.retention_bytes != before.retention_bytes ||
+         after.evict_after_ms != before.evict_after_ms;
+}
 
 std::span<const ConfigDef> config_defs() { return kConfigDefs; }
 
@@ -276,7 +340,7 @@ std::vector<std::string_view> split_config_list(std::string_view list) {
   return items;
 }
 
-Result<net::StreamRoute> update_stream(net::StreamRoute stream, const StreamUpdate& update) {
+Result<net::StreamRoute> update_stream(net::StreamRoute stream, const net::StreamSettings& update) {
   const bool was_compacted = is_compacted(stream);
   if (update.retention_ms) {
     TRY(check_retention("retention_ms", *update.retention_ms));
@@ -320,7 +384,8 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const StreamUpda
   return stream;
 }
 
-Result<void> check_retention_applies(const net::StreamRoute& updated, const StreamUpdate& update) {
+Result<void> check_retention_applies(const net::StreamRoute& updated,
+                                     const net::StreamSettings& update) {
   const auto requests = [&update](std::optional<std::int64_t> limit, std::string_view setting) {
     // When a Kafka client resets a topic setting, the limit is merely the node's default.
     const auto change = update.config.find(setting);

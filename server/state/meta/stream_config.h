@@ -9,8 +9,6 @@
 // reach the same result, so accepting a new setting or value needs a new feature level.
 
 #include <cstdint>
-#include <functional>
-#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -67,53 +65,46 @@ struct ConfigDef {
 // Splits a value of type kList at commas, and trims the items. They point into `list`.
 [[nodiscard]] std::vector<std::string_view> split_config_list(std::string_view list);
 
-// New values by name. An empty optional resets the setting to its default.
-using ConfigChanges = std::map<std::string, std::optional<std::string>, std::less<>>;
-
-// Converts from and to a repeated protobuf field of messages with a name and an optional value.
-template <class Entries>
-[[nodiscard]] ConfigChanges decode_config(const Entries& entries) {
-  ConfigChanges changes;
-  for (const auto& entry : entries) {
-    changes[entry.name()] = entry.has_value() ? std::optional(entry.value()) : std::nullopt;
-  }
-  return changes;
-}
-template <class Config, class Entries>
-void encode_config(const Config& config, Entries& entries) {
-  for (const auto& [name, given] : config) {
-    auto& entry = *entries.Add();
-    entry.set_name(name);
-    if (const std::optional<std::string> value = given) entry.set_value(*value);
-  }
-}
-
-// A change of a stream's settings. What is absent stays unchanged.
-struct StreamUpdate {
-  // The age limit, and the size limit of the whole stream; -1 means no limit. Each replaces the
-  // corresponding topic setting, unless `config` sets it.
-  std::optional<std::int64_t> retention_ms{};
-  std::optional<std::int64_t> retention_bytes{};
-  ConfigChanges config{};
-  // The minimum age for eviction; -1 means never.
-  std::optional<std::int64_t> evict_after_ms{};
-};
+// Returns the settings with which a stream is created: `settings`, completed by `defaults`.
+// `for_logs` is true if a log input creates it. This is the form that the command stores.
+[[nodiscard]] net::StreamSettings with_defaults(net::StreamSettings settings,
+                                                const net::StreamDefaults& defaults, bool for_logs);
 
 // Returns `stream` after the update, with the values in Kafka's canonical form. A compacted stream
-// never has a retention, whatever its topic settings say, and is never evicted.
+// never has a retention, whatever its topic settings say, and is never evicted. The number of
+// shards is ignored here (stream_growth.h).
 //
 // kInvalidArgument, naming the setting, if a name or value is invalid, if a compacted stream would
 // stop being compacted or is given only a retention, if a stream with a shard that has moved to
 // another Raft group would become compacted, or if a compacted or internal stream is made
 // evictable.
 [[nodiscard]] Result<net::StreamRoute> update_stream(net::StreamRoute stream,
-                                                     const StreamUpdate& update);
+                                                     const net::StreamSettings& update);
 
 // Fails with kInvalidArgument if `update` asks for a retention that has no effect, because
 // `updated`, its result, is compacted. The leader checks this before it proposes the update. The
 // state machine must keep accepting it, as version 1.0.0 does.
 [[nodiscard]] Result<void> check_retention_applies(const net::StreamRoute& updated,
-                                                   const StreamUpdate& update);
+                                                   const net::StreamSettings& update);
+
+// Fails with kAlreadyExists if the stream's settings differ from those that `wanted` gives, which
+// must be in canonical form. The message lists each difference.
+[[nodiscard]] Result<void> check_same_settings(const net::StreamRoute& stream,
+                                               const net::StreamSettings& wanted);
+
+// True if the two differ in a setting that decides which records are deleted.
+[[nodiscard]] bool affects_deletion(const net::StreamRoute& before, const net::StreamRoute& after);
+
+// A requested setting in the syntax that users write, such as "retention", "1h" and "7d".
+struct SettingText {
+  std::string_view name;
+  std::string value;
+  std::string old_value;
+};
+// Describes what `settings` gives, except for topic settings. If `old` is null, so that there are
+// no old values, they are empty.
+[[nodiscard]] std::vector<SettingText> describe_settings(const net::StreamSettings& settings,
+                                                         const net::StreamRoute* old);
 
 // True if the cleanup policy is "compact" alone. Only compaction deletes its records.
 [[nodiscard]] bool is_compacted(const net::StreamRoute& stream);

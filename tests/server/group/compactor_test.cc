@@ -14,6 +14,7 @@
 
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -22,7 +23,6 @@
 #include "raft/messages.h"
 #include "server/group/meta/meta_group.h"
 #include "server/service/call.h"
-#include "server/state/meta/stream_config.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch_builder.h"
 #include "tests/server/dense_batch.h"
@@ -49,11 +49,11 @@ class CompactorTest : public ::testing::Test {
   ServiceReply ask(wire::Request request, std::vector<std::byte> payload = {}) {
     return clients->call(0, std::move(request), std::move(payload));
   }
-  static wire::Request compact_request(ConfigChanges config = {}) {
+  static wire::Request compact_request(net::ConfigChanges config = {}) {
     config.emplace("cleanup.policy", "compact");
     wire::Request request;
     request.mutable_change_stream()->set_name("table");
-    encode_config(config, *request.mutable_change_stream()->mutable_config());
+    net::encode_config(config, *request.mutable_change_stream()->mutable_config());
     return request;
   }
   // Updates one key every second, and returns the number of compactions so far.

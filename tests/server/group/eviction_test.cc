@@ -934,7 +934,7 @@ TEST_F(EvictionTest, OnlyNewStreamsOfLogInputsGetDefaultPolicy) {
 }
 
 TEST(EvictionPolicy, CompactedAndInternalStreamsAreNeverEvictable) {
-  const ConfigChanges compact = {{std::string(kCleanupPolicy), "compact"}};
+  const net::ConfigChanges compact = {{std::string(kCleanupPolicy), "compact"}};
   const net::StreamRoute app{.name = "app", .evict_after_ms = 5};
   EXPECT_EQ(update_stream(app, {.retention_ms = 1}).value().evict_after_ms, 5);
   EXPECT_EQ(update_stream(app, {.config = compact}).value().evict_after_ms, kNever);

@@ -20,6 +20,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -30,7 +31,6 @@
 #include "server/group/data/data_group.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "server/state/meta/stream_config.h"
 #include "storage/format/compression.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
@@ -528,8 +528,9 @@ struct CompactionScenario : SnapshotScenario {
   void create_table() {
     wire::Request create = create_request("table");
     create.mutable_create_stream()->set_shards(1);
-    encode_config(ConfigChanges{{"cleanup.policy", "compact"}, {"segment.bytes", "20000"}},
-                  *create.mutable_create_stream()->mutable_config());
+    net::encode_config(
+        net::ConfigChanges{{"cleanup.policy", "compact"}, {"segment.bytes", "20000"}},
+        *create.mutable_create_stream()->mutable_config());
     table = cluster.make_stream(create, kData).value_or(0);
     cluster.advance(5 * kSecond);
   }
@@ -552,8 +553,8 @@ struct CompactionScenario : SnapshotScenario {
   bool compact() {
     wire::Request change;
     change.mutable_change_stream()->set_name("table");
-    encode_config(ConfigChanges{{"min.compaction.lag.ms", "0"}},
-                  *change.mutable_change_stream()->mutable_config());
+    net::encode_config(net::ConfigChanges{{"min.compaction.lag.ms", "0"}},
+                       *change.mutable_change_stream()->mutable_config());
     return cluster.call(*cluster.leader(kMetaGroup), change) && cluster.wait([&] {
       const auto answer = cluster.call(leader, read_request(table, 0, kKeys - 1));
       return answer && answer->response.read().compacted_below() == kKeys;

@@ -285,7 +285,7 @@ class Access : public testing::NodeTest {
       if (name != "__consumer_offsets") {
         node->call_as({.has_token = true}, testing::create_request(name));
       } else {
-        change(encode_create_stream({.name = name, .shards = 1}));
+        change(encode_create_stream(name, {.shards = 1}));
       }
     }
     fill_disk(disk_full);

@@ -51,7 +51,7 @@ class AuditOutboxTest : public ::testing::Test {
     return payload_of(parsed);
   }
   static Payload creation(const std::string& name) {
-    return encode_create_stream({.name = name, .shards = 1});
+    return encode_create_stream(name, {.shards = 1});
   }
   static Payload batch(std::uint64_t id, std::size_t events, bool best_effort) {
     schema::AuditEvents made;

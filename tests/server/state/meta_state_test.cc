@@ -31,6 +31,7 @@
 #include "server/state/meta/placement.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
+#include "storage/text/encoding.h"
 #include "tests/server/entries.h"
 
 namespace lignum::server {
@@ -61,7 +62,7 @@ class MetaStateTest : public ::testing::Test {
     EXPECT_TRUE(std::holds_alternative<ClusterInitialized>(outcome));
   }
   StreamCreated create(const std::string& name, std::uint32_t shards = 4) {
-    const auto& outcome = apply(encode_create_stream({.name = name, .shards = shards}));
+    const auto& outcome = apply(encode_create_stream(name, {.shards = shards}));
     const auto* created = std::get_if<StreamCreated>(&outcome);
     EXPECT_NE(created, nullptr);
     return created == nullptr ? StreamCreated{} : *created;
@@ -77,11 +78,30 @@ class MetaStateTest : public ::testing::Test {
   std::uint64_t last = 0;
 };
 
+// These are the bytes that version 1.0.0 writes.
+TEST(StreamCommands, KeepTheirEncoding) {
+  const auto bytes = [](const Payload& command) { return to_hex(command.bytes()); };
+  const net::StreamSettings all{.shards = 2,
+                                .retention_ms = 3,
+                                .retention_bytes = 4,
+                                .config = {{"b", "c"}, {"d", std::nullopt}},
+                                .evict_after_ms = 0};
+  const net::StreamSettings never{.shards = 1, .evict_after_ms = -1};
+  EXPECT_EQ(bytes(encode_create_stream("a", all, "u", 5)),
+            "121e0a0161100218032004280532060a016212016332030a01643a0175e00300");
+  EXPECT_EQ(bytes(encode_create_stream("a", never)),
+            "121b0a0161100118ffffffffffffffffff0120ffffffffffffffffff01");
+  EXPECT_EQ(bytes(encode_change_stream("a", all)),
+            "2a1a0a01611003180422060a016212016322030a0164e00300f00602");
+  EXPECT_EQ(bytes(encode_change_stream("a", never)), "2a120a0161e003ffffffffffffffffff01f00601");
+  EXPECT_EQ(bytes(encode_change_stream("a", {})), "2a030a0161");
+}
+
 TEST_F(MetaStateTest, IsEmptyBeforeItsFirstCommand) {
   EXPECT_TRUE(state.table()->too_old_for(StreamId(kIdsPerStream))) << "others may know it";
   EXPECT_EQ(state.cluster(), std::nullopt);
   EXPECT_EQ(epoch(), Epoch(0));
-  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 1})), Errc::kUnavailable);
+  EXPECT_EQ(refused(encode_create_stream("app", {.shards = 1})), Errc::kUnavailable);
 }
 
 TEST_F(MetaStateTest, ClusterIsInitializedOnce) {
@@ -119,8 +139,8 @@ TEST_F(MetaStateTest, CreatingTwiceIsTheSameStreamOrAConflict) {
   create("app");
   const Epoch before = epoch();
   EXPECT_TRUE(create("app").existed);
-  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 5})), Errc::kAlreadyExists);
-  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 4, .retention_ms = 1})),
+  EXPECT_EQ(refused(encode_create_stream("app", {.shards = 5})), Errc::kAlreadyExists);
+  EXPECT_EQ(refused(encode_create_stream("app", {.shards = 4, .retention_ms = 1})),
             Errc::kAlreadyExists);
   EXPECT_EQ(epoch(), before);
 }
@@ -130,11 +150,10 @@ TEST_F(MetaStateTest, RetentionOfAStreamCanChange) {
   const StreamId id = create("app").id;
   const auto before = state.table();
   const Epoch epoch_before = epoch();
-  const auto& outcome = apply(
-      encode_change_stream({.name = "app", .retention_ms = 5000, .retention_bytes = std::nullopt}));
+  const auto& outcome =
+      apply(encode_change_stream("app", {.retention_ms = 5000, .retention_bytes = std::nullopt}));
   ASSERT_TRUE(std::holds_alternative<StreamChanged>(outcome));
-  apply(
-      encode_change_stream({.name = "app", .retention_ms = std::nullopt, .retention_bytes = 7000}));
+  apply(encode_change_stream("app", {.retention_ms = std::nullopt, .retention_bytes = 7000}));
   MetaState other;
   ASSERT_TRUE(restore_all(other, pairs_of(state)));
   for (const MetaState* each : {&state, &other}) {
@@ -143,12 +162,12 @@ TEST_F(MetaStateTest, RetentionOfAStreamCanChange) {
   }
   EXPECT_GT(epoch(), epoch_before);
   EXPECT_EQ(before->find(id)->retention_ms, -1) << "a table that is in use stays as it is";
-  EXPECT_EQ(refused(encode_change_stream(
-                {.name = "app", .retention_ms = -2, .retention_bytes = std::nullopt})),
-            Errc::kInvalidArgument);
-  EXPECT_EQ(refused(encode_change_stream(
-                {.name = "web", .retention_ms = 1, .retention_bytes = std::nullopt})),
-            Errc::kNotFound);
+  EXPECT_EQ(
+      refused(encode_change_stream("app", {.retention_ms = -2, .retention_bytes = std::nullopt})),
+      Errc::kInvalidArgument);
+  EXPECT_EQ(
+      refused(encode_change_stream("web", {.retention_ms = 1, .retention_bytes = std::nullopt})),
+      Errc::kNotFound);
 }
 
 TEST_F(MetaStateTest, AStreamIdIsNeverUsedAgain) {
@@ -237,11 +256,11 @@ TEST_F(MetaStateTest, ARecoveryFromALostQuorumHandsOutOtherIds) {
 TEST_F(MetaStateTest, ApplyChecksNamesAndCountsAgain) {
   init();
   for (const std::string_view name : {"", ".", "..", "a/b", "a b", "\x1b[31m"}) {
-    EXPECT_EQ(refused(encode_create_stream({.name = std::string(name), .shards = 1})),
+    EXPECT_EQ(refused(encode_create_stream(std::string(name), {.shards = 1})),
               Errc::kInvalidArgument);
   }
-  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 0})), Errc::kInvalidArgument);
-  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = kShardsPerStreamMax + 1})),
+  EXPECT_EQ(refused(encode_create_stream("app", {.shards = 0})), Errc::kInvalidArgument);
+  EXPECT_EQ(refused(encode_create_stream("app", {.shards = kShardsPerStreamMax + 1})),
             Errc::kInvalidArgument);
   EXPECT_TRUE(state.table()->streams().empty());
 }
@@ -289,8 +308,8 @@ TEST_F(MetaStateTest, IncrementalChangesMatchFullState) {
     } else if (random.chance(1, 3)) {
       apply(encode_delete_stream(name));
     } else {
-      apply(encode_create_stream(
-          {.name = name, .shards = 1 + static_cast<std::uint32_t>(random.below(3))}));
+      apply(
+          encode_create_stream(name, {.shards = 1 + static_cast<std::uint32_t>(random.below(3))}));
     }
     if (!random.chance(1, 7)) continue;
     for (const storage::StateWrite& write : state.take_changes()) {
@@ -354,7 +373,7 @@ TEST_F(MetaStateTest, CorruptPairsAreRejectedOrHarmless) {
       ++refusals;
       continue;
     }
-    for (const Payload& command : {encode_create_stream({.name = "gamma", .shards = 2}),
+    for (const Payload& command : {encode_create_stream("gamma", {.shards = 2}),
                                    encode_delete_stream("alpha"), encode_allocate_producers(5)}) {
       EXPECT_TRUE(other.apply(command_entry(at(50), command)));
     }

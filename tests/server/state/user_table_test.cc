@@ -174,7 +174,7 @@ TEST_F(UserTableTest, AUserCreatesAtMostItsMaxShards) {
   add("ada", {kAdministrator});
   add("ben");
   const auto create = [this](const std::string& name, std::uint32_t shards, const char* user) {
-    return apply(encode_create_stream({.name = name, .shards = shards, .creator = user})).message;
+    return apply(encode_create_stream(name, {.shards = shards}, user)).message;
   };
   for (int i = 0; i < 11; ++i) {
     EXPECT_EQ(create("a" + std::to_string(i), 1000, "ada"), "");

@@ -1,0 +1,156 @@
+#pragma once
+
+// A stream in the routing table, the settings that a request can give it, and the conversions of
+// both to and from protobuf. The conversions are templates, because the messages of the client
+// protocol and of the metadata log use the same field names. docs/HACKING.md explains how to add a
+// setting.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/routing/shard_moves.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+// Kafka's topic settings by name (server/state/meta/stream_config.h).
+using StreamConfig = std::map<std::string, std::string, std::less<>>;
+
+// One increase of a stream's number of shards (docs/design/0047-adding-shards.md).
+struct Growth {
+  // The first added shard, which is also the number of shards before.
+  ShardNumber first_shard;
+  // The records of the added shards have later append times than this.
+  WallTime after{};
+  // Lower producer ids were allocated before the shards were added.
+  ProducerId first_producer;
+  friend bool operator==(const Growth&, const Growth&) = default;
+};
+
+// One stream: its settings and the placement of its shards.
+struct StreamRoute {
+  StreamId id;
+  std::string name;
+  // For each shard, indexed by shard number, the group that currently takes its appends.
+  std::vector<GroupId> shards;
+  std::int64_t retention_ms = -1;     // -1: forever
+  std::int64_t retention_bytes = -1;  // -1: unlimited
+  WallTime created{};
+  // The move history, only for shards that have moved to another group, or have a planned move.
+  std::map<ShardNumber, MovedShard> moved{};
+  // The oldest first. Empty if the stream has the shards with which it was created.
+  std::vector<Growth> growths{};
+  // The groups of the shards that will follow `shards` once shard 0 has announced them.
+  std::vector<GroupId> planned_shards{};
+  // Only the settings that were set explicitly.
+  StreamConfig config{};
+  // The user who created the stream; its shards count against that user's --max-shards limit. Empty
+  // if no user created it.
+  std::string creator{};
+  // The age from which a node that is above its disk limit may have records deleted. -1: never.
+  std::int64_t evict_after_ms = -1;
+
+  // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
+  // is the contiguous offset range of a shard that one group stores; each move starts a new one, so
+  // a shard that has never moved has only section 0. `shard` must exist.
+  [[nodiscard]] std::vector<Section> sections(ShardNumber shard) const;
+  [[nodiscard]] Section newest(ShardNumber shard) const;
+  [[nodiscard]] Section oldest(ShardNumber shard) const;
+  // Returns the planned move of `shard`, or null. Valid as long as this object.
+  [[nodiscard]] const PlannedMove* plan(ShardNumber shard) const;
+  // Returns the growth that has added `shard`, or null. Valid as long as this object.
+  [[nodiscard]] const Growth* growth_of(ShardNumber shard) const;
+  // The number of shards that the stream had when the id `producer` was allocated.
+  [[nodiscard]] std::uint32_t shards_for(ProducerId producer) const;
+  // The number of shards, including the planned ones.
+  [[nodiscard]] std::size_t target_shards() const { return shards.size() + planned_shards.size(); }
+  friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
+};
+
+// Default settings for new streams. A retention of -1 means no limit.
+struct StreamDefaults {
+  std::uint32_t shards = 4;
+  std::int64_t retention_ms = -1;
+  std::int64_t retention_bytes = -1;
+  // The eviction policy of streams that log inputs create. -1 means never.
+  std::int64_t logs_evict_after_ms = -1;
+};
+
+// New values by name. An empty optional resets the setting to its default.
+using ConfigChanges = std::map<std::string, std::optional<std::string>, std::less<>>;
+
+// Converts from and to a repeated protobuf field of messages with a name and an optional value.
+template <class Entries>
+[[nodiscard]] ConfigChanges decode_config(const Entries& entries) {
+  ConfigChanges changes;
+  for (const auto& entry : entries) {
+    changes[entry.name()] = entry.has_value() ? std::optional(entry.value()) : std::nullopt;
+  }
+  return changes;
+}
+template <class Config, class Entries>
+void encode_config(const Config& config, Entries& entries) {
+  for (const auto& [name, given] : config) {
+    auto& entry = *entries.Add();
+    entry.set_name(name);
+    if (const std::optional<std::string> value = given) entry.set_value(*value);
+  }
+}
+
+// The settings that a request or a command gives a stream, with the values of StreamRoute. An
+// absent setting takes its default in a new stream, and stays unchanged in an existing one.
+struct StreamSettings {
+  std::optional<std::uint32_t> shards{};
+  // Each of these two replaces the corresponding topic setting, unless `config` sets it.
+  std::optional<std::int64_t> retention_ms{};
+  std::optional<std::int64_t> retention_bytes{};
+  ConfigChanges config{};
+  std::optional<std::int64_t> evict_after_ms{};
+  friend bool operator==(const StreamSettings&, const StreamSettings&) = default;
+};
+
+// Convert from and to a request or a command that creates or changes a stream.
+[[nodiscard]] StreamSettings settings_of(const auto& message) {
+  StreamSettings settings{.shards = message.shards(),
+                          .retention_ms = message.retention_ms(),
+                          .retention_bytes = message.retention_bytes(),
+                          .config = decode_config(message.config())};
+  // The command that creates a stream always has these three.
+  if constexpr (requires { message.has_shards(); }) {
+    if (!message.has_shards()) settings.shards.reset();
+    if (!message.has_retention_ms()) settings.retention_ms.reset();
+    if (!message.has_retention_bytes()) settings.retention_bytes.reset();
+  }
+  if (message.has_evict_after_ms()) settings.evict_after_ms = message.evict_after_ms();
+  return settings;
+}
+void encode_settings(const StreamSettings& settings, auto& message) {
+  if (settings.shards) message.set_shards(*settings.shards);
+  if (settings.retention_ms) message.set_retention_ms(*settings.retention_ms);
+  if (settings.retention_bytes) message.set_retention_bytes(*settings.retention_bytes);
+  if (settings.evict_after_ms) message.set_evict_after_ms(*settings.evict_after_ms);
+  encode_config(settings.config, *message.mutable_config());
+}
+
+// Convert the settings of an existing stream, without its shards, from and to a message that
+// describes or stores it.
+void decode_current_settings(const auto& message, StreamRoute& stream) {
+  stream.retention_ms = message.retention_ms();
+  stream.retention_bytes = message.retention_bytes();
+  if (message.has_evict_after_ms()) stream.evict_after_ms = message.evict_after_ms();
+  for (const auto& entry : message.config()) stream.config.emplace(entry.name(), entry.value());
+}
+void encode_current_settings(const StreamRoute& stream, auto& message) {
+  message.set_retention_ms(stream.retention_ms);
+  message.set_retention_bytes(stream.retention_bytes);
+  if (stream.evict_after_ms >= 0) message.set_evict_after_ms(stream.evict_after_ms);
+  encode_config(stream.config, *message.mutable_config());
+}
+
+}  // namespace lignum::net
