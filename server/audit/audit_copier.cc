@@ -286,7 +286,7 @@ class AuditCopier::Round : public std::enable_shared_from_this<Round> {
   }
 
   void remove_from_outbox(MetaGroup& meta, const AuditHead& head) {
-    meta.change_audit(encode_audit_copied(head), deadline(), EntryUse::kFreesSpace, finish(meta));
+    meta.execute(encode_audit_copied(head), deadline(), finish(meta), EntryUse::kFreesSpace);
   }
 
   AuditCopier& copier_;

@@ -621,9 +621,8 @@ void AuditLog::add_events(MetaGroup& meta, const schema::AuditEvents& batch, Mon
     if (!room) return reply(refuse(room.error()));
   }
   // The event of a trim uses the disk's reserve, as the trim does.
-  meta.change_audit(encode_add_audit_events(batch), deadline,
-                    batch.best_effort() ? EntryUse::kTakesSpace : EntryUse::kFreesSpace,
-                    std::move(reply));
+  meta.execute(encode_add_audit_events(batch), deadline, std::move(reply),
+               batch.best_effort() ? EntryUse::kTakesSpace : EntryUse::kFreesSpace);
 }
 
 }  // namespace lignum::server

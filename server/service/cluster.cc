@@ -1,4 +1,6 @@
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <expected>
@@ -9,6 +11,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
+#include "net/proto/commands.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
@@ -27,6 +30,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/request_handlers.h"
+#include "server/state/meta/meta_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
 
@@ -250,14 +254,25 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
 }
 
 void serve_add_groups(const Router& router, const Call& call, Respond respond) {
-  router.on_meta(call.audit, [count = call.request.add_groups().count(), deadline = call.deadline,
+  router.on_meta(call.audit, [&router, count = call.request.add_groups().count(),
+                              deadline = call.deadline,
                               respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.add_groups(
-        count, deadline,
-        [respond = std::move(respond)](const std::expected<std::uint32_t, Refusal>& now) mutable {
-          if (!now) return respond(failure(now.error()));
+    if (!meta.replica().admitting()) return respond(failure(meta.not_admitting()));
+    if (count == 0 || count > kPlacementsPerCommandMax) {
+      return respond(
+          failure(Error(Errc::kInvalidArgument,
+                        fmt::format("between 1 and {} groups can be added at once, not {}",
+                                    kPlacementsPerCommandMax, count))));
+    }
+    schema::MetaCommand command;
+    encode_placements(meta.allocator().place_new_groups(count), *command.mutable_add_groups());
+    meta.execute(
+        payload_of(command), deadline,
+        [&router, respond = std::move(respond)](const std::expected<Done, Refusal>& added) mutable {
+          if (!added) return respond(failure(added.error()));
           ServiceReply result;
-          result.response.mutable_add_groups()->set_groups(*now);
+          result.response.mutable_add_groups()->set_groups(
+              static_cast<std::uint32_t>(router.table()->groups().size()));
           respond(std::move(result));
         });
   });

@@ -32,6 +32,8 @@
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
+#include "server/service/call.h"
+#include "server/service/request_handlers.h"
 #include "server/state/meta/placement.h"
 #include "storage/format/feature_level.h"
 
@@ -215,13 +217,13 @@ void PlacementWorkload::join(SimNode& node) {
 
 void PlacementWorkload::add_group(SimNode& leader) const {
   if (leader.host()->router().table()->groups().size() >= kGroupsMax) return;
-  leader.host()->router().on_meta(
-      [this, deadline = leader.clocks().monotonic + kPlacementTimeout](server::MetaGroup& meta) {
-        meta.add_groups(1, deadline,
-                        [this](const std::expected<std::uint32_t, server::Refusal>& groups) {
-                          if (groups) ++world_.faults["group added"];
-                        });
-      });
+  server::Call call{
+      .request = {}, .payload = {}, .deadline = leader.clocks().monotonic + kPlacementTimeout};
+  call.request.mutable_add_groups()->set_count(1);
+  server::serve_add_groups(leader.host()->router(), call,
+                           [this](const server::ServiceReply& reply) {
+                             if (!reply.response.has_failure()) ++world_.faults["group added"];
+                           });
 }
 
 // A node without an address is replaced only if an operator removes it.

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
@@ -725,7 +726,9 @@ std::optional<MonotonicTime> MetaGroup::place_if_due(const Now& now) {
                     placement.group.value(), placement.stalled->value()));
   }
   placing_ = true;
-  propose(encode_set_replicas(places), now.monotonic + kOwnDeadline,
+  schema::MetaCommand command;
+  encode_placements(places, *command.mutable_set_replicas());
+  propose(payload_of(command), now.monotonic + kOwnDeadline,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { placing_ = false; });
   return next_placement_;
 }
@@ -749,26 +752,14 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
   std::vector<ReplicaMove> moves;
   if (request.draining) moves = allocator_.moves_without(request.node);
   if (request.dry_run) return reply(std::move(moves));
-  execute(encode_set_draining(request.node, request.draining), request.deadline,
+  schema::MetaCommand command;
+  command.mutable_set_draining()->set_node(request.node.value());
+  command.mutable_set_draining()->set_draining(request.draining);
+  execute(payload_of(command), request.deadline,
           [moves = std::move(moves),
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
             reply(std::move(moves));
-          });
-}
-
-void MetaGroup::add_groups(std::uint32_t count, MonotonicTime deadline,
-                           Reply<std::uint32_t> reply) {
-  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  if (count == 0 || count > kPlacementsPerCommandMax) {
-    return reply(refuse(Errc::kInvalidArgument,
-                        fmt::format("between 1 and {} groups can be added at once, not {}",
-                                    kPlacementsPerCommandMax, count)));
-  }
-  execute(encode_add_groups(allocator_.place_new_groups(count)), deadline,
-          [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
-            if (!outcome) return reply(std::unexpected(outcome.error()));
-            reply(static_cast<std::uint32_t>(state_->data_groups().size()));
           });
 }
 
@@ -831,7 +822,9 @@ void MetaGroup::record_token(const Now& now) {
 
 void MetaGroup::complete_bootstrap() {
   if (!state_->table()->is_forming()) return;
-  propose(encode_complete_bootstrap(), env_.now().monotonic + kOwnDeadline,
+  schema::MetaCommand command;
+  command.set_complete_bootstrap(true);
+  propose(payload_of(command), env_.now().monotonic + kOwnDeadline,
           [this](const std::expected<Done, Refusal>& outcome) {
             if (outcome) env_.report(Severity::kInfo, "all peers have joined; serving clients");
           });
@@ -886,11 +879,6 @@ void MetaGroup::change_rules(Payload command, const std::string& author, Monoton
       author.empty() || (user != users->end() && user->second.may(Permission::kAdmin, {}));
   execute(std::move(command), deadline, std::move(reply),
           is_admin ? EntryUse::kFreesSpace : EntryUse::kTakesSpace);
-}
-
-void MetaGroup::change_audit(Payload command, MonotonicTime deadline, EntryUse use,
-                             Reply<Done> reply) {
-  execute(std::move(command), deadline, std::move(reply), use);
 }
 
 void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {

@@ -164,6 +164,13 @@ class MetaGroup final : public Group {
   // Reconciles soon, for example because this node begins to lead a data group.
   void reconcile_soon();
 
+  // Proposes an encoded command, and replies when it is applied and the router has the resulting
+  // table. Fails with the error of the state machine if that rejects the command.
+  void execute(Payload command, MonotonicTime deadline, Reply<Done> reply,
+               EntryUse use = EntryUse::kTakesSpace);
+  // For a caller that prepares its command from state which only the leader has.
+  using Group::not_admitting;
+
   // Creates a stream, or replies with an existing one that matches the request. Fails with
   // kInvalidArgument if the name or a setting is invalid, or with kAlreadyExists if a stream of
   // that name has other settings.
@@ -197,8 +204,6 @@ class MetaGroup final : public Group {
   // Lets a cluster that was created with --peers serve clients. The caller has checked that all of
   // them have joined, and repeats the call until it has taken effect. Does nothing on a follower.
   void complete_bootstrap();
-  // Adds data groups. Replies with the new number of data groups.
-  void add_groups(std::uint32_t count, MonotonicTime deadline, Reply<std::uint32_t> reply);
   // Raises the cluster's feature level, unless it is as high already. Fails with kConflict if a
   // member does not support `level`, and with kUnavailable if one does not respond.
   void finalize(FeatureLevel level, MonotonicTime deadline, Reply<Done> reply);
@@ -224,9 +229,6 @@ class MetaGroup final : public Group {
   void with_audit(std::shared_ptr<AuditTicket> audit, Task change) {
     auditor_.offer(std::move(audit), std::move(change));
   }
-  // Executes an encoded command of the audit outbox (server/state/meta/audit_outbox.h). The errors
-  // are those of AuditOutbox::apply().
-  void change_audit(Payload command, MonotonicTime deadline, EntryUse use, Reply<Done> reply);
   [[nodiscard]] const AuditOutbox& audit() const { return state_->audit(); }
   // Returns the object that decides which nodes hold each group's replicas. The load balancer
   // supplies that object with the disk usage of the nodes.
@@ -270,9 +272,6 @@ class MetaGroup final : public Group {
   void record_token(const Now& now);
   // Proposes a command and replies when it is applied.
   void propose(Payload command, MonotonicTime deadline, Reply<Done> reply,
-               EntryUse use = EntryUse::kTakesSpace);
-  // Like propose(), but also fails if the state machine rejects the command.
-  void execute(Payload command, MonotonicTime deadline, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
   // Gives the current routing table to the router.
   void publish();

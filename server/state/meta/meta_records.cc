@@ -27,7 +27,6 @@
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
-#include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
@@ -43,15 +42,6 @@ namespace {
 constexpr std::string_view kClusterKey = "c";
 constexpr std::size_t kGroupKeyBytes = 5;
 constexpr std::size_t kStreamKeyBytes = 9;
-
-void put(std::span<const GroupReplicas> groups,
-         google::protobuf::RepeatedPtrField<schema::GroupNodes>& out) {
-  for (const GroupReplicas& group : groups) {
-    schema::GroupNodes& record = *out.Add();
-    record.set_group(group.group.value());
-    for (const NodeId node : group.nodes) record.add_nodes(node.value());
-  }
-}
 
 std::string group_key(GroupId group) {
   std::string key(kGroupKeyBytes, '\0');
@@ -131,12 +121,6 @@ Payload encode_init_cluster(const InitClusterCommand& command) {
   return payload_of(out);
 }
 
-Payload encode_complete_bootstrap() {
-  schema::MetaCommand out;
-  out.set_complete_bootstrap(true);
-  return payload_of(out);
-}
-
 Payload encode_create_stream(const std::string& name, const net::StreamSettings& settings,
                              const std::string& creator, std::uint64_t pick) {
   schema::MetaCommand out;
@@ -194,25 +178,6 @@ Payload encode_set_address(const net::NodeRoute& node) {
   body.set_boot_id(node.boot_id);
   body.set_zone(node.zone);
   body.set_max_feature_level(node.max_feature_level.value());
-  return payload_of(out);
-}
-
-Payload encode_set_draining(NodeId node, bool draining) {
-  schema::MetaCommand out;
-  out.mutable_set_draining()->set_node(node.value());
-  out.mutable_set_draining()->set_draining(draining);
-  return payload_of(out);
-}
-
-Payload encode_set_replicas(std::span<const GroupReplicas> groups) {
-  schema::MetaCommand out;
-  put(groups, *out.mutable_set_replicas()->mutable_groups());
-  return payload_of(out);
-}
-
-Payload encode_add_groups(std::span<const GroupReplicas> groups) {
-  schema::MetaCommand out;
-  put(groups, *out.mutable_add_groups()->mutable_groups());
   return payload_of(out);
 }
 

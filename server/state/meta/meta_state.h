@@ -99,8 +99,6 @@ struct InitClusterCommand {
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
 // The caller must check names and counts (stream_validation.h); apply() checks them again.
 [[nodiscard]] Payload encode_init_cluster(const InitClusterCommand& command);
-// Records that all of InitClusterCommand::founders have joined.
-[[nodiscard]] Payload encode_complete_bootstrap();
 // Absent settings take the built-in defaults. `pick` is a random number: each new stream uses up a
 // range of kIdsPerStream ids, and `pick` selects its id in that range, for the reason given at
 // kIdsPerProducer. The stream counts against the shard quota of the user `creator`, if there is
@@ -122,12 +120,14 @@ struct InitClusterCommand {
 [[nodiscard]] Payload encode_remove_node(NodeId node);
 // Records the addresses at which a node is reached.
 [[nodiscard]] Payload encode_set_address(const net::NodeRoute& node);
-// Sets whether a node is draining, which means that its replicas are moved to other nodes.
-[[nodiscard]] Payload encode_set_draining(NodeId node, bool draining);
-// Sets the nodes that should hold the replicas of up to kPlacementsPerCommandMax groups.
-[[nodiscard]] Payload encode_set_replicas(std::span<const GroupReplicas> groups);
-// Adds data groups on the given nodes. The new groups are numbered after the existing ones.
-[[nodiscard]] Payload encode_add_groups(std::span<const GroupReplicas> groups);
+// Adds up to kPlacementsPerCommandMax groups and their nodes to a SetReplicas or AddGroups command.
+void encode_placements(std::span<const GroupReplicas> groups, auto& command) {
+  for (const GroupReplicas& group : groups) {
+    auto& record = *command.add_groups();
+    record.set_group(group.group.value());
+    for (const NodeId node : group.nodes) record.add_nodes(node.value());
+  }
+}
 inline constexpr std::size_t kPlacementsPerCommandMax = 1000;
 // Makes the token with this public key the current one, and retires the previous token. A retired
 // token cannot become current again.
