@@ -18,12 +18,12 @@
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/manifest.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_frame_scanner.h"
 #include "storage/log/segment_preallocator.h"
-#include "storage/log/segmented_log.h"
 
 namespace lignum::storage {
 

@@ -34,9 +34,10 @@
 #include "raft/entry.h"
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
-#include "storage/log/segmented_log.h"
+#include "storage/log/segment_preallocator.h"
 
 namespace lignum::storage {
 

@@ -24,6 +24,7 @@
 #include "storage/format/frame_codec.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_frame_scanner.h"

@@ -22,10 +22,10 @@
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_remover.h"
-#include "storage/log/segmented_log.h"
 #include "storage/log/space_ledger.h"
 #include "storage/log/staged_log.h"
 

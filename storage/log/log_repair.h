@@ -46,8 +46,9 @@
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segmented_log.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/log/staged_log.h"
 
 namespace lignum::storage {

@@ -69,6 +69,7 @@
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/log_cleaner.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/log_read_path.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
@@ -76,20 +77,6 @@
 #include "storage/log/segment_writer.h"
 
 namespace lignum::storage {
-
-// Proof from outside the log, such as a saved state machine, of how much of the log was flushed.
-// Recovery never truncates at or below `index`.
-struct LogEvidence {
-  Index index;
-  // Where the proof comes from, as a noun phrase for messages, such as "the checkpoint".
-  std::string source;
-  // The LogPosition (term, index, running hash and append time) of the entry at `index`, if known.
-  // A repair may restore the log up to that entry (log_repair.h).
-  std::optional<LogPosition> position = std::nullopt;
-  // How far the log was durable when it was last open in this process; not all of that is
-  // committed. A repair that finds fewer entries requests the end of the log from its peers.
-  Index flushed{};
-};
 
 // The bytes that recovery truncated. As far as the log can show, they were never acknowledged.
 struct TornTail {

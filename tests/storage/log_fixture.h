@@ -26,6 +26,7 @@
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/segmented_log.h"
 
 namespace lignum::storage {

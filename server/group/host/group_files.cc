@@ -24,6 +24,7 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/log_repair.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_preallocator.h"

@@ -33,9 +33,9 @@
 #include "storage/columns/key_extractor.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/log_repair.h"
 #include "storage/log/segment_preallocator.h"
-#include "storage/log/segmented_log.h"
 #include "storage/log/space_ledger.h"
 #include "storage/node/replica_list.h"
 

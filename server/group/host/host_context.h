@@ -37,6 +37,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/log_repair.h"
 #include "storage/log/space_ledger.h"
 #include "storage/node/state_store.h"

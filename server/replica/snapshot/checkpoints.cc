@@ -26,7 +26,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/segmented_log.h"
+#include "storage/log/log_evidence.h"
 #include "storage/node/snapshot_file.h"
 #include "storage/node/snapshot_file_transfer.h"
 #include "storage/node/state_store.h"

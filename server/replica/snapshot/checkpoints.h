@@ -22,7 +22,7 @@
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "storage/io/file.h"
-#include "storage/log/segmented_log.h"
+#include "storage/log/log_evidence.h"
 #include "storage/node/snapshot_file.h"
 #include "storage/node/snapshot_file_transfer.h"
 #include "storage/node/state_store.h"

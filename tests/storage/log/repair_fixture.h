@@ -17,8 +17,8 @@
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
 #include "storage/log/log.h"
+#include "storage/log/log_evidence.h"
 #include "storage/log/log_repair.h"
-#include "storage/log/segmented_log.h"
 #include "tests/storage/log_fixture.h"
 
 namespace lignum::storage {
