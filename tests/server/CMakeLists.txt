@@ -35,9 +35,11 @@ lignum_test(server_node_tests
   SOURCES service/authorization_test.cc service/bulk_test.cc service/count_read_test.cc
     service/request_validation_test.cc service/listing_test.cc service/node_test.cc
     service/query_read_test.cc access/token_test.cc service/users_test.cc service/watch_test.cc
-    service/catch_up_monitor_test.cc service/request_accounting_test.cc
+    service/catch_up_monitor_test.cc service/request_accounting_test.cc service/operation_test.cc
   LIBRARIES lignum_service lignum_client lignum_query lignum_sim
   LABELS server)
+target_compile_definitions(server_node_tests PRIVATE
+  LIGNUM_OPERATIONS_FILE="${CMAKE_CURRENT_SOURCE_DIR}/service/operations.txt")
 lignum_test(server_cluster_tests
   SOURCES group/address_test.cc group/age_retention_test.cc group/cluster_random_test.cc
     service/user_cluster_test.cc group/clock_skew_test.cc group/cluster_test.cc

@@ -80,7 +80,9 @@ class MetaStateTest : public ::testing::Test {
 
 // These are the bytes that version 1.0.0 writes.
 TEST(StreamCommands, KeepTheirEncoding) {
-  const auto bytes = [](const Payload& command) { return to_hex(command.bytes()); };
+  const auto bytes = [](const Payload& command) {
+    return encode_hex({reinterpret_cast<const char*>(command.bytes().data()), command.size()});
+  };
   const net::StreamSettings all{.shards = 2,
                                 .retention_ms = 3,
                                 .retention_bytes = 4,
