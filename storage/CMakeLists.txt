@@ -174,9 +174,9 @@ lignum_library(lignum_query
 lignum_library(lignum_pipeline
   SOURCES
     query/exec/mapped_rows.cc
-    query/exec/parsed_rows.cc
-    query/exec/parser_map.cc
-    query/exec/row_operator.cc
+    query/pipeline/parsed_rows.cc
+    query/pipeline/parser_map.cc
+    query/pipeline/row_operator.cc
     query/pipeline/executor.cc
     query/pipeline/field_reader.cc
     query/pipeline/message_pattern.cc

@@ -32,8 +32,8 @@
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/sink.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
-#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::server::logql {
 

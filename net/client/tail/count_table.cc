@@ -27,7 +27,7 @@
 #include "storage/query/exec/aggregator.h"
 #include "storage/query/exec/count_sink.h"
 #include "storage/query/exec/key_table.h"
-#include "storage/query/pipeline/state_codec.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/statistic_format.h"
 #include "storage/text/encoding.h"
 #include "storage/text/table_layout.h"

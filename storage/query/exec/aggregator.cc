@@ -20,9 +20,9 @@
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/distinct_sketch.h"
 #include "storage/query/exec/key_table.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
-#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
 

@@ -16,8 +16,8 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "storage/query/exec/arena.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
-#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
 

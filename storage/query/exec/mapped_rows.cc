@@ -13,11 +13,11 @@
 #include "storage/query/condition.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
-#include "storage/query/exec/row_operator.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/row_operator.h"
 
 namespace lignum::query {
 

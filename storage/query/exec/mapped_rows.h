@@ -17,10 +17,10 @@
 #include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/row_block.h"
-#include "storage/query/exec/row_operator.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/pipeline/row_operator.h"
 
 namespace lignum::query {
 

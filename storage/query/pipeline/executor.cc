@@ -18,15 +18,15 @@
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
-#include "storage/query/exec/row_operator.h"
 #include "storage/query/exec/sink.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/pushdown.h"
+#include "storage/query/pipeline/row_operator.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
 

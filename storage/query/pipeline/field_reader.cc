@@ -15,9 +15,9 @@
 #include "storage/format/level.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
 

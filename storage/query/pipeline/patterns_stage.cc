@@ -25,6 +25,7 @@
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
@@ -33,7 +34,6 @@
 #include "storage/query/pipeline/message_pattern.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 #include "storage/query/query.h"
 #include "storage/text/units.h"
 

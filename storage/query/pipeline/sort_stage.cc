@@ -32,12 +32,12 @@
 #include "storage/query/count_aggregation.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 #include "storage/text/units.h"
 
 namespace lignum::query {

@@ -16,9 +16,9 @@
 #include "storage/format/decoded_record.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/sink.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 #include "storage/text/time_zone.h"
 
 namespace lignum::query {

@@ -31,11 +31,11 @@
 #include "storage/query/exec/count_sink.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
 namespace lignum::query {

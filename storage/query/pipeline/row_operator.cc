@@ -1,4 +1,4 @@
-#include "storage/query/exec/row_operator.h"
+#include "storage/query/pipeline/row_operator.h"
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -15,13 +15,13 @@
 #include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/mapped_rows.h"
-#include "storage/query/exec/parser_map.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/pipeline/parser_map.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"

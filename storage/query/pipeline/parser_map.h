@@ -15,11 +15,11 @@
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/mapped_rows.h"
 #include "storage/query/exec/row_block.h"
-#include "storage/query/exec/row_operator.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
+#include "storage/query/pipeline/row_operator.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 
 namespace lignum::query {
 

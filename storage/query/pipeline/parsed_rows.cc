@@ -26,7 +26,6 @@
 #include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/mapped_rows.h"
-#include "storage/query/exec/parser_map.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/vector.h"
@@ -35,6 +34,7 @@
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/parser_map.h"
 #include "storage/query/pipeline/stage_spec.h"
 
 namespace lignum::query {

@@ -1,4 +1,4 @@
-#include "storage/query/exec/parser_map.h"
+#include "storage/query/pipeline/parser_map.h"
 #include <fmt/format.h>
 #include <re2/re2.h>
 #include <re2/stringpiece.h>
@@ -22,17 +22,17 @@
 #include "storage/query/exec/mapped_rows.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
-#include "storage/query/exec/row_operator.h"
 #include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/row_operator.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
-#include "storage/query/pipeline/state_codec.h"
 #include "storage/query/unicode.h"
 #include "storage/text/units.h"
 
