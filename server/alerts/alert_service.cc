@@ -21,7 +21,6 @@
 
 #include "net/proto/alerts.pb.h"
 #include "net/rpc/stall_watch.h"
-#include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
