@@ -29,6 +29,7 @@
 #include "cli/bench/baseline_server.h"
 #include "cli/bench/workload.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -227,8 +228,7 @@ Result<void> BaselineLoad::hear() {
     TRY_ASSIGN(message, socket_.next());
     if (!message) return {};
     wire::Response response;
-    if (!response.ParseFromArray(message->header.data(),
-                                 static_cast<int>(message->header.size()))) {
+    if (!parse_proto(response, message->header)) {
       return fail(Errc::kProtocol, "the baseline server sent an invalid header");
     }
     TRY(on_ack(response.id()));

@@ -25,6 +25,7 @@
 
 #include "cli/bench/baseline_disk.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -162,7 +163,7 @@ void ring(int wake) {
 
 Result<wire::Response> parse_response(const net::ReceivedMessage& message) {
   wire::Response response;
-  if (!response.ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
+  if (!parse_proto(response, message.header)) {
     return fail(Errc::kProtocol, "a baseline follower sent an invalid header");
   }
   return response;
@@ -285,8 +286,8 @@ Result<void> BaselineServer::serve(std::size_t connection) {
 
 Result<void> BaselineServer::admit(std::size_t connection, const net::ReceivedMessage& message) {
   wire::Request request;
-  if (!request.ParseFromArray(message.header.data(), static_cast<int>(message.header.size())) ||
-      !request.has_append() || request.append().stream() >= files_) {
+  if (!parse_proto(request, message.header) || !request.has_append() ||
+      request.append().stream() >= files_) {
     return fail(Errc::kProtocol, "the baseline server accepts only appends to its files");
   }
   const Bytes batch = message.payload.bytes();

@@ -11,7 +11,6 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -21,7 +20,6 @@
 #include <ranges>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -38,6 +36,7 @@
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/text/encoding.h"
 #include "storage/text/spelling.h"
 #include "storage/text/units.h"
 
@@ -582,17 +581,10 @@ void declare_settings(CLI::App* command, UserArguments& arguments) {
                       "Shards in all streams that the user creates (default: 10000)");
 }
 
-std::optional<std::uint32_t> whole_number(std::string_view text) {
-  std::uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 // Returns percent of one core for "50%", and 0 for "unlimited".
 Result<std::uint32_t> parse_search_cpu(std::string_view text) {
   if (text == "unlimited") return 0;
-  const auto percent = whole_number(text.substr(0, text.size() - 1));
+  const auto percent = parse_integer<std::uint32_t>(text.substr(0, text.size() - 1));
   if (text.ends_with('%') && percent && *percent > 0) return *percent;
   return fail(Errc::kInvalidArgument,
               fmt::format("--search-cpu: '{}' must be a share of one core such as 50% or 200%, or "
@@ -616,7 +608,8 @@ Result<UserSettings> settings_of(const UserArguments& arguments) {
     TRY_ASSIGN(percent, parse_search_cpu(*arguments.search_cpu));
     settings.search_cpu = percent;
   }
-  if (arguments.max_shards) settings.max_shards = whole_number(*arguments.max_shards);
+  if (arguments.max_shards)
+    settings.max_shards = parse_integer<std::uint32_t>(*arguments.max_shards);
   if (arguments.max_shards && !settings.max_shards) {
     return fail(
         Errc::kInvalidArgument,

@@ -12,6 +12,7 @@
 
 #include <fmt/format.h>
 #include "net/proto/backup.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -99,7 +100,7 @@ Result<void> read_headers(const schema::BundleBatches& batches, std::vector<Entr
 
 Result<std::vector<Entry>> read_index(Bytes bytes) {
   schema::BundleIndex index;
-  if (!index.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!parse_proto(index, bytes)) {
     return broken("cannot decode the index");
   }
   std::vector<Entry> entries;

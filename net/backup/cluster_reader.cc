@@ -12,6 +12,7 @@
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -123,7 +124,7 @@ Result<ClusterReader::StatePage> ClusterReader::read_state_page(GroupId group,
   TRY_ASSIGN(page, read_group(std::move(request)));
   StatePage state{.reply = std::move(page.reply), .part = {}};
   const Bytes bytes = page.payload.bytes();
-  if (!state.part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!parse_proto(state.part, bytes)) {
     return unexpected_backup_reply();
   }
   return state;

@@ -20,6 +20,7 @@
 #include "net/backup/bundle.h"
 #include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -67,7 +68,7 @@ std::vector<std::byte> encode(const google::protobuf::MessageLite& message) {
 template <class Message>
 Result<Message> decode(Bytes bytes, std::string_view name) {
   Message message;
-  if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return message;
+  if (parse_proto(message, bytes)) return message;
   return fail(Errc::kCorrupt, fmt::format("{} cannot be decoded", name));
 }
 

@@ -8,8 +8,6 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/write.hpp>
 #include <boost/system/error_code.hpp>
-#include <charconv>
-#include <climits>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -17,15 +15,16 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 #include "net/client/connection_string.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::net {
 
@@ -57,11 +56,7 @@ HostPort split(std::string_view address) {
 
 // Needed because the resolver accepts larger numbers and cuts them to 16 bits, which gives another
 // port.
-bool is_port(std::string_view text) {
-  std::uint16_t port = 0;
-  const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  return error == std::errc{} && rest == text.data() + text.size() && port != 0;
-}
+bool is_port(std::string_view text) { return parse_integer<std::uint16_t>(text).value_or(0) != 0; }
 
 bool is_this_machine(const asio::ip::address& address) {
   if (address.is_v6() && address.to_v6().is_v4_mapped()) {
@@ -209,8 +204,7 @@ bool ClientSocket::take_messages(std::vector<Message>& messages) {
     }
     Message& message = messages.emplace_back();
     const Bytes header = received->header;
-    if (header.size() > INT_MAX ||
-        !message.response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
+    if (!parse_proto(message.response, header)) {
       lose(Errc::kProtocol, "the node sent a malformed message header");
       return false;
     }

@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -13,7 +12,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -69,9 +67,7 @@ Result<void> check_endpoint(std::string_view endpoint) {
   }
   TRY(check_host(endpoint, endpoint.substr(0, colon)));
   const std::string_view port = endpoint.substr(colon + 1);
-  std::uint16_t number = 0;
-  const auto [rest, error] = std::from_chars(port.data(), port.data() + port.size(), number);
-  if (error == std::errc{} && rest == port.data() + port.size() && number != 0) return {};
+  if (parse_integer<std::uint16_t>(port).value_or(0) != 0) return {};
   return refuse(endpoint, fmt::format("'{}' is not a port from 1 to 65535", port));
 }
 

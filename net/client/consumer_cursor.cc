@@ -22,6 +22,7 @@
 #include "net/client/tail/tail_cursor.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -115,8 +116,7 @@ Result<std::optional<std::string>> ConsumerCursor::load(std::span<const std::str
   if (result.error) return std::unexpected(*result.error);
   wire::ConsumerGroups page;
   const Bytes bytes = result.payload.bytes();
-  if (!result.response.has_consumers() ||
-      !page.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!result.response.has_consumers() || !parse_proto(page, bytes)) {
     return std::unexpected(net::unexpected_reply());
   }
   if (page.groups().empty()) return std::nullopt;

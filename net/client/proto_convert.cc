@@ -13,6 +13,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/counts.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -247,7 +248,7 @@ SearchWork work_of(const wire::SearchStats& stats) {
 
 Result<Counts> counts_of(Bytes message) {
   wire::Counts decoded;
-  if (!decoded.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
+  if (!parse_proto(decoded, message)) {
     return fail(Errc::kProtocol, "the node's counts cannot be decoded");
   }
   Counts counts;

@@ -10,6 +10,7 @@
 #include "net/peer/non_raft_codec.h"
 #include "net/peer/peer_field_codec.h"
 #include "net/peer/peer_message.h"
+#include "net/proto/parse_proto.h"
 #include "net/proto/peer.pb.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
@@ -288,7 +289,7 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
 
 Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
   peer::PeerHeader header;
-  if (!header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!parse_proto(header, bytes)) {
     return broken("cannot parse the header");
   }
   if (!bounded(header.recovery())) return broken("a recovery out of bounds");

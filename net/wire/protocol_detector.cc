@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
@@ -37,8 +38,8 @@ ProtocolDetector::PeerKind ProtocolDetector::detect_peer(Bytes first) {
   if (!message) return incomplete;
   wire::Request request;
   const Bytes header = message->header;
-  const bool node = request.ParseFromArray(header.data(), static_cast<int>(header.size())) &&
-                    request.has_hello() && request.hello().has_node();
+  const bool node =
+      parse_proto(request, header) && request.has_hello() && request.hello().has_node();
   return node ? PeerKind::kNode : PeerKind::kClient;
 }
 

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/buffers.h"
 #include "net/wire/message_framing.h"
 #include "net/wire/request_account.h"
@@ -149,8 +150,7 @@ std::optional<ServerSession::Incoming> ServerSession::next_request() {
 std::optional<ServerSession::Incoming> ServerSession::accept(ReceivedMessage message) {
   std::optional<Incoming> incoming(std::in_place);
   incoming->payload = std::move(message.payload);
-  if (!incoming->request.ParseFromArray(message.header.data(),
-                                        static_cast<int>(message.header.size()))) {
+  if (!parse_proto(incoming->request, message.header)) {
     reject_unparsable(message.header);
     return std::nullopt;
   }
@@ -175,8 +175,7 @@ void ServerSession::reject_unparsable(Bytes header) {
   // header if one of them is not UTF-8. Closing an internal connection would fail the requests of
   // all other users. A CancelRequest has only the field `id`, with the same number as in a Request.
   wire::CancelRequest only_id;
-  const bool fails_alone = account_.is(Kind::kInternal) &&
-                           only_id.ParseFromArray(header.data(), static_cast<int>(header.size())) &&
+  const bool fails_alone = account_.is(Kind::kInternal) && parse_proto(only_id, header) &&
                            only_id.id() != 0 && !outstanding_.contains(only_id.id());
   if (!fails_alone) {
     return abort_session(Error(Errc::kProtocol, "a message header is not a Request"));

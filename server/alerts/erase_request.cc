@@ -19,6 +19,7 @@
 #include "net/client/client.h"
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/alerts.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -37,7 +38,7 @@ namespace {
 struct ErasedPart {
   void add(const ReadRecord& record, Redactor& redactor) {
     schema::AlertLogEntry entry;
-    if (!entry.ParseFromArray(record.value.data(), static_cast<int>(record.value.size()))) return;
+    if (!parse_proto(entry, record.value)) return;
     if (redactor.redact(entry)) {
       ++matches;
       rules.insert(entry.state().rule().name());

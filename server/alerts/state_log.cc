@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "net/proto/alert_log.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -40,8 +41,7 @@ std::string encode_entry(const schema::AlertLogEntry& entry, FeatureLevel level)
 }
 
 bool parse_entry(std::string_view value, schema::AlertLogEntry& entry) {
-  return entry.ParseFromArray(value.data(), static_cast<int>(value.size())) &&
-         !entry.cluster().empty();
+  return parse_proto(entry, value) && !entry.cluster().empty();
 }
 
 }  // namespace

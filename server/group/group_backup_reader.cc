@@ -14,6 +14,7 @@
 #include <fmt/format.h>
 #include "net/proto/backup.pb.h"
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -77,7 +78,7 @@ std::optional<std::string> backup_value(std::string_view key, std::string_view v
   if (key.starts_with('g')) return std::nullopt;
   if (key == "c") {
     schema::ClusterRecord record;
-    if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return std::nullopt;
+    if (!parse_proto(record, value)) return std::nullopt;
     record.clear_nodes();
     return record.SerializeAsString();
   }

@@ -12,7 +12,6 @@
 #include <ranges>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -179,10 +178,7 @@ std::optional<Step> take_index(LogqlLexer& in) {
   if (auto name = in.take_string()) {
     step = {.member = *std::move(name)};
   } else if (const std::string_view digits = in.take_number(); !digits.empty()) {
-    std::size_t index = 0;
-    const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), index);
-    if (read.ec == std::errc{} && read.ptr == digits.data() + digits.size())
-      step = {.index = index};
+    if (const auto index = parse_integer<std::size_t>(digits)) step = {.index = *index};
   }
   return in.take("]") ? step : std::nullopt;
 }

@@ -22,7 +22,6 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -35,6 +34,7 @@
 #include "server/logql/stages.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::logql {
@@ -90,13 +90,6 @@ bool is_true(const Value& value) {
   return std::visit([]<class T>(const T& v) { return v != T{}; }, value);
 }
 
-std::optional<std::int64_t> whole_number(std::string_view text) {
-  std::int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 // In both conversions, a text that is not a number is 0.
 double to_float(const Value& value) {
   if (std::holds_alternative<bool>(value)) return is_true(value) ? 1 : 0;
@@ -104,7 +97,7 @@ double to_float(const Value& value) {
 }
 
 std::int64_t to_int(const Value& value) {
-  if (const auto exact = whole_number(printed(value))) return *exact;
+  if (const auto exact = parse_integer<std::int64_t>(printed(value))) return *exact;
   const double number = to_float(value);
   return std::abs(number) < 0x1p63 ? static_cast<std::int64_t>(number) : 0;
 }
@@ -379,7 +372,7 @@ constexpr std::string_view kSpecifier = R"(%([-0]?)(\d{0,4})(?:\.(\d{1,2}))?([sd
 
 std::optional<std::string> format_specifier(char specifier, const std::string& precision,
                                             const Value& value) {
-  const auto digits = whole_number(precision);
+  const auto digits = parse_integer<std::int64_t>(precision);
   const auto* const text = std::get_if<std::string>(&value);
   const auto* const number = std::get_if<double>(&value);
   if (specifier == 'f' && number != nullptr)
@@ -408,7 +401,8 @@ Result<Value> print_formatted(const Call& call) {
       text = format_specifier(specifier[0], precision, call.values[next++]);
     if (!text)
       return invalid(fmt::format("printf: no argument of the right type for %{}", specifier));
-    const std::int64_t missing = whole_number(width).value_or(0) - characters_in(*text);
+    const std::int64_t missing =
+        parse_integer<std::int64_t>(width).value_or(0) - characters_in(*text);
     std::size_t at = flag == "-" ? text->size() : 0;
     if (flag == "0" && specifier != "s" && text->starts_with('-')) at = 1;
     text->insert(at, static_cast<std::size_t>(std::max<std::int64_t>(missing, 0)),
@@ -574,7 +568,7 @@ class ActionParser {
     }
     if (in_.sees("$")) return invalid("variables are not supported");
     const std::string_view digits = in_.take_number();
-    if (const auto number = whole_number(digits)) return constant(*number);
+    if (const auto number = parse_integer<std::int64_t>(digits)) return constant(*number);
     if (const auto number = measure(digits, LogqlUnit::kNone)) return constant(*number);
     return invalid("expected a label such as .status, a string, a number or a function");
   }
@@ -782,7 +776,7 @@ Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
     }
     const std::string name = bare + braced;
     const auto named = pattern.NamedCapturingGroups().find(name);
-    const std::int64_t number = whole_number(name).value_or(
+    const std::int64_t number = parse_integer<std::int64_t>(name).value_or(
         named == pattern.NamedCapturingGroups().end() ? -1 : named->second);
     // An unknown group is empty.
     if (number < 0 || std::cmp_greater_equal(number, groups.size())) continue;

@@ -16,6 +16,7 @@
 #include "net/peer/peer_codec.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/cluster_lineage.h"
 #include "net/wire/message_framing.h"
@@ -133,8 +134,7 @@ Result<void> InboundSession::take(const net::ReceivedMessage& message) {
 
 Result<void> InboundSession::handshake(Bytes header) {
   wire::Request request;
-  if (!request.ParseFromArray(header.data(), static_cast<int>(header.size())) ||
-      !request.has_hello() || !request.hello().has_node()) {
+  if (!parse_proto(request, header) || !request.has_hello() || !request.hello().has_node()) {
     return fail(Errc::kProtocol, "the first message is not a node's hello");
   }
   hello_ = request.hello().node();

@@ -13,6 +13,7 @@
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -109,7 +110,7 @@ bool OutboundSession::advance() {
     if (!message) return false;
     wire::Response response;
     const Bytes header = message->header;
-    if (!response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
+    if (!parse_proto(response, header)) {
       refuse(Error(Errc::kProtocol, "malformed reply to the hello"));
     } else if (response.has_failure()) {
       refuse(Error(static_cast<Errc>(response.failure().code()), response.failure().message()));

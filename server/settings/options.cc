@@ -24,6 +24,7 @@
 #include "raft/base/error.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
+#include "storage/text/encoding.h"
 #include "storage/text/stream_settings_text.h"
 #include "storage/text/stream_template.h"
 #include "storage/text/units.h"
@@ -86,10 +87,8 @@ Kind text(std::string Options::* member, Result<void> (*check)(std::string_view)
 
 Result<std::uint32_t> parse_count_between(std::string_view text, std::uint32_t low,
                                           std::uint32_t high) {
-  std::uint32_t number = 0;
-  const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  const bool whole = error == std::errc{} && rest == text.data() + text.size();
-  if (whole && number >= low && number <= high) return number;
+  const auto number = parse_integer<std::uint32_t>(text);
+  if (number && *number >= low && *number <= high) return *number;
   return invalid(fmt::format("'{}' is not an integer from {} to {}", text, low, high));
 }
 

@@ -1,13 +1,16 @@
 #pragma once
 
-// Base64, hexadecimal and JSON string encodings, and ASCII case and white space helpers. None of
-// them depends on the locale.
+// Base64, hexadecimal and JSON string encodings, integers, and ASCII case and white space helpers.
+// None of them depends on the locale.
 
 #include <algorithm>
+#include <charconv>
+#include <concepts>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <system_error>
 
 namespace lignum {
 
@@ -24,6 +27,16 @@ namespace lignum {
 [[nodiscard]] std::string encode_hex(std::string_view bytes);
 // True if `text` is empty or consists of lowercase hexadecimal digits.
 [[nodiscard]] bool is_lowercase_hex(std::string_view text);
+
+// Parses all of `text` as decimal digits, after a minus sign if T is signed. Returns nothing for
+// any other character, including a plus sign and white space, and if T cannot hold the number.
+template <std::integral T>
+[[nodiscard]] std::optional<T> parse_integer(std::string_view text) {
+  T number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
 
 // Selects between equivalent spellings in a JSON string.
 enum class JsonStyle : std::uint8_t {

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -12,7 +11,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -24,6 +22,7 @@
 #include "storage/node/hard_state_file.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/replica_list.h"
+#include "storage/text/encoding.h"
 #include "storage/verify/verify_group.h"
 #include "storage/verify/verify_report.h"
 #include "storage/verify/verify_segment.h"
@@ -204,10 +203,8 @@ constexpr const char* kUnknownName = "unknown file; logd ignores it";
 constexpr std::array<std::string_view, 3> kDatabaseNotes = {"LOCK", "LOG", "LOG.old"};
 
 std::optional<GroupId> group_of(std::string_view name) {
-  std::uint32_t number = 0;
-  const auto [rest, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (error != std::errc{} || rest != name.data() + name.size()) return std::nullopt;
-  return GroupId(number);
+  const auto number = parse_integer<std::uint32_t>(name);
+  return number ? std::optional(GroupId(*number)) : std::nullopt;
 }
 
 class DirectoryVerifier {

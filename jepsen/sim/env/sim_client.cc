@@ -27,6 +27,7 @@
 #include "net/client/tail/tail_reader.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
@@ -320,8 +321,7 @@ void SimClient::on_stream_bytes(StreamNumber stream, std::vector<std::byte> byte
       if (!message) break;
       wire::Response response;
       const Bytes header = message->header;
-      if (header.size() > INT_MAX ||
-          !response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
+      if (!parse_proto(response, header)) {
         return lose(stream, Error(Errc::kProtocol, "the node sent an invalid header"));
       }
       core_.on_message(found->second.connection, found->second.generation, std::move(response),

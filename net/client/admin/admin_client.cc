@@ -32,6 +32,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "net/wire/operation.h"
@@ -625,7 +626,7 @@ Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResu
     if (result.error) return std::unexpected(*result.error);
     wire::ConsumerGroups page;
     const Bytes bytes = result.payload.bytes();
-    if (!page.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    if (!parse_proto(page, bytes)) {
       return std::unexpected(unexpected_reply());
     }
     for (const wire::ConsumerGroupInfo& info : page.groups()) {

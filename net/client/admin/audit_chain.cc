@@ -3,13 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -28,13 +26,6 @@ constexpr std::size_t kAuditHashDigits = 64;
 
 std::string_view chars_of(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
-std::optional<std::uint64_t> decimal_in(std::string_view text) {
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return number;
 }
 
 }  // namespace
@@ -61,12 +52,12 @@ std::string_view audit_field(const ReadRecord& record, std::string_view name) {
 }
 
 std::uint64_t audit_event_number(const ReadRecord& record) {
-  return decimal_in(audit_field(record, "seq")).value_or(0);
+  return parse_integer<std::uint64_t>(audit_field(record, "seq")).value_or(0);
 }
 
 Result<AuditLink> AuditLink::parse(std::string_view text) {
   const std::size_t colon = std::min(text.find(':'), text.size());
-  const auto offset = decimal_in(text.substr(0, colon));
+  const auto offset = parse_integer<std::uint64_t>(text.substr(0, colon));
   const std::string_view hash = text.substr(std::min(colon + 1, text.size()));
   if (!offset || hash.size() != kAuditHashDigits || !is_lowercase_hex(hash)) {
     return fail(Errc::kInvalidArgument,

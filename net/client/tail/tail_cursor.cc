@@ -1,18 +1,17 @@
 #include "net/client/tail/tail_cursor.h"
 
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::net {
 
@@ -31,16 +30,6 @@ std::string_view cut(std::string_view& text, char end) {
   return part;
 }
 
-template <class Number>
-std::optional<Number> number(std::string_view text) {
-  Number value = 0;
-  const auto [stopped, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (text.empty() || error != std::errc() || stopped != text.data() + text.size()) {
-    return std::nullopt;
-  }
-  return value;
-}
-
 // `part` must be a view into `text`.
 std::unexpected<Error> malformed(std::string_view text, std::string_view part,
                                  std::string_view wanted) {
@@ -53,7 +42,7 @@ std::unexpected<Error> malformed(std::string_view text, std::string_view part,
 // True if `text` begins with a version prefix: a letter, a number and a colon, such as "v2:".
 bool names_a_version(std::string_view text) {
   if (!text.contains(':') || text.front() < 'a' || text.front() > 'z') return false;
-  return number<std::uint32_t>(cut(text, ':').substr(1)).has_value();
+  return parse_integer<std::uint32_t>(cut(text, ':').substr(1)).has_value();
 }
 
 // Returns the error for a cursor that does not begin with kVersion.
@@ -99,17 +88,17 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
   while (!rest.empty()) {
     std::string_view stream_text = cut(rest, ';');
     const std::string_view whole = stream_text;
-    const auto stream = number<std::uint64_t>(cut(stream_text, ':'));
+    const auto stream = parse_integer<std::uint64_t>(cut(stream_text, ':'));
     if (!stream || stream_text.empty()) {
       return malformed(text, whole, "STREAM-ID:SHARD=OFFSET");
     }
     while (!stream_text.empty()) {
       std::string_view rest_of_position = cut(stream_text, ',');
       const std::string_view part = rest_of_position;
-      const auto shard = number<std::uint32_t>(cut(rest_of_position, '='));
+      const auto shard = parse_integer<std::uint32_t>(cut(rest_of_position, '='));
       const bool timed = rest_of_position.contains('@');
-      const auto offset = number<std::uint64_t>(cut(rest_of_position, '@'));
-      const auto after = number<std::int64_t>(rest_of_position).transform(wall_time);
+      const auto offset = parse_integer<std::uint64_t>(cut(rest_of_position, '@'));
+      const auto after = parse_integer<std::int64_t>(rest_of_position).transform(wall_time);
       if (!shard || !offset || timed != after.has_value()) {
         return malformed(text, part, "SHARD=OFFSET or SHARD=OFFSET@TIME");
       }
@@ -139,7 +128,7 @@ bool is_time_cursor(std::string_view text) { return text.starts_with(kTimeVersio
 
 Result<TimeCursor> parse_time_cursor(const std::string_view text) {
   const auto time_in = [](std::string_view digits) {
-    const auto time = number<std::int64_t>(digits).transform(wall_time);
+    const auto time = parse_integer<std::int64_t>(digits).transform(wall_time);
     return time >= WallTime() && time < WallTime::max() ? time : std::nullopt;
   };
   std::string_view rest = text.substr(kTimeVersion.size());
@@ -152,7 +141,7 @@ Result<TimeCursor> parse_time_cursor(const std::string_view text) {
   while (!times.empty()) {
     const std::string_view part = cut(times, ',');
     std::string_view value = part;
-    const auto group = number<std::uint32_t>(cut(value, '='));
+    const auto group = parse_integer<std::uint32_t>(cut(value, '='));
     const auto of_group = time_in(value);
     if (!group || !of_group || !cursor.groups.emplace(GroupId(*group), *of_group).second) {
       return malformed(text, part, "GROUP=TIME with a unique group");

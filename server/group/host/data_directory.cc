@@ -1,13 +1,11 @@
 #include "server/group/host/data_directory.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -21,6 +19,7 @@
 #include "storage/node/hard_state_file.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/replica_list.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server {
 
@@ -196,10 +195,8 @@ storage::LocalReplica first_replica(const storage::NodeIdentity& identity, Group
 std::string group_directory_name(GroupId group) { return fmt::format("{}", group.value()); }
 
 std::optional<GroupId> group_of_directory(std::string_view name) {
-  std::uint32_t number = 0;
-  const auto [rest, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (error != std::errc{} || rest != name.data() + name.size()) return std::nullopt;
-  return GroupId(number);
+  const auto number = parse_integer<std::uint32_t>(name);
+  return number ? std::optional(GroupId(*number)) : std::nullopt;
 }
 
 }  // namespace lignum::server

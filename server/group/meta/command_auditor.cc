@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -24,7 +25,7 @@ Result<Payload> CommandAuditor::attach(Payload command) {
   if (ticket == nullptr) return command;
   ticket->state = AuditTicket::State::kInCommand;
   schema::MetaCommand parsed;
-  CHECK(parsed.ParseFromArray(command.bytes().data(), static_cast<int>(command.size())));
+  CHECK(parse_proto(parsed, command.bytes()));
   // The leader decides, because the node that built the event may not know the first user yet.
   const bool active =
       ticket->without_users || !state_.users().table()->empty() || parsed.has_add_user();

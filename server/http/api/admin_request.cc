@@ -5,17 +5,16 @@
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
-#include <system_error>
 
 #include "raft/base/error.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/json_body.h"
 #include "server/http/request.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
@@ -42,9 +41,7 @@ Result<std::int64_t> admin_amount(std::string_view what, const boost::json::valu
 }
 
 Result<std::uint32_t> admin_number(std::string_view what, std::string_view text) {
-  std::uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size()) return number;
+  if (const auto number = parse_integer<std::uint32_t>(text)) return *number;
   return fail(Errc::kInvalidArgument, fmt::format("{}: '{}' is not a whole number", what, text));
 }
 

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
@@ -276,7 +277,7 @@ Result<void> MetaState::restore(std::string_view key, std::string_view value) {
 
 Result<void> MetaState::restore_cluster(std::string_view value) {
   schema::ClusterRecord record;
-  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+  if (!parse_proto(record, value)) {
     return fail(Errc::kCorrupt, "the cluster's record cannot be read");
   }
   ClusterId id{};
@@ -318,8 +319,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
 
 Result<void> MetaState::restore_group(GroupId group, std::string_view value) {
   schema::GroupRecord record;
-  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
-      record.replicas().empty()) {
+  if (!parse_proto(record, value) || record.replicas().empty()) {
     return fail(Errc::kCorrupt,
                 fmt::format("the record of group {} cannot be read", group.value()));
   }
@@ -331,8 +331,7 @@ Result<void> MetaState::restore_group(GroupId group, std::string_view value) {
 
 Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
   schema::StreamRecord record;
-  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
-      !check_stream_name(record.name()) ||
+  if (!parse_proto(record, value) || !check_stream_name(record.name()) ||
       !check_shard_count(static_cast<std::uint32_t>(record.shard_groups_size()))) {
     return fail(Errc::kCorrupt, fmt::format("the record of stream {} cannot be read", id.value()));
   }

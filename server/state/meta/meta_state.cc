@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/proto/rules.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
@@ -120,8 +121,7 @@ Result<void> MetaState::apply(const Entry& entry) {
   if (entry.header.kind != EntryKind::kCommand) return {};
   schema::MetaCommand command;
   const Bytes bytes = entry.payload.bytes();
-  if (!command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
-      command.body_case() == schema::MetaCommand::BODY_NOT_SET ||
+  if (!parse_proto(command, bytes) || command.body_case() == schema::MetaCommand::BODY_NOT_SET ||
       (command.has_rules() && command.rules().body_case() == schema::RuleCommand::BODY_NOT_SET)) {
     return fail(Errc::kCorrupt,
                 fmt::format("entry {} of the metadata group is not a command this build knows",

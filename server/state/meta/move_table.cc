@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
@@ -105,7 +106,7 @@ Payload encode_balance(bool on) {
 
 bool is_section_report(Bytes payload) {
   schema::MetaCommand command;
-  return command.ParseFromArray(payload.data(), static_cast<int>(payload.size())) &&
+  return parse_proto(command, payload) &&
          (command.has_note_section() || command.has_forget_section() || command.has_note_growth());
 }
 
@@ -247,8 +248,7 @@ std::optional<std::string> MoveTable::record() const {
 
 Result<void> MoveTable::restore(std::string_view value) {
   schema::BalanceRecord record;
-  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
-      std::cmp_greater(record.moves_size(), kMovesRetained)) {
+  if (!parse_proto(record, value) || std::cmp_greater(record.moves_size(), kMovesRetained)) {
     return fail(Errc::kCorrupt, "the record of the balancer cannot be read");
   }
   off_ = record.off();

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/proto/parse_proto.h"
 #include "net/proto/rules.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -29,8 +30,7 @@ std::optional<std::string> encoded_entry(const Map& entries, std::string_view na
 template <class Message, class Map>
 Result<void> restore_entry(std::string_view name, std::string_view value, Map& entries) {
   auto message = std::make_shared<Message>();
-  if (!message->ParseFromArray(value.data(), static_cast<int>(value.size())) ||
-      message->name() != name) {
+  if (!parse_proto(*message, value) || message->name() != name) {
     return fail(Errc::kCorrupt, "the record of an alert rule or a receiver cannot be read");
   }
   entries.insert_or_assign(std::string(name), std::move(message));
@@ -237,7 +237,7 @@ Result<void> RuleTable::restore(std::string_view key, std::string_view value) {
   table_ = nullptr;
   if (key == std::string(1, kRulePrefix)) {
     auto owners = std::make_shared<schema::AlertAllowList>();
-    if (!owners->ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+    if (!parse_proto(*owners, value)) {
       return fail(Errc::kCorrupt, "the record of who may own alert rules cannot be read");
     }
     set_.owners = std::move(owners);

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -800,7 +801,7 @@ void UserTable::for_each(
 
 Result<void> UserTable::restore_provider(std::string_view key, std::string_view value) {
   schema::ProviderRecord record;
-  const bool parsed = record.ParseFromArray(value.data(), static_cast<int>(value.size()));
+  const bool parsed = parse_proto(record, value);
   auto provider = read_provider(record);
   if (!parsed || !provider || key.substr(kProviderKeyPrefix.size()) != record.name() ||
       users_.providers().contains(record.name()) || users_.providers().size() >= kProvidersMax) {
@@ -814,7 +815,7 @@ Result<void> UserTable::restore_provider(std::string_view key, std::string_view 
 Result<void> UserTable::restore(std::string_view key, std::string_view value) {
   if (key.starts_with(kProviderKeyPrefix)) return restore_provider(key, value);
   schema::UserRecord record;
-  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+  if (!parse_proto(record, value)) {
     return fail(Errc::kCorrupt, "the record of a user cannot be read");
   }
   User user = read_settings(record.settings());

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -284,7 +285,7 @@ Result<const ConsumerTable::Groups::value_type*> ConsumerTable::restore(std::str
                                                                         std::string_view value) {
   const auto home = home_of(key);
   schema::ConsumersRecord record;
-  if (!home || !record.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+  if (!home || !parse_proto(record, value)) {
     return fail(Errc::kCorrupt, "the record of a consumer group cannot be read");
   }
   StoredConsumers stored{.offsets = decode_offsets(record.offsets()),
@@ -302,7 +303,7 @@ Result<const ConsumerTable::Groups::value_type*> ConsumerTable::restore(std::str
 
 std::optional<std::string> ConsumerTable::without_members(std::string_view value) {
   schema::ConsumersRecord record;
-  const bool parsed = record.ParseFromArray(value.data(), static_cast<int>(value.size()));
+  const bool parsed = parse_proto(record, value);
   if (!parsed || record.offsets().empty()) return std::nullopt;
   record.clear_members();
   return record.SerializeAsString();

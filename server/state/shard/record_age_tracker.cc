@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 
@@ -105,7 +106,7 @@ std::string RecordAgeTracker::encode() const {
 
 Result<RecordAgeTracker> RecordAgeTracker::decode(std::string_view bytes) {
   schema::AgeRecord record;
-  if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!parse_proto(record, bytes)) {
     return fail(Errc::kCorrupt, "the record of ages cannot be read");
   }
   const int count = record.append_time_steps_size();

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -51,7 +52,7 @@ ShardKey key_of(const Body& body) {
 
 std::optional<ShardKey> shard_of_command(Bytes payload) {
   schema::ShardCommand command;
-  if (!command.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
+  if (!parse_proto(command, payload)) {
     return std::nullopt;
   }
   if (command.has_trim()) return key_of(command.trim());
@@ -142,7 +143,7 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
 Result<void> ShardState::apply_command(const Entry& entry) {
   schema::ShardCommand command;
   const Bytes bytes = entry.payload.bytes();
-  if (!command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!parse_proto(command, bytes)) {
     return fail(Errc::kCorrupt,
                 fmt::format("entry {} is not a shard command", entry.header.index.value()));
   }
@@ -401,7 +402,7 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
 
 Result<std::pair<ShardKey, WallTime>> ShardState::check_take(Bytes payload) const {
   schema::ShardCommand command;
-  const bool parsed = command.ParseFromArray(payload.data(), static_cast<int>(payload.size()));
+  const bool parsed = parse_proto(command, payload);
   const ShardKey key = key_of(command.take().open());
   if (!parsed || net::section_of(key) == 0 || !taken(command.take())) {
     return fail(Errc::kInvalidArgument, "the payload does not open a section of a shard");

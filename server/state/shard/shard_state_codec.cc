@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -235,7 +236,7 @@ std::string encode_shard_record(const Shard& shard) {
 
 Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   schema::ShardRecord record;
-  if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!parse_proto(record, bytes)) {
     return fail(Errc::kCorrupt, "a shard's record cannot be read");
   }
   if (record.start() > record.next()) {
@@ -316,7 +317,7 @@ std::string encode_producer_record(const ProducerState& session) {
 
 Result<ProducerState> decode_producer_record(std::string_view bytes) {
   schema::ProducerRecord record;
-  if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+  if (!parse_proto(record, bytes)) {
     return fail(Errc::kCorrupt, "a producer's record cannot be read");
   }
   const auto count = static_cast<std::size_t>(record.batches_size());

@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -15,7 +14,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -51,11 +49,7 @@ std::string suggestion(std::string_view word, const std::vector<std::string>& kn
 }
 
 std::optional<std::uint64_t> row_count_in(const Text& text) {
-  std::uint64_t rows = 0;
-  const char* const end = text.characters.data() + text.characters.size();
-  const auto read = std::from_chars(text.characters.data(), end, rows);
-  return text.bare && read.ec == std::errc() && read.ptr == end ? std::optional(rows)
-                                                                : std::nullopt;
+  return text.bare ? parse_integer<std::uint64_t>(text.characters) : std::nullopt;
 }
 
 std::optional<Aggregate> function_named(std::string_view name) {
