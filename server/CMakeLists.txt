@@ -251,6 +251,7 @@ lignum_library(lignum_http FRONT_END
     http/api/read_records.cc
     http/handler_context.cc
     http/ingest/push.cc
+    http/push_handlers.cc
     http/elasticsearch/elasticsearch_api.cc
     http/query_watchdog.cc
     http/readiness.cc
