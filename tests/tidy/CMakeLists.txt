@@ -1,5 +1,6 @@
 lignum_test(tidy_test
   SOURCES adapters.cc documents.cc sizes.cc sources.cc terminology.cc tree.cc tidy_test.cc layers.cc
+    ownership.cc
   LIBRARIES lignum_base
   LABELS tidy)
 target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")

@@ -73,9 +73,7 @@ const std::vector<Layer> kLayers = {
     // The log may use column files, so they know only the format of its segments.
     {.name = "columns",
      .files = {"storage/columns/"},
-     .project = kBase + kFormats +
-                Names{"raft/entry.h", "storage/columns/", "storage/format/frame_codec.h",
-                      "storage/format/segment_index.h"},
+     .project = kBase + kFormats + Names{"raft/entry.h", "storage/columns/"},
      .third_parties = kCompression + Names{"fmt/", "boost/unordered/"}},
     {.name = "storage",
      .files = {"storage/"},
@@ -92,7 +90,7 @@ const std::vector<Layer> kLayers = {
      .files = {"net/"},
      .project = kBase + kFormats + kQuery +
                 Names{"raft/entry.h", "raft/membership.h", "raft/messages.h", "storage/io/sleep.h",
-                      "storage/format/log_position.h", "storage/object/", "net/"},
+                      "storage/object/", "net/"},
      .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
     {.name = "server core",
      .files = kServerCore,

@@ -28,6 +28,13 @@ Findings check_layers(const Tree& tree);
 // Threads, locks, clocks, sleeps and random devices appear only in adapters.
 Findings check_adapters(const Tree& tree);
 
+// Numbers and messages are parsed, and threads and HTTP transfers are started, only in the files of
+// primitive_users.txt.
+Findings check_primitives(const Tree& tree);
+
+// No two sibling directories include each other, except those of directory_cycles.txt.
+Findings check_directory_cycles(const Tree& tree);
+
 // A header has `#pragma once`, followed by a comment on its purpose. A source file includes its own
 // header first, which shows that the header is self-contained.
 Findings check_headers(const Tree& tree);

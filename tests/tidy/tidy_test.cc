@@ -73,6 +73,19 @@ TEST(Tidy, OnlyTrimmerEncodesTrims) {
                  "Trimmer::trim()");
 }
 
+TEST(Tidy, PrimitivesGainNoUsers) {
+  expect_clean(check_primitives);
+  expect_finding(check_primitives, "raft/core.cc", "std::from_chars(a, b, c);\n", "primitives");
+  expect_finding(check_primitives, "tests/tidy/primitive_users.txt", "std::thread raft/core.cc\n",
+                 "no longer needed");
+}
+
+TEST(Tidy, SiblingDirectoriesDoNotIncludeEachOther) {
+  expect_clean(check_directory_cycles);
+  expect_finding(check_directory_cycles, "storage/columns/a.cc", "#include \"storage/log/log.h\"\n",
+                 "storage/columns and storage/log include each other");
+}
+
 TEST(Tidy, LayersIncludeOnlyLowerLayers) { expect_clean(check_layers); }
 
 TEST(Tidy, ReportsIncludeOfHigherLayer) {

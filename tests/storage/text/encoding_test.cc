@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -93,6 +94,14 @@ TEST(Encoding, StripRemovesOnlyTheGivenCharacters) {
   EXPECT_EQ(strip_right(" a "), " a");
   EXPECT_EQ(strip("  "), "");
   EXPECT_EQ(strip(""), "");
+}
+
+TEST(Encoding, IntegerMustFillTheTextAndFitItsType) {
+  EXPECT_EQ(parse_integer<std::uint16_t>("065535"), 65'535);
+  EXPECT_EQ(parse_integer<int>("-7"), -7);
+  for (const char* const text : {"", "65536", "-1", "+1", " 1", "1 ", "1KiB", "1.0"}) {
+    EXPECT_FALSE(parse_integer<std::uint16_t>(text)) << text;
+  }
 }
 
 }  // namespace
