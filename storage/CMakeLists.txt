@@ -173,7 +173,7 @@ lignum_library(lignum_query
 # The stages that follow the pipes of a query.
 lignum_library(lignum_pipeline
   SOURCES
-    query/exec/mapped_rows.cc
+    query/pipeline/mapped_rows.cc
     query/pipeline/parsed_rows.cc
     query/pipeline/parser_map.cc
     query/pipeline/row_operator.cc

@@ -25,7 +25,6 @@
 #include "storage/format/level.h"
 #include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
-#include "storage/query/exec/mapped_rows.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/vector.h"
@@ -34,6 +33,7 @@
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/mapped_rows.h"
 #include "storage/query/pipeline/parser_map.h"
 #include "storage/query/pipeline/stage_spec.h"
 

@@ -1,4 +1,4 @@
-#include "storage/query/exec/mapped_rows.h"
+#include "storage/query/pipeline/mapped_rows.h"
 #include <cstddef>
 #include <memory>
 #include <optional>
