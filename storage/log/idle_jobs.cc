@@ -37,6 +37,7 @@ namespace {
 
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
 constexpr std::size_t kInMemoryIndexesFew = 64;
+constexpr Duration kIndexingAfterSearch = 10 * kMinute;
 constexpr Duration kPauseAfterFailure = kSecond / 2;
 // While appends wait for compression, a log with nothing else to do purges one segment this often.
 constexpr Duration kPacedPurgeInterval = 30 * kSecond;
@@ -257,6 +258,7 @@ std::uint64_t IdleJobs::compressible_bytes(Index applied) const {
 }
 
 std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied, MonotonicTime now) {
+  if (std::exchange(searched_, false)) indexes_until_ = now + kIndexingAfterSearch;
   // The groups take turns, so seven that purge would leave an eighth of the thread to the one whose
   // compression the appends wait for. Rewrites that free much space cannot wait, or the disk would
   // fill.
@@ -319,7 +321,8 @@ std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied, Monot
   // While appends pause, index smaller ranges too, unless there are already many indexes.
   const bool pauses = end == seen && active.extras().in_memory_indexes.size() < kInMemoryIndexesFew;
   const std::size_t least = files_.options.in_memory_index_bytes / (pauses ? 16 : 1);
-  if (now < fills_fast_until_ || end - from->position < least) return nullptr;
+  if (now >= indexes_until_ || now < fills_fast_until_ || end - from->position < least)
+    return nullptr;
   return std::make_unique<InMemoryIndexJob>(
       files_, active, batches_by_shard(contents_.active_index, from->position, end),
       std::prev(to)->index);

@@ -9,6 +9,7 @@
 //   2. Build a separate search index for each segment that does not compress, and renew outdated
 //      ones.
 //   3. Build in-memory search indexes for the active segment, each covering the latest entries.
+//      Compression repeats that work, so it is done only while the log is being searched.
 //
 // A conversion writes to a temporary name, and publish() renames the file. Search indexes are
 // optional, and compression does not change a segment's logical bytes. It therefore needs no
@@ -51,6 +52,8 @@ class IdleJobs {
   [[nodiscard]] std::uint64_t compressible_bytes(Index applied) const;
   // True if the outstanding job compresses a segment of the backlog.
   [[nodiscard]] bool compresses_backlog() const { return compresses_backlog_; }
+  // Enables the in-memory search indexes for the next ten minutes.
+  void on_search() { searched_ = true; }
   // Fills in the search index and compression fields of `usage`.
   void add_to(Log::Usage& usage) const;
 
@@ -82,6 +85,9 @@ class IdleJobs {
   SegmentId seen_segment_;
   std::uint64_t seen_end_ = 0;
   MonotonicTime fills_fast_until_;
+  // Searches have no clock, so the next take_idle() converts the flag into a time.
+  bool searched_ = false;
+  MonotonicTime indexes_until_;
 };
 
 }  // namespace lignum::storage

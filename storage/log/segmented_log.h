@@ -171,6 +171,7 @@ class SegmentedLog final : public Log {
   }
   [[nodiscard]] SearchPlan search_shards(std::span<const SearchedShard> shards,
                                          const SearchOptions& options) override {
+    idle_.on_search();
     return contents_.search_shards(shards, options, files_.options.column_cache);
   }
   [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const override {

@@ -226,7 +226,8 @@ TEST_F(EraseTest, ReadsSearchesAndCountsOmitErasedRecordsBeforeAndAfterThePurge)
   append(3, "old word");
   fill();
   append(3, "new word");
-  // Both batches get a search index, one on disk and one in memory.
+  // Both batches get a search index, one on disk and, after a search, one in memory.
+  for (std::size_t node = 0; node < cluster.size(); ++node) ASSERT_EQ(count(node, "word1"), 2U);
   advance(5 * kSecond);
   ASSERT_EQ(count(0, "word1"), 2U);
   erase(1);

@@ -150,6 +150,8 @@ class SearchedLog : public ::testing::Test {
   }
   void run_idle_jobs() {
     static MonotonicTime now;
+    // Only a log that has been searched indexes its active segment.
+    static_cast<void>(world.log().search_shards({}, {}));
     // The first call only measures how fast the active segment fills.
     for (int looks = 0; looks < 2;) {
       const auto job = world.log().take_idle(world.log().durable(), now += kSecond);
