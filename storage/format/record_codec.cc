@@ -1,14 +1,11 @@
 #include "storage/format/record_codec.h"
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string_view>
 
-#include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum {
@@ -18,25 +15,6 @@ namespace {
 constexpr unsigned kVarintBytesMax = 10;
 
 }  // namespace
-
-void RecordWriter::long_varint(std::uint64_t bits) {
-  while (bits >= 0x80) {
-    byte(static_cast<std::uint8_t>((bits & 0x7FU) | 0x80U));
-    bits >>= 7U;
-  }
-  byte(static_cast<std::uint8_t>(bits));
-}
-
-void RecordWriter::nullable_bytes(const std::optional<Bytes>& bytes) {
-  if (!bytes) {
-    varint(-1);
-    return;
-  }
-  varint(static_cast<std::int64_t>(bytes->size()));
-  CHECK(bytes->size() <= out_.size());
-  std::ranges::copy(*bytes, out_.begin());
-  out_ = out_.subspan(bytes->size());
-}
 
 std::int64_t RecordCursor::long_varint() {
   std::uint64_t value = 0;
@@ -56,25 +34,6 @@ std::int64_t RecordCursor::long_varint() {
 std::uint8_t RecordCursor::byte() {
   const Bytes one = take(1);
   return one.empty() ? std::uint8_t{0} : std::to_integer<std::uint8_t>(one[0]);
-}
-
-std::optional<Bytes> RecordCursor::nullable_bytes() {
-  const std::int64_t length = varint();
-  if (length == -1) {
-    return std::nullopt;
-  }
-  return take(length);
-}
-
-Bytes RecordCursor::take(std::int64_t count) {
-  if (count < 0 || static_cast<std::uint64_t>(count) > bytes_.size()) {
-    broken_ = true;
-    bytes_ = {};
-    return {};
-  }
-  const Bytes taken = bytes_.first(static_cast<std::size_t>(count));
-  bytes_ = bytes_.subspan(taken.size());
-  return taken;
 }
 
 std::optional<std::string_view> parse_record(RecordCursor& records, RecordFields& fields) {
@@ -102,16 +61,6 @@ std::optional<std::string_view> parse_record(RecordCursor& records, RecordFields
     return "its number of headers is negative or over 1024";
   }
   fields.headers = body;
-  return std::nullopt;
-}
-
-std::optional<std::string_view> parse_header(RecordCursor& headers, HeaderView& header) {
-  const Bytes key = headers.take(headers.varint());
-  header.key = std::string_view(reinterpret_cast<const char*>(key.data()), key.size());
-  header.value = headers.nullable_bytes();
-  if (headers.broken()) {
-    return "a header exceeds the end of the record";
-  }
   return std::nullopt;
 }
 

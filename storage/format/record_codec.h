@@ -16,6 +16,7 @@
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "storage/format/record.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum {
 
@@ -25,7 +26,8 @@ namespace lignum {
 
 // Returns the size of `value` as a zigzag varint: 1..10 bytes.
 [[nodiscard]] inline std::size_t varint_bytes(std::int64_t value) {
-  return (static_cast<std::size_t>(std::bit_width(zigzag(value) | 1U)) + 6) / 7;
+  if (zigzag(value) < 0x80) return 1;
+  return (static_cast<std::size_t>(std::bit_width(zigzag(value))) + 6) / 7;
 }
 
 // Writes to borrowed memory from front to back. The memory must be large enough (CHECKed).
@@ -35,10 +37,10 @@ class RecordWriter {
 
   // True if all of the memory has been written.
   [[nodiscard]] bool full() const { return out_.empty(); }
-  // Most varints have one byte, so that case is inline.
   void varint(std::int64_t value) {
-    const std::uint64_t bits = zigzag(value);
-    return bits < 0x80 ? byte(static_cast<std::uint8_t>(bits)) : long_varint(bits);
+    std::uint64_t bits = zigzag(value);
+    for (; bits >= 0x80; bits >>= 7U) byte(static_cast<std::uint8_t>(bits | 0x80U));
+    byte(static_cast<std::uint8_t>(bits));
   }
   void byte(std::uint8_t value) {
     CHECK(!out_.empty());
@@ -46,11 +48,17 @@ class RecordWriter {
     out_ = out_.subspan(1);
   }
   // Writes a length and the bytes, or only the length -1 if there are none.
-  void nullable_bytes(const std::optional<Bytes>& bytes);
+  // Inlined, because the writer would otherwise be reloaded from memory after each stored byte.
+  [[gnu::always_inline]] void nullable_bytes(const std::optional<Bytes>& bytes) {
+    if (!bytes) return varint(-1);
+    const Bytes copied = *bytes;
+    varint(static_cast<std::int64_t>(copied.size()));
+    CHECK(copied.size() <= out_.size());
+    copy_short(copied.data(), copied.size(), out_.data());
+    out_ = out_.subspan(copied.size());
+  }
 
  private:
-  void long_varint(std::uint64_t bits);
-
   std::span<std::byte> out_;
 };
 
@@ -80,9 +88,22 @@ class RecordCursor {
   }
   std::uint8_t byte();
   // Reads a length and that many bytes. Returns nothing for the length -1.
-  std::optional<Bytes> nullable_bytes();
+  std::optional<Bytes> nullable_bytes() {
+    const std::int64_t length = varint();
+    if (length == -1) return std::nullopt;
+    return take(length);
+  }
   // Reads the next `count` bytes.
-  Bytes take(std::int64_t count);
+  Bytes take(std::int64_t count) {
+    if (count < 0 || static_cast<std::uint64_t>(count) > bytes_.size()) {
+      broken_ = true;
+      bytes_ = {};
+      return {};
+    }
+    const Bytes taken = bytes_.first(static_cast<std::size_t>(count));
+    bytes_ = bytes_.subspan(taken.size());
+    return taken;
+  }
 
  private:
   std::int64_t long_varint();
@@ -114,7 +135,13 @@ struct RecordFields {
 [[nodiscard]] std::optional<std::string_view> parse_record(RecordCursor& records,
                                                            RecordFields& fields);
 // Decodes the next header of a record. Returns as parse_record().
-[[nodiscard]] std::optional<std::string_view> parse_header(RecordCursor& headers,
-                                                           HeaderView& header);
+[[nodiscard]] inline std::optional<std::string_view> parse_header(RecordCursor& headers,
+                                                                  HeaderView& header) {
+  const Bytes key = headers.take(headers.varint());
+  header.key = std::string_view(reinterpret_cast<const char*>(key.data()), key.size());
+  header.value = headers.nullable_bytes();
+  if (headers.broken()) return "a header exceeds the end of the record";
+  return std::nullopt;
+}
 
 }  // namespace lignum
