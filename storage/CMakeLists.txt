@@ -18,6 +18,7 @@ lignum_library(lignum_formats
     format/record_codec.cc
     format/record_erasure.cc
     text/encoding.cc
+    text/json_scanner.cc
     text/utf8.cc
     io/sleep.cc
   PUBLIC lignum_base

@@ -1,9 +1,6 @@
 #include "storage/columns/json_splitter.h"
 
-#include <charconv>
 #include <cstddef>
-#include <cstdint>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -11,8 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "storage/columns/value_splitter.h"
 #include "storage/text/encoding.h"
+#include "storage/text/json_scanner.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum::columns {
 
@@ -25,15 +23,23 @@ struct JsonSplitter::Description {
 };
 
 bool JsonSplitter::split(std::string_view message) {
-  text_ = message;
-  at_ = 0;
-  copied_ = 0;
-  skeleton_.clear();
+  // Each value leaves two bytes in the skeleton.
+  const std::size_t bytes_max = message.size() + 2 * kJsonMembersMax;
+  if (skeleton_.size() < bytes_max) skeleton_.resize(bytes_max);
+  in_ = JsonScanner(message);
+  copied_ = in_.position();
+  skeleton_bytes_ = 0;
   values_.clear();
-  if (peek() != '{' || !object(1, Mode::kSplit)) return false;
-  skip_space();
-  skeleton_ += text_.substr(copied_);
-  return at_ == text_.size() && !values_.empty();
+  if (!object(0)) return false;
+  in_.skip_space();
+  copy_until(in_.position());
+  return in_.rest().empty() && !values_.empty();
+}
+
+void JsonSplitter::copy_until(const char* end) {
+  const std::string_view text(copied_, end);
+  copy_short(text, &skeleton_[skeleton_bytes_]);
+  skeleton_bytes_ += text.size();
 }
 
 std::optional<std::vector<JsonMember>> JsonSplitter::describe(std::string_view message) {
@@ -45,28 +51,13 @@ std::optional<std::vector<JsonMember>> JsonSplitter::describe(std::string_view m
   return std::move(description.members);
 }
 
-bool JsonSplitter::object(std::size_t depth, Mode mode) {
-  if (depth > kJsonNestingMax) return false;
-  take('{');
-  skip_space();
-  if (take('}')) return true;
-  do {
-    skip_space();
-    if (!member(depth, mode)) return false;
-    skip_space();
-  } while (take(','));
-  return take('}');
+bool JsonSplitter::object(std::size_t depth) {
+  return in_.object(depth, [this, depth](std::string_view name) {
+    return description_ == nullptr ? member_value(depth + 1) : describe_member(name, depth + 1);
+  });
 }
 
-bool JsonSplitter::member(std::size_t depth, Mode mode) {
-  const std::size_t begin = at_ + 1;
-  if (!string()) return false;
-  const std::string_view name = text_.substr(begin, at_ - 1 - begin);
-  skip_space();
-  if (!take(':')) return false;
-  skip_space();
-  if (mode == Mode::kSkip) return any_value(depth);
-  if (description_ == nullptr) return member_value(depth);
+bool JsonSplitter::describe_member(std::string_view name, std::size_t depth) {
   std::string& path = description_->path;
   const std::size_t outer = path.size();
   if (outer != 0) path += '.';
@@ -80,125 +71,25 @@ bool JsonSplitter::member(std::size_t depth, Mode mode) {
 }
 
 bool JsonSplitter::member_value(std::size_t depth) {
-  const char first = peek();
-  if (first == '{' && strip_left(text_.substr(at_ + 1)).starts_with('"')) {
-    return object(depth + 1, Mode::kSplit);
+  const char first = in_.peek();
+  if (first == '{' && strip_left(in_.rest().substr(1)).starts_with('"')) {
+    return object(depth);
   }
   const std::size_t quote = first == '"' ? 1 : 0;
-  const std::size_t begin = at_ + quote;
-  if (values_.size() == kJsonMembersMax || !any_value(depth)) return false;
+  const char* const begin = in_.position() + quote;
+  if (values_.size() == kJsonMembersMax || !in_.value(depth)) return false;
   JsonMember::Type type = JsonMember::Type::kLiteral;
   if (first == '"') type = JsonMember::Type::kString;
   if (first == '[' || first == '{') type = JsonMember::Type::kComposite;
-  skeleton_ += text_.substr(copied_, begin - copied_);
-  skeleton_ += kSkeletonPlaceholder;
-  skeleton_ += static_cast<char>(type);
-  copied_ = at_ - quote;
-  values_.push_back(text_.substr(begin, copied_ - begin));
+  copy_until(begin);
+  skeleton_[skeleton_bytes_++] = kSkeletonPlaceholder;
+  skeleton_[skeleton_bytes_++] = static_cast<char>(type);
+  copied_ = in_.position() - quote;
+  values_.emplace_back(begin, copied_);
   if (description_ != nullptr) {
     description_->members.push_back({.type = type, .path = description_->path});
   }
   return true;
-}
-
-bool JsonSplitter::any_value(std::size_t depth) {
-  switch (peek()) {
-    case '"':
-      return string();
-    case '{':
-      return object(depth + 1, Mode::kSkip);
-    case '[':
-      return array(depth + 1);
-    case 't':
-      return take("true");
-    case 'f':
-      return take("false");
-    case 'n':
-      return take("null");
-    default:
-      return number();
-  }
-}
-
-bool JsonSplitter::array(std::size_t depth) {
-  if (depth > kJsonNestingMax) return false;
-  take('[');
-  skip_space();
-  if (take(']')) return true;
-  do {
-    skip_space();
-    if (!any_value(depth)) return false;
-    skip_space();
-  } while (take(','));
-  return take(']');
-}
-
-bool JsonSplitter::string() {
-  if (!take('"')) return false;
-  while (at_ < text_.size()) {
-    const char c = text_[at_++];
-    if (c == '"') return true;
-    if (static_cast<unsigned char>(c) < ' ' || (c == '\\' && !escape())) return false;
-  }
-  return false;
-}
-
-bool JsonSplitter::escape() {
-  if (!take('u')) return std::string_view("\"\\/bfnrt").contains(peek()) && take(peek());
-  const std::optional<std::uint16_t> first = code_unit();
-  if (!first) return false;
-  if (*first < 0xD800 || *first > 0xDFFF) return true;
-  // The matcher's parser rejects unpaired surrogates.
-  if (*first > 0xDBFF || !take("\\u")) return false;
-  const std::uint16_t second = code_unit().value_or(0);
-  return second >= 0xDC00 && second <= 0xDFFF;
-}
-
-std::optional<std::uint16_t> JsonSplitter::code_unit() {
-  constexpr std::size_t kDigits = 4;
-  const std::string_view digits = text_.substr(at_, kDigits);
-  const char* const end = digits.data() + digits.size();
-  std::uint16_t unit = 0;
-  if (digits.size() < kDigits ||
-      std::from_chars(std::to_address(digits.begin()), end, unit, 16).ptr != end) {
-    return std::nullopt;
-  }
-  at_ += kDigits;
-  return unit;
-}
-
-bool JsonSplitter::number() {
-  // Parsers disagree about numbers that overflow a double.
-  constexpr std::size_t kExponentDigitsMax = 2;
-  take('-');
-  if (!take('0') && take_digits() == 0) return false;
-  if (take('.') && take_digits() == 0) return false;
-  if (!take('e') && !take('E')) return true;
-  if (!take('+')) take('-');
-  const std::size_t digits = take_digits();
-  return digits != 0 && digits <= kExponentDigitsMax;
-}
-
-bool JsonSplitter::take(char c) {
-  if (at_ == text_.size() || text_[at_] != c) return false;
-  ++at_;
-  return true;
-}
-
-bool JsonSplitter::take(std::string_view token) {
-  if (!text_.substr(at_).starts_with(token)) return false;
-  at_ += token.size();
-  return true;
-}
-
-std::size_t JsonSplitter::take_digits() {
-  const std::size_t begin = at_;
-  while (is_digit(peek())) ++at_;
-  return at_ - begin;
-}
-
-void JsonSplitter::skip_space() {
-  for (char c = peek(); c == ' ' || c == '\t' || c == '\n' || c == '\r'; c = peek()) ++at_;
 }
 
 }  // namespace lignum::columns

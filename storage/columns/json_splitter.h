@@ -5,7 +5,7 @@
 // for byte. A JSON library would not do: it decodes the values and drops the white space.
 //
 // Searches rely on this property: the query matcher parses every message that is split, and finds
-// the same members in it. The splitter therefore accepts only a strict subset of RFC 8259.
+// the same members in it. The splitter therefore accepts only what JsonScanner does.
 
 #include <cstddef>
 #include <cstdint>
@@ -14,13 +14,14 @@
 #include <string_view>
 #include <vector>
 
+#include "storage/text/json_scanner.h"
+
 namespace lignum::columns {
 
 // Stands for a value in a skeleton. Valid JSON does not contain this byte.
 inline constexpr char kSkeletonPlaceholder = '\x01';
 
 inline constexpr std::size_t kJsonMembersMax = 512;
-inline constexpr std::size_t kJsonNestingMax = 16;
 inline constexpr std::size_t kJsonPathBytesMax = 256;
 
 // A member that has a value of its own. A non-empty object has none; its members have.
@@ -44,7 +45,7 @@ class JsonSplitter {
 
   // The results of the last successful split(). The values point into its argument. The skeleton
   // determines the members: each placeholder is followed by the JsonMember::Type of its value.
-  [[nodiscard]] std::string_view skeleton() const { return skeleton_; }
+  [[nodiscard]] std::string_view skeleton() const { return {skeleton_.data(), skeleton_bytes_}; }
   [[nodiscard]] const std::vector<std::string_view>& values() const { return values_; }
 
   // As split(), but slower, and returns the member of each value. Also refuses empty names, names
@@ -53,33 +54,20 @@ class JsonSplitter {
   [[nodiscard]] std::optional<std::vector<JsonMember>> describe(std::string_view message);
 
  private:
-  // Whether the members of an object become values, or belong to the value that encloses them.
-  enum class Mode : std::uint8_t { kSplit, kSkip };
   struct Description;
 
-  // These parse one element of the grammar at at_, and return false if it is not accepted.
-  [[nodiscard]] bool object(std::size_t depth, Mode mode);
-  [[nodiscard]] bool member(std::size_t depth, Mode mode);
+  // These parse one element of the grammar, like the methods of JsonScanner.
+  [[nodiscard]] bool object(std::size_t depth);
+  [[nodiscard]] bool describe_member(std::string_view name, std::size_t depth);
   [[nodiscard]] bool member_value(std::size_t depth);
-  [[nodiscard]] bool any_value(std::size_t depth);
-  [[nodiscard]] bool array(std::size_t depth);
-  [[nodiscard]] bool string();
-  [[nodiscard]] bool escape();
-  [[nodiscard]] std::optional<std::uint16_t> code_unit();
-  [[nodiscard]] bool number();
+  void copy_until(const char* end);
 
-  // Returns '\0' at the end of the message.
-  [[nodiscard]] char peek() const { return at_ < text_.size() ? text_[at_] : '\0'; }
-  bool take(char c);
-  bool take(std::string_view token);
-  std::size_t take_digits();
-  void skip_space();
-
-  std::string_view text_;
-  std::size_t at_ = 0;
+  JsonScanner in_;
   // The skeleton has all of the message before this position.
-  std::size_t copied_ = 0;
+  const char* copied_ = nullptr;
+  // Only skeleton_bytes_ of the buffer are used.
   std::string skeleton_;
+  std::size_t skeleton_bytes_ = 0;
   std::vector<std::string_view> values_;
   // Set during describe().
   Description* description_ = nullptr;

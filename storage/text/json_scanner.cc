@@ -1,0 +1,97 @@
+#include "storage/text/json_scanner.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "storage/text/encoding.h"
+
+namespace lignum {
+
+bool JsonScanner::other(std::size_t depth) {
+  switch (peek()) {
+    case '{':
+      return object(depth, [this, depth](std::string_view) { return value(depth + 1); });
+    case '[':
+      return array(depth);
+    case 't':
+      return take("true");
+    case 'f':
+      return take("false");
+    case 'n':
+      return take("null");
+    default:
+      return number();
+  }
+}
+
+bool JsonScanner::array(std::size_t depth) {
+  if (depth >= kNestingMax) return false;
+  take('[');
+  skip_space();
+  if (take(']')) return true;
+  do {
+    skip_space();
+    if (!value(depth + 1)) return false;
+    skip_space();
+  } while (take(','));
+  return take(']');
+}
+
+bool JsonScanner::rest_of_string() {
+  for (; at_ != end_; skip_characters()) {
+    const char c = *at_++;
+    if (c == '"') return true;
+    if (static_cast<unsigned char>(c) < ' ' || (c == '\\' && !escape())) return false;
+  }
+  return false;
+}
+
+bool JsonScanner::escape() {
+  ++escapes_;
+  if (!take('u')) return std::string_view("\"\\/bfnrt").contains(peek()) && take(peek());
+  const std::optional<std::uint16_t> first = code_unit();
+  if (!first) return false;
+  if (*first < 0xD800 || *first > 0xDFFF) return true;
+  // Boost.JSON rejects unpaired surrogates.
+  if (*first > 0xDBFF || !take("\\u")) return false;
+  const std::uint16_t second = code_unit().value_or(0);
+  return second >= 0xDC00 && second <= 0xDFFF;
+}
+
+std::optional<std::uint16_t> JsonScanner::code_unit() {
+  std::size_t unit = 0;
+  for (int i = 0; i < 4; ++i, ++at_) {
+    const std::size_t digit = std::string_view("0123456789abcdef").find(ascii_lower(peek()));
+    if (digit == std::string_view::npos) return std::nullopt;
+    unit = 16 * unit + digit;
+  }
+  return static_cast<std::uint16_t>(unit);
+}
+
+bool JsonScanner::number() {
+  // Parsers disagree about numbers that overflow a double.
+  constexpr std::size_t kExponentDigitsMax = 2;
+  take('-');
+  if (!take('0') && take_digits() == 0) return false;
+  if (take('.') && take_digits() == 0) return false;
+  if (!take('e') && !take('E')) return true;
+  if (!take('+')) take('-');
+  const std::size_t digits = take_digits();
+  return digits != 0 && digits <= kExponentDigitsMax;
+}
+
+bool JsonScanner::take(std::string_view token) {
+  if (!rest().starts_with(token)) return false;
+  at_ += token.size();
+  return true;
+}
+
+std::size_t JsonScanner::take_digits() {
+  const char* const begin = at_;
+  while (at_ != end_ && *at_ >= '0' && *at_ <= '9') ++at_;
+  return static_cast<std::size_t>(at_ - begin);
+}
+
+}  // namespace lignum
