@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <expected>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -16,11 +17,13 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/producer/producer_batch.h"
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_json.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
@@ -69,23 +72,11 @@ Error explain(const storage::MappingWarning& mapping_warning) {
   return {Errc::kInvalidArgument, text};
 }
 
-Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& options, Record record) {
-  TRY(storage::check_object(item, {.strict = options.strict}));
-  const std::vector<storage::JsonMember> members = storage::json_members(item);
-  if (options.key_field) {
-    const auto key = std::ranges::find(members, *options.key_field, &storage::JsonMember::name);
-    if (key != members.end()) record.key = to_bytes(key->text());
-  }
-  storage::JsonRecord read = storage::to_json_record(members, mapping_options(options));
-  if (read.mapping_warning && options.strict)
-    return std::unexpected(explain(*read.mapping_warning));
-  record.value = to_bytes(read.message ? std::string_view(*read.message) : item);
-  if (read.level) record.level = read.level;
-  if (read.time) record.time = whole_milliseconds(*read.time);
-  record.fields.reserve(record.fields.size() + read.fields.size());
-  for (storage::JsonRecordField& field : read.fields) {
-    record.fields.push_back({.name = std::move(field.name), .value = std::move(field.value)});
-  }
+Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& options) {
+  TRY_ASSIGN(view, view_json_item(item, options));
+  const storage::JsonRecord& read = view.parts;
+  Record record = net::to_owned_record(view.record, 0);
+  record.time = view.record.time;
   ParsedRecord parsed{.record = std::move(record), .warning = std::nullopt};
   if (read.mapping_warning) {
     const bool unknown_level_scale =
@@ -130,9 +121,32 @@ Record common_record(const InputOptions& options) {
 
 }  // namespace
 
+Result<JsonItemView> view_json_item(std::string_view item, const InputOptions& options) {
+  const auto bytes = [](std::string_view text) { return std::as_bytes(std::span(text)); };
+  TRY_ASSIGN(members, storage::checked_members(item, {.strict = options.strict}));
+  storage::JsonRecord read = storage::to_json_record(members, mapping_options(options));
+  if (read.mapping_warning && options.strict)
+    return std::unexpected(explain(*read.mapping_warning));
+  read.fields.reserve(read.fields.size() + options.fields.size());
+  read.fields.insert(read.fields.begin(), options.fields.size(), {});
+  std::ranges::transform(options.fields, read.fields.begin(), [](const Field& field) {
+    return FieldView{.name = field.name, .value = field.value, .null_value = field.null_value};
+  });
+  BorrowedRecord record{.time = read.time.transform(whole_milliseconds),
+                        .key = options.key.transform(bytes),
+                        .value = bytes(read.message.value_or(item)),
+                        .level = read.level ? read.level : options.level,
+                        .fields = read.fields};
+  if (options.key_field) {
+    const auto key = std::ranges::find(members, *options.key_field, &storage::JsonMember::name);
+    if (key != members.end()) record.key = bytes(read.keep(key->text()));
+  }
+  return JsonItemView{.record = record, .parts = std::move(read)};
+}
+
 Result<ParsedRecord> parse_record(std::string_view item, const InputOptions& options) {
+  if (options.format == InputFormat::kJson) return parse_json(item, options);
   Record record = common_record(options);
-  if (options.format == InputFormat::kJson) return parse_json(item, options, std::move(record));
   if (options.format == InputFormat::kRecords) {
     TRY_ASSIGN(object, storage::parse_object(item, {.strict = true}));
     TRY(take_json_record(object, record));

@@ -16,6 +16,7 @@
 #include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
+#include "storage/parse/json_record.h"
 #include "storage/parse/level_parser.h"
 #include "storage/parse/mask.h"
 
@@ -70,6 +71,15 @@ struct ParsedRecord {
 // A line or text item becomes the value unchanged. The members of a JSON object are mapped as in
 // storage/parse/json_record.h; if there is no message member, the value is the entire item.
 [[nodiscard]] Result<ParsedRecord> parse_record(std::string_view item, const InputOptions& options);
+
+// A record that points into its item, into the options and into `parts`. It may be moved.
+struct JsonItemView {
+  BorrowedRecord record;
+  storage::JsonRecord parts;
+};
+// As parse_record() for the format kJson, but copies only the values that have to be decoded.
+[[nodiscard]] Result<JsonItemView> view_json_item(std::string_view item,
+                                                  const InputOptions& options);
 
 // The field with the reason why an item could not be parsed.
 inline constexpr std::string_view kParseErrorField = "parse_error";

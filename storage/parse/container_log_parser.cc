@@ -51,12 +51,13 @@ std::optional<ContainerLine> read_cri(std::string_view line) {
 std::optional<ContainerLine> read_docker(std::string_view line) {
   // Parsing is slow, and most objects are the records of a program.
   if (!line.contains("\"log\"") || !line.contains("\"stream\"")) return std::nullopt;
-  if (!check_object(line, {})) return std::nullopt;
+  const auto members = checked_members(line);
+  if (!members) return std::nullopt;
   ContainerLine read;
   std::optional<bool> from_stderr;
   std::optional<WallTime> time;
   bool has_text = false;
-  for (const JsonMember& member : json_members(line)) {
+  for (const JsonMember& member : *members) {
     if (member.name == "log" && member.is_text()) {
       read.text = member.text();
       has_text = true;

@@ -92,6 +92,22 @@ const UsualNames& usual_names() {
   return kNames;
 }
 
+// Rules out most names by their length and their first and last byte, which is faster than hashing.
+bool may_be_usual(std::string_view name) {
+  constexpr std::size_t kSlots = 2048;
+  static constexpr auto kSlotOf = [](std::string_view text) {
+    return (131 * text.size() + 29 * static_cast<std::size_t>(text.front()) +
+            static_cast<std::size_t>(text.back())) %
+           kSlots;
+  };
+  static const auto kUsed = [] {
+    std::array<bool, kSlots> used{};
+    for (const auto& usual : usual_names()) used[kSlotOf(usual.first)] = true;
+    return used;
+  }();
+  return !name.empty() && kUsed[kSlotOf(name)];
+}
+
 struct Candidate {
   std::size_t rank = 0;
   std::size_t member = 0;
@@ -109,8 +125,7 @@ std::optional<int> whole_number(std::string_view text) {
 
 // The members of a value that is an object. Values of logfmt may only look like one.
 std::vector<JsonMember> parts_of(const JsonMember& member) {
-  return check_object(member.written, {}) ? json_members(member.written)
-                                          : std::vector<JsonMember>();
+  return checked_members(member.written).value_or(std::vector<JsonMember>());
 }
 
 class RoleResolver {
@@ -143,13 +158,14 @@ class RoleResolver {
 
   void collect() {
     for (std::size_t i = 0; i < members_.size(); ++i) {
-      const std::string& name = members_[i].name;
+      const std::string_view name = members_[i].name;
       const auto named = [&](Role role, const std::optional<std::string>& wanted) {
         if (name == wanted) candidates_.at(index(role)).push_back({.rank = 0, .member = i});
       };
       named(Role::kMessage, options_.message);
       named(Role::kLevel, options_.level);
       named(Role::kTime, options_.time);
+      if (!may_be_usual(name)) continue;
       const auto [begin, end] = usual_names().equal_range(name);
       for (auto at = begin; at != end; ++at) {
         const Usual& usual = at->second;

@@ -2,16 +2,14 @@
 
 #include <fmt/format.h>
 
-#include <array>
-#include <boost/json/monotonic_resource.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/parse.hpp>
 #include <boost/json/parse_options.hpp>
-#include <boost/json/storage_ptr.hpp>
 #include <boost/json/string.hpp>
 #include <boost/json/value.hpp>
 #include <boost/system/error_code.hpp>
 #include <cstddef>
+#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
@@ -20,6 +18,7 @@
 
 #include "raft/base/error.h"
 #include "storage/text/encoding.h"
+#include "storage/text/json_scanner.h"
 
 namespace lignum::storage {
 
@@ -30,9 +29,12 @@ namespace json = boost::json;
 // The bytes of the string at the front of `json`, with its quotes.
 std::string_view leading_string(std::string_view json) {
   std::size_t end = json.find('"', 1);
-  // A quote is escaped if an odd number of backslashes precedes it.
-  while (json[end - 1] == '\\' && (end - json.find_last_not_of('\\', end - 1)) % 2 == 0) {
-    end = json.find('"', end + 1);
+  // A string with one escaped quote, such as a JSON line in a Loki push, has them every few bytes.
+  if (json[end - 1] == '\\') {
+    // A quote is escaped if an odd number of backslashes precedes it.
+    for (end = json.find_last_not_of('\\', end - 1) + 1; json[end] != '"'; ++end) {
+      if (json[end] == '\\') ++end;
+    }
   }
   return json.substr(0, end + 1);
 }
@@ -47,18 +49,23 @@ std::string characters_of(std::string_view quoted) {
   return {text.data(), text.size()};
 }
 
-Result<json::object> parse_object_in(json::storage_ptr memory, std::string_view text,
-                                     JsonRules rules) {
-  boost::system::error_code error;
-  json::value parsed = json::parse(json::string_view(text.data(), text.size()), error,
-                                   std::move(memory), {.allow_invalid_utf8 = !rules.strict});
-  json::object* object = error ? nullptr : parsed.if_object();
-  if (object == nullptr) {
-    return fail(Errc::kInvalidArgument,
-                error ? "not JSON: " + error.message() : std::string("not a JSON object"));
-  }
-  if (rules.strict) TRY(check_names_once(text));
-  return std::move(*object);
+constexpr std::size_t kUsualMembers = 16;
+
+// The name must be between its quotes in the scanned object.
+void unescape_name(JsonMember& member) {
+  if (!member.name.contains('\\')) return;
+  member.unescaped_name = std::make_shared<const std::string>(
+      characters_of({member.name.data() - 1, member.name.size() + 2}));
+  member.name = *member.unescaped_name;
+}
+
+// Returns false if the text is invalid or unusual. Boost.JSON then decides, and names the error.
+template <class Member>
+bool scan_object(JsonScanner& in, const Member& member) {
+  in.skip_space();
+  if (!in.object(0, member)) return false;
+  in.skip_space();
+  return in.rest().empty();
 }
 
 }  // namespace
@@ -68,16 +75,44 @@ std::string JsonMember::text() const {
 }
 
 Result<json::object> parse_object(std::string_view text, JsonRules rules) {
-  return parse_object_in({}, text, rules);
+  boost::system::error_code error;
+  json::value parsed = json::parse(json::string_view(text.data(), text.size()), error, {},
+                                   {.allow_invalid_utf8 = !rules.strict});
+  json::object* object = error ? nullptr : parsed.if_object();
+  if (object == nullptr) {
+    return fail(Errc::kInvalidArgument,
+                error ? "not JSON: " + error.message() : std::string("not a JSON object"));
+  }
+  if (rules.strict) TRY(check_names_once(text));
+  return std::move(*object);
 }
 
 Result<void> check_object(std::string_view text, JsonRules rules) {
-  // Enough for a typical log line, which then needs no allocation.
-  std::array<unsigned char, 4096> buffer;
-  json::monotonic_resource memory(buffer.data(), buffer.size());
-  // Unlike the heap, `memory` would keep the buffers that a large object has outgrown.
-  TRY(parse_object_in(text.size() <= buffer.size() ? &memory : json::storage_ptr(), text, rules));
+  JsonScanner in(text);
+  if (!rules.strict && scan_object(in, [&in](std::string_view) { return in.value(1); })) return {};
+  TRY(parse_object(text, rules));
   return {};
+}
+
+Result<std::vector<JsonMember>> checked_members(std::string_view text, JsonRules rules) {
+  std::vector<JsonMember> members;
+  members.reserve(text.size() < 256 ? kUsualMembers : 2 * kUsualMembers);
+  JsonScanner in(text);
+  std::size_t escapes = 0;
+  const auto add = [&](std::string_view name) {
+    const char* const begin = in.position();
+    if (!in.value(1)) return false;
+    JsonMember& member = members.emplace_back();
+    member.name = name;
+    member.written = {begin, in.position()};
+    member.may_have_escapes = std::exchange(escapes, in.escapes()) != in.escapes();
+    if (member.may_have_escapes) unescape_name(member);
+    return true;
+  };
+  if (!rules.strict && scan_object(in, add)) return members;
+  members = std::vector<JsonMember>();
+  TRY(parse_object(text, rules));
+  return json_members(text);
 }
 
 Result<void> check_names_once(std::string_view json) {
@@ -103,7 +138,6 @@ Result<void> check_names_once(std::string_view json) {
 }
 
 std::vector<JsonMember> json_members(std::string_view object) {
-  constexpr std::size_t kUsualMembers = 16;
   std::vector<JsonMember> members;
   members.reserve(kUsualMembers);
   std::string_view name;
@@ -119,8 +153,9 @@ std::vector<JsonMember> json_members(std::string_view object) {
     }
     if (c == ':' && depth == 1) begin = at + 1;
     if ((c == ',' || c == '}') && depth == 1 && begin != 0) {
-      members.push_back(
-          {.name = characters_of(name), .written = strip(object.substr(begin, at - begin))});
+      members.push_back({.name = name.substr(1, name.size() - 2),
+                         .written = strip(object.substr(begin, at - begin))});
+      unescape_name(members.back());
       begin = 0;
     }
     if (c == '{' || c == '[') ++depth;

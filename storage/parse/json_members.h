@@ -5,6 +5,7 @@
 // numbers.
 
 #include <boost/json/object.hpp>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,9 +15,13 @@
 namespace lignum::storage {
 
 struct JsonMember {
-  std::string name;
+  // Points into the scanned object, or into `unescaped_name` if it is written with escapes.
+  std::string_view name;
   // The JSON text of the value, without the space around it. Points into the scanned object.
   std::string_view written;
+  // If false, `written` has no escape sequence.
+  bool may_have_escapes = true;
+  std::shared_ptr<const std::string> unescaped_name = nullptr;
 
   [[nodiscard]] bool is_text() const { return written.starts_with('"'); }
   // The characters of a string; any other value as it is written.
@@ -37,5 +42,8 @@ struct JsonRules {
 
 // All members in their order, including repeated names. `object` must be a valid JSON object.
 [[nodiscard]] std::vector<JsonMember> json_members(std::string_view object);
+// As check_object() followed by json_members(), but reads most objects only once.
+[[nodiscard]] Result<std::vector<JsonMember>> checked_members(std::string_view text,
+                                                              JsonRules rules = {});
 
 }  // namespace lignum::storage

@@ -10,6 +10,7 @@
 #include <system_error>
 #include <utility>
 
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
@@ -23,9 +24,8 @@ bool has(std::span<const JsonMember> members, std::string_view name) {
   return std::ranges::find(members, name, &JsonMember::name) != members.end();
 }
 
-// The bytes of a list such as [99,97,102,233]; nothing for other values.
+// The bytes of a list such as [99,97,102,233]; nothing for other lists.
 std::optional<std::string> byte_list(std::string_view written) {
-  if (!written.starts_with('[')) return std::nullopt;
   written = written.substr(1, written.size() - 2);
   std::string bytes;
   while (!written.empty()) {
@@ -47,56 +47,76 @@ std::optional<std::string> byte_list(std::string_view written) {
 
 class Reader {
  public:
-  explicit Reader(std::span<const JsonMember> members)
-      : members_(members),
-        from_journald_(has(members, "__REALTIME_TIMESTAMP") || has(members, "__CURSOR") ||
-                       has(members, "_BOOT_ID")) {}
+  // `record` keeps the texts that have to be decoded.
+  Reader(std::span<const JsonMember> members, JsonRecord& record)
+      : members_(members), record_(record) {}
 
-  // journald writes bytes that are not UTF-8 as a list of numbers.
-  [[nodiscard]] std::string value_of(const JsonMember& member) const {
-    if (from_journald_ || member.name == "MESSAGE") {
-      if (auto bytes = byte_list(member.written)) return *std::move(bytes);
-    }
-    return member.text();
+  [[nodiscard]] std::string_view name_of(const JsonMember& member) {
+    if (member.name == kLevelHeader) return "level_";
+    return member.unescaped_name ? record_.keep(*member.unescaped_name) : member.name;
   }
 
-  [[nodiscard]] std::string message_of(const JsonMember& member) const {
+  [[nodiscard]] std::string_view value_of(const JsonMember& member) {
+    const std::string_view written = member.written;
+    if (member.is_text()) {
+      return member.may_have_escapes ? record_.keep(member.text())
+                                     : written.substr(1, written.size() - 2);
+    }
+    // journald writes bytes that are not UTF-8 as a list of numbers.
+    if (written.starts_with('[') && (member.name == "MESSAGE" || is_from_journald())) {
+      if (auto bytes = byte_list(written)) return record_.keep(*std::move(bytes));
+    }
+    return written;
+  }
+
+  [[nodiscard]] std::string_view message_of(const JsonMember& member) {
     // OpenTelemetry: {"stringValue":"text"}.
     if (member.written.starts_with('{')) {
       const auto parts = json_members(member.written);
-      if (parts.size() == 1 && parts.front().name == "stringValue") return parts.front().text();
+      if (parts.size() == 1 && parts.front().name == "stringValue")
+        return record_.keep(parts.front().text());
     }
-    std::string text = value_of(member);
+    std::string_view text = value_of(member);
     // Docker keeps the end of the line, which is CR LF if the container has a terminal.
     if (member.name == "log" && has(members_, "stream") && text.ends_with('\n')) {
-      text.pop_back();
-      if (text.ends_with('\r')) text.pop_back();
+      text.remove_suffix(1);
+      if (text.ends_with('\r')) text.remove_suffix(1);
     }
     return text;
   }
 
  private:
+  [[nodiscard]] bool is_from_journald() {
+    if (!from_journald_) {
+      from_journald_ = has(members_, "__REALTIME_TIMESTAMP") || has(members_, "__CURSOR") ||
+                       has(members_, "_BOOT_ID");
+    }
+    return *from_journald_;
+  }
+
   const std::span<const JsonMember> members_;
-  const bool from_journald_;
+  JsonRecord& record_;
+  std::optional<bool> from_journald_;
 };
 
 }  // namespace
 
 JsonRecord to_json_record(std::span<const JsonMember> members, const FieldMappingOptions& options) {
-  const Reader reader(members);
   FieldMapping roles = map_fields(members, options);
   JsonRecord record{.level = roles.level,
                     .time = roles.time,
                     .fields = {},
                     .mapping_warning = std::move(roles.mapping_warning)};
+  Reader reader(members, record);
   record.fields.reserve(members.size());
   for (std::size_t i = 0; i < members.size(); ++i) {
     const JsonMember& member = members[i];
     if (i == roles.message) {
       record.message = reader.message_of(member);
     } else if (i != roles.level_member && i != roles.time_member) {
-      record.fields.push_back({.name = member.name == kLevelHeader ? "level_" : member.name,
-                               .value = reader.value_of(member)});
+      FieldView& field = record.fields.emplace_back();
+      field.name = reader.name_of(member);
+      field.value = reader.value_of(member);
     }
   }
   const bool unknown_level =

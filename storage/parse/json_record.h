@@ -4,33 +4,39 @@
 // and named fields. The client library uses it to ingest JSON lines. The function is pure. For
 // plain text lines see line_parser.h.
 
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/time.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 
 namespace lignum::storage {
 
-struct JsonRecordField {
-  std::string name;
-  std::string value;
-};
-
+// The views point into the scanned object or into `decoded`, and stay valid if the record is moved.
 struct JsonRecord {
   // Empty if no member is the message; the entire object is then the record's value.
-  std::optional<std::string> message;
+  std::optional<std::string_view> message;
   std::optional<Level> level;
   std::optional<WallTime> time;
   // All other members in their order: text as it is, other values as they are written. A name
   // "level" becomes "level_", because a Lignum record stores its level separately from its fields.
-  std::vector<JsonRecordField> fields;
+  std::vector<FieldView> fields;
   // Set if the level or time member could not be interpreted; that member becomes a field.
   std::optional<MappingWarning> mapping_warning;
+  // The texts that differ from how they are written, such as strings with escapes.
+  std::vector<std::unique_ptr<const std::string>> decoded;
+
+  [[nodiscard]] std::string_view keep(std::string text) {
+    return *decoded.emplace_back(std::make_unique<const std::string>(std::move(text)));
+  }
 };
 // Converts the members of one object (json_members.h). If no member is the level, the level is
 // parsed from the start of the message.

@@ -186,7 +186,7 @@ std::vector<JsonMember> logfmt_members(std::string_view text) {
   while (!text.empty()) {
     const std::size_t equals = text.find_first_not_of(kNameLetters);
     if (equals == 0 || equals == std::string_view::npos || text[equals] != '=') break;
-    JsonMember member{.name = std::string(text.substr(0, equals)), .written = {}};
+    JsonMember member{.name = text.substr(0, equals), .written = {}};
     text.remove_prefix(equals + 1);
     member.written = take_value(text);
     members.push_back(std::move(member));
@@ -234,12 +234,9 @@ class LineReader {
   }
 
   bool to_json_record(std::string_view line) {
-    std::vector<JsonMember> members;
-    if (line.starts_with('{') && check_object(line, {})) {
-      members = json_members(line);
-    } else {
-      members = logfmt_members(line);
-    }
+    const std::vector<JsonMember> members =
+        line.starts_with('{') ? checked_members(line).value_or(std::vector<JsonMember>())
+                              : logfmt_members(line);
     if (members.empty()) return false;
     const FieldMapping roles = map_fields(members, options_);
     set(roles.level);

@@ -85,6 +85,7 @@ Record to_owned_record(const BorrowedRecord& record, TimeMs wall) {
   if (record.key) {
     owned.key.emplace(record.key->begin(), record.key->end());
   }
+  owned.fields.reserve(record.fields.size());
   for (const FieldView& field : record.fields) {
     owned.fields.push_back({.name = std::string(field.name),
                             .value = std::string(field.value),

@@ -22,6 +22,7 @@
 #include "raft/base/time.h"
 #include "server/base/stream_validation.h"
 #include "server/http/ingest/push_batch.h"
+#include "storage/format/decoded_record.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/json_record.h"
@@ -42,8 +43,7 @@ Result<BulkItem> parse_bulk_action(std::string_view line, std::string_view defau
                                    std::string& pipeline) {
   static constexpr std::array<std::string_view, 4> kActions = {"index", "create", "update",
                                                                "delete"};
-  TRY(storage::check_object(line, {}));
-  const std::vector<storage::JsonMember> members = storage::json_members(line);
+  TRY_ASSIGN(members, storage::checked_members(line));
   // Elasticsearch 8 ignores further members, and winston's transport sends one.
   const auto* const action =
       members.empty() ? kActions.end() : std::ranges::find(kActions, members.front().name);
@@ -116,17 +116,16 @@ class BulkRecords {
   PushRecord record_of(const BulkItem& item, std::string_view document) {
     PushRecord sent{.stream = stream_for(item), .record = {}};
     std::vector<Field>& fields = sent.record.fields;
-    storage::JsonRecord read{
-        .message = {}, .level = {}, .time = {}, .fields = {}, .mapping_warning = {}};
-    if (const Result<void> valid = storage::check_object(document, {})) {
-      read = storage::to_json_record(storage::json_members(document), mapping_);
+    storage::JsonRecord read;
+    if (const auto members = storage::checked_members(document)) {
+      read = storage::to_json_record(*members, mapping_);
     } else {
-      records_.add_field(ingest::kParseErrorField, valid.error().message(), fields);
+      records_.add_field(ingest::kParseErrorField, members.error().message(), fields);
     }
-    sent.record.value = to_bytes(read.message ? std::string_view(*read.message) : document);
+    sent.record.value = to_bytes(read.message.value_or(document));
     sent.record.level = read.level;
-    for (storage::JsonRecordField& field : read.fields) {
-      records_.add_field(field.name, std::move(field.value), fields);
+    for (const FieldView& field : read.fields) {
+      records_.add_field(field.name, std::string(field.value), fields);
     }
     if (!item.id.empty()) {
       records_.add_field("document_id", item.id, fields);

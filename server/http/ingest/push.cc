@@ -451,7 +451,7 @@ std::string member_at(std::string_view object, std::string_view path) {
   if (!object.starts_with('{')) return {};
   for (const storage::JsonMember& member : storage::json_members(object)) {
     if (path == member.name) return member.written == "null" ? std::string() : member.text();
-    if (path.starts_with(member.name + ".")) {
+    if (path.starts_with(std::string(member.name) + ".")) {
       return member_at(member.written, path.substr(member.name.size() + 1));
     }
   }

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
@@ -32,13 +33,13 @@ constexpr WallTime kNow = wall_time(1'797'825'600'000'000);
 JsonRecord read(std::string_view object, FieldMappingOptions options = {}) {
   options.now = kNow;
   EXPECT_TRUE(parse_object(object, {})) << object;
-  return to_json_record(json_members(object), options);
+  return to_json_record(checked_members(object).value(), options);
 }
 
 std::vector<std::string> fields_of(const JsonRecord& record) {
   std::vector<std::string> fields;
-  for (const JsonRecordField& field : record.fields)
-    fields.push_back(field.name + "=" + field.value);
+  for (const FieldView& field : record.fields)
+    fields.push_back(std::string(field.name) + "=" + std::string(field.value));
   return fields;
 }
 
