@@ -15,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -67,6 +68,9 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   Result<void> append(std::string_view stream, Record record, AppendCallback done) override;
   Result<void> append_view(std::string_view stream, const BorrowedRecord& record,
                            AppendListener& listener, std::uint64_t tag) override;
+  Result<std::size_t> append_views(std::string_view stream, std::span<const BorrowedRecord> records,
+                                   AppendListener& listener,
+                                   std::span<const std::uint64_t> tags) override;
   Result<AppendAck> append_wait(std::string_view stream, Record record) override;
   Result<AppendAck> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                      std::vector<Record> records) override;

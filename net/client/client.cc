@@ -94,6 +94,23 @@ Result<void> AsioClient::append_view(std::string_view stream, const BorrowedReco
   return add(stream, record, {.listener = &listener, .tag = tag, .callback = {}});
 }
 
+Result<std::size_t> AsioClient::append_views(std::string_view stream,
+                                             std::span<const BorrowedRecord> records,
+                                             AppendListener& listener,
+                                             std::span<const std::uint64_t> tags) {
+  const MutexLock lock(producer_mutex_);
+  const auto now = now_for_append();
+  std::size_t count = 0;
+  for (; count < records.size(); ++count) {
+    const Result<void> queued = producer_.append(
+        stream, records[count], {.listener = &listener, .tag = tags[count], .callback = {}}, now);
+    if (!queued && count == 0) return std::unexpected(queued.error());
+    if (!queued) break;
+  }
+  wake_if_needed();
+  return count;
+}
+
 Result<AppendAck> AsioClient::append_wait(std::string_view stream, Record record) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   const std::vector<FieldView> fields = fields_of(record);

@@ -9,6 +9,7 @@
 #include <future>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -202,6 +203,14 @@ Result<void> AuthorizedClient::append_view(std::string_view stream, const Borrow
                                            AppendListener& listener, std::uint64_t tag) {
   TRY(check_append(stream));
   return client_->append_view(stream, record, listener, tag);
+}
+
+Result<std::size_t> AuthorizedClient::append_views(std::string_view stream,
+                                                   std::span<const BorrowedRecord> records,
+                                                   AppendListener& listener,
+                                                   std::span<const std::uint64_t> tags) {
+  TRY(check_append(stream));
+  return client_->append_views(stream, records, listener, tags);
 }
 
 Result<AppendAck> AuthorizedClient::append_wait(std::string_view stream, Record record) {

@@ -11,6 +11,7 @@
 #include <future>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -68,6 +69,9 @@ class AuthorizedClient final : public net::AdminClient {
   Result<void> append(std::string_view stream, Record record, AppendCallback done) override;
   Result<void> append_view(std::string_view stream, const BorrowedRecord& record,
                            AppendListener& listener, std::uint64_t tag) override;
+  Result<std::size_t> append_views(std::string_view stream, std::span<const BorrowedRecord> records,
+                                   AppendListener& listener,
+                                   std::span<const std::uint64_t> tags) override;
   Result<AppendAck> append_wait(std::string_view stream, Record record) override;
   Result<AppendAck> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                      std::vector<Record> records) override;

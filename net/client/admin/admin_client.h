@@ -4,6 +4,7 @@
 // AdminClient to send the requests over the network, and the HTTP server's AuthorizedClient to send
 // them on behalf of an HTTP caller. net/client/client.h documents the overridden methods.
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <future>
@@ -64,6 +65,14 @@ class AdminClient : public Client {
   // it completes. Fails with kProtocol unless the response has the body that answers the request.
   [[nodiscard]] Result<wire::Response> call(wire::Request request,
                                             std::optional<ShardKey> shard = {});
+  // As append_view() for each record and its tag, but no batch is sent before all are queued. Stops
+  // at the first record that is refused, and returns the number before it. If that is 0, returns
+  // the error instead.
+  [[nodiscard]] virtual Result<std::size_t> append_views(std::string_view stream,
+                                                         std::span<const BorrowedRecord> records,
+                                                         AppendListener& listener,
+                                                         std::span<const std::uint64_t> tags) = 0;
+
   // Sends a request and blocks until it completes. If `shard` is set, the request goes to the
   // leader of that shard. `retry` says whether it is repeated after a temporary failure, and
   // `payload` holds raw bytes that accompany it. Nodes also use this method, for requests outside

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/producer/producer_batch.h"
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
@@ -34,7 +35,10 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_batch.h"
+#include "storage/parse/json_record.h"
 #include "storage/parse/level_parser.h"
 #include "storage/parse/line_parser.h"
 
@@ -143,35 +147,78 @@ Result<ingest::InputOptions> input_options(const Request& request) {
   return options;
 }
 
+// The records of a body, in their order, and what they point to. It may be moved.
+struct ParsedBody {
+  std::vector<BorrowedRecord> records;
+  std::vector<std::vector<char>> items;
+  std::vector<storage::JsonRecord> json;
+  std::vector<Record> owned;
+  std::vector<std::vector<FieldView>> fields;
+};
+
 // Collects the records of a body, and charges their memory.
 class BodyRecords {
  public:
-  // `options` and `memory` must outlive this object.
-  BodyRecords(const ingest::InputOptions& options, net::MemoryMeter& memory)
-      : raw_(options.raw), ingest_(options, writer_name()), charge_(memory) {}
+  // The arguments must outlive this object, and `options` also the records.
+  BodyRecords(const ingest::InputOptions& options, const std::optional<std::string>& tenant,
+              net::MemoryMeter& memory)
+      : options_(options), tenant_(tenant), ingest_(options, writer_name()), charge_(memory) {}
 
   Result<void> add(const ingest::Item& item) {
     // A raw item is not parsed, but copied and split into parts.
-    TRY(charge_.meter().scratch(raw_ ? 2 * item.text.size() : storage::parser_bytes(item.text)));
+    TRY(charge_.meter().scratch(options_.raw ? 2 * item.text.size()
+                                             : storage::parser_bytes(item.text)));
+    const bool is_fragment = std::exchange(continues_, item.continues) || item.continues;
+    if (const auto bytes = is_fragment ? std::nullopt : add_view(item.text))
+      return charge_.add(*bytes);
     TRY_ASSIGN(taken, ingest_.take(item));
     for (Record& record : taken.records) {
-      TRY(charge_.add(memory_of(record)));
-      records_.push_back(std::move(record));
+      if (tenant_) set_tenant(*tenant_, record);
+      TRY(charge_.add(memory_of(record) + sizeof(BorrowedRecord) +
+                      record.fields.size() * sizeof(FieldView)));
+      const Record& owned = body_.owned.emplace_back(std::move(record));
+      body_.records.push_back(net::borrow(owned, body_.fields.emplace_back(net::fields_of(owned))));
     }
     return {};
   }
 
   // The records stay charged until the request ends.
-  std::vector<Record> take() && {
+  ParsedBody take() && {
     charge_.keep();
-    return std::move(records_);
+    return std::move(body_);
   }
 
  private:
-  const bool raw_;
+  // Adds an ordinary JSON object without a copy of each field, and returns the memory to charge.
+  // Returns nothing if the item is invalid, if it is large enough that it may have to be split, or
+  // if set_tenant() has to edit its fields.
+  std::optional<std::size_t> add_view(std::string_view text) {
+    if (options_.format != ingest::InputFormat::kJson || tenant_ ||
+        text.size() > kRecordBytesMax / 16)
+      return std::nullopt;
+    std::vector<char> item(text.begin(), text.end());
+    auto view = ingest::view_json_item({item.data(), item.size()}, options_);
+    if (!view || view->record.fields.size() > kRecordHeadersMax / 2) return std::nullopt;
+    const std::size_t encoded = quota_bytes_of(view->record);
+    if (encoded > kRecordBytesMax / 2) return std::nullopt;
+    storage::JsonRecord& parts = view->parts;
+    parts.mapping_warning.reset();
+    // A growing vector has capacity for up to twice its elements.
+    std::size_t bytes = 2 * (sizeof(item) + sizeof(*view)) + item.size() + encoded +
+                        parts.fields.capacity() * sizeof(FieldView);
+    for (const auto& decoded : parts.decoded) bytes += 2 * sizeof(*decoded) + decoded->size();
+    body_.records.push_back(view->record);
+    body_.items.push_back(std::move(item));
+    body_.json.push_back(std::move(parts));
+    return bytes;
+  }
+
+  const ingest::InputOptions& options_;
+  const std::optional<std::string>& tenant_;
   ingest::RecordBuilder ingest_;
   net::MemoryCharge charge_;
-  std::vector<Record> records_;
+  ParsedBody body_;
+  bool continues_ = false;
 };
 
 Result<void> read_lines(std::string_view body, ingest::InputFormat format, BodyRecords& records) {
@@ -211,9 +258,9 @@ Result<BodyForm> form_of(std::string_view media) {
                           media));
 }
 
-// The records of a body, in their order.
-Result<std::vector<Record>> read_body(const Request& request, ingest::InputOptions options,
-                                      net::MemoryMeter& memory) {
+// Sets the format in `options`, which must outlive the result.
+Result<ParsedBody> read_body(const Request& request, ingest::InputOptions& options,
+                             const std::optional<std::string>& tenant, net::MemoryMeter& memory) {
   Content content(memory);
   TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
   TRY_ASSIGN(form, form_of(request.media_type()));
@@ -221,7 +268,7 @@ Result<std::vector<Record>> read_body(const Request& request, ingest::InputOptio
   if (form == BodyForm::kJson || form == BodyForm::kJsonLines) {
     options.format = ingest::InputFormat::kJson;
   }
-  BodyRecords records(options, memory);
+  BodyRecords records(options, tenant, memory);
   if (form == BodyForm::kOneRecord) {
     TRY(records.add({.text = body}));
   } else if (form == BodyForm::kJson && visit_json_items(body, [](auto) { return true; })) {
@@ -282,15 +329,13 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
   TRY_ASSIGN(tenant, writing_tenant(request));
   // Added before splitting, so that each part of a large record leaves space for this field.
   if (tenant) options.fields.push_back({.name = std::string(kTenantField), .value = *tenant});
-  TRY_ASSIGN(records,
-             backend.parse_body([&] { return read_body(request, options, backend.memory); }));
-  for (Record& record : records) {
-    if (tenant) set_tenant(*tenant, record);
-  }
+  TRY_ASSIGN(body, backend.parse_body(
+                       [&] { return read_body(request, options, tenant, backend.memory); }));
+  const std::vector<BorrowedRecord>& records = body.records;
   TRY(backend.streams.find(stream, create, backend.client));
   if (records.empty()) return acknowledged(0, {}, false);
   std::uint64_t bytes = 0;
-  for (const Record& record : records) bytes += quota_bytes_of(record);
+  for (const BorrowedRecord& record : records) bytes += quota_bytes_of(record);
   if (auto refusal = backend.admit_write(bytes)) return refusal;
   if (idempotency_key) {
     TRY_ASSIGN(ack, append_idempotent(backend.client, stream, *idempotency_key, records));
@@ -298,7 +343,7 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
                         ack.duplicate);
   }
   RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
-  for (const Record& record : records) run.add(stream, record);
+  run.add(stream, records);
   const RequestAppender::Outcome outcome = run.wait();
   if (outcome.error) {
     if (outcome.error->code() == Errc::kNotFound) backend.streams.forget(stream);

@@ -40,31 +40,79 @@
 
 namespace lignum::server::http {
 
+namespace {
+
+// These three accept a Record or a BorrowedRecord.
+std::size_t content_bytes_of(const auto& record) {
+  std::size_t bytes = record.value.size();
+  for (const auto& field : record.fields) bytes += field.name.size() + field.value.size();
+  return bytes;
+}
+
+std::size_t framed_bytes_of(const auto& record) {
+  // The minimum encoding overhead, so that empty records are not free.
+  constexpr std::size_t kFrameBytes = 7;
+  return kFrameBytes + (record.key ? record.key->size() : 0) + 2 * record.fields.size() +
+         content_bytes_of(record);
+}
+
+Result<void> add_to_batch(BatchBuilder& batch, const auto& record) {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const TimeMs wall = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
+  std::vector<HeaderView> headers;
+  headers.reserve(record.fields.size() + 1);
+  if (record.level) headers.push_back(level_header(*record.level));
+  for (const auto& field : record.fields) {
+    headers.push_back({.key = field.name, .value = std::as_bytes(std::span(field.value))});
+  }
+  std::optional<Bytes> key;
+  if (record.key) key = Bytes(*record.key);
+  return batch.add({.timestamp = record.time.value_or(wall),
+                    .key = key,
+                    .value = Bytes(record.value),
+                    .headers = headers});
+}
+
+}  // namespace
+
 std::string writer_name() {
   static std::atomic<std::uint64_t> requests = 0;
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   return fmt::format("{:x}-{:x}-{:x}", now.count(), ::getpid(), ++requests);
 }
 
-RequestAppender::RequestAppender(Client& client, const net::Budget& buffer,
+RequestAppender::RequestAppender(net::AdminClient& client, const net::Budget& buffer,
                                  const std::string& account)
     : client_(client), buffer_(buffer), grant_(*buffer.try_acquire({.name = account}, 0)) {}
 
-Result<void> RequestAppender::try_add(std::string_view stream, const BorrowedRecord& record,
-                                      std::size_t bytes) {
-  {
-    const MutexLock lock(mutex_);
-    if (open_bytes_ + bytes > grant_.units()) {
-      const Result<void> grown = grant_.grow(std::max(bytes, kGrantStepBytes));
-      // A request may be larger than the pool, because its earlier records leave the buffer.
-      if (!grown) return std::unexpected(open_bytes_ > 0 ? buffer_.exhausted() : grown.error());
-    }
-    open_bytes_ += bytes;
+Result<std::size_t> RequestAppender::reserve(std::span<const std::uint64_t> sizes) {
+  const MutexLock lock(mutex_);
+  if (open_bytes_ + sizes.front() > grant_.units()) {
+    const Result<void> grown = grant_.grow(std::max<std::size_t>(sizes.front(), kGrantStepBytes));
+    // A request may be larger than the pool, because its earlier records leave the buffer.
+    if (!grown) return std::unexpected(open_bytes_ > 0 ? buffer_.exhausted() : grown.error());
   }
-  Result<void> queued = client_.append_view(stream, record, *this, bytes);
-  if (!queued) {
+  std::size_t count = 0;
+  for (std::size_t bytes = 0; count < sizes.size() && bytes < kGroupBytes; ++count) {
+    const std::size_t size = sizes[count];
+    const bool fits = open_bytes_ + size <= grant_.units();
+    if (!fits) static_cast<void>(grant_.grow_up_to(std::max(size, kGrantStepBytes)));
+    if (open_bytes_ + size > grant_.units()) break;
+    open_bytes_ += size;
+    bytes += size;
+  }
+  return count;
+}
+
+Result<std::size_t> RequestAppender::try_add(std::string_view stream,
+                                             std::span<const BorrowedRecord> records,
+                                             std::span<const std::uint64_t> sizes) {
+  TRY_ASSIGN(count, reserve(sizes));
+  Result<std::size_t> queued =
+      client_.append_views(stream, records.first(count), *this, sizes.first(count));
+  if (const auto refused = sizes.first(count).subspan(queued.value_or(0)); !refused.empty()) {
     const MutexLock lock(mutex_);
-    release(bytes);
+    release(std::reduce(refused.begin(), refused.end()));
   }
   return queued;
 }
@@ -77,19 +125,33 @@ void RequestAppender::release(std::size_t bytes) {
 void RequestAppender::add(std::string_view stream, const Record& record) {
   const std::vector<FieldView> fields = net::fields_of(record);
   const BorrowedRecord borrowed = net::borrow(record, fields);
-  const auto until = std::chrono::steady_clock::now() + kBufferWait;
-  const std::size_t bytes =
-      net::Producer::kRecordOverhead + bytes_of(record) + (record.key ? record.key->size() : 0);
-  while (true) {
-    const auto queued = try_add(stream, borrowed, bytes);
-    if (queued) return;
-    if (queued.error().code() == Errc::kOverloaded && std::chrono::steady_clock::now() < until) {
+  add(stream, std::span(&borrowed, 1));
+}
+
+void RequestAppender::add(std::string_view stream, std::span<const BorrowedRecord> records) {
+  std::vector<std::uint64_t> sizes;
+  sizes.reserve(records.size());
+  for (const BorrowedRecord& record : records) {
+    sizes.push_back(net::Producer::kRecordOverhead + content_bytes_of(record) +
+                    (record.key ? record.key->size() : 0));
+  }
+  auto until = std::chrono::steady_clock::now() + kBufferWait;
+  bool failed = false;
+  for (std::size_t next = 0; next < records.size();) {
+    // If every record is refused, reserving a whole group for each would take quadratic time.
+    const std::size_t count = failed ? 1 : records.size() - next;
+    const auto queued =
+        try_add(stream, records.subspan(next), std::span(sizes).subspan(next, count));
+    const auto now = std::chrono::steady_clock::now();
+    failed = !queued;
+    if (failed && queued.error().code() == Errc::kOverloaded && now < until) {
       interruptible_sleep(std::chrono::milliseconds(5));
       continue;
     }
+    next += queued.value_or(1);
+    until = now + kBufferWait;
     const MutexLock lock(mutex_);
-    if (!outcome_.error) outcome_.error = queued.error();
-    return;
+    if (failed && !outcome_.error) outcome_.error = queued.error();
   }
 }
 
@@ -157,42 +219,21 @@ Result<wire::StreamInfo> resolve(net::AdminClient& client, const std::string& na
 
 }  // namespace
 
-std::size_t bytes_of(const Record& record) {
-  std::size_t bytes = record.value.size();
-  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
-  return bytes;
-}
-
-std::size_t quota_bytes_of(const Record& record) {
-  // The minimum encoding overhead, so that empty records are not free.
-  constexpr std::size_t kFrameBytes = 7;
-  return kFrameBytes + (record.key ? record.key->size() : 0) + 2 * record.fields.size() +
-         bytes_of(record);
-}
+std::size_t bytes_of(const Record& record) { return content_bytes_of(record); }
+std::size_t quota_bytes_of(const Record& record) { return framed_bytes_of(record); }
+std::size_t quota_bytes_of(const BorrowedRecord& record) { return framed_bytes_of(record); }
 
 Result<void> add_record(BatchBuilder& batch, const Record& record) {
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const TimeMs wall = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
-  std::vector<HeaderView> headers;
-  if (record.level) headers.push_back(level_header(*record.level));
-  for (const Field& field : record.fields) {
-    headers.push_back({.key = field.name, .value = std::as_bytes(std::span(field.value))});
-  }
-  std::optional<Bytes> key;
-  if (record.key) key = Bytes(*record.key);
-  return batch.add({.timestamp = record.time.value_or(wall),
-                    .key = key,
-                    .value = Bytes(record.value),
-                    .headers = headers});
+  return add_to_batch(batch, record);
 }
 
 Result<IdempotentAck> append_idempotent(net::AdminClient& client, const std::string& stream,
                                         const IdempotencyKey& idempotency_key,
-                                        const std::vector<Record>& records) {
+                                        std::span<const BorrowedRecord> records) {
   // Sequence numbers wrap to 0 after 2^31 - 1.
   constexpr std::uint64_t kSequences = std::uint64_t{1} << 31U;
   BatchBuilder builder;
-  for (const Record& record : records) TRY(add_record(builder, record));
+  for (const BorrowedRecord& record : records) TRY(add_to_batch(builder, record));
   TRY_ASSIGN(batch, builder.build(ProducerInfo{.id = idempotency_key.producer,
                                                .base_sequence = static_cast<std::int32_t>(
                                                    idempotency_key.sequence % kSequences)},

@@ -50,7 +50,7 @@ class RequestAppender final : public AppendListener {
 
   // `client` must outlive this object. The records in its buffer are charged to `account` in
   // `buffer`, a pool with the size of that buffer.
-  RequestAppender(Client& client, const net::Budget& buffer, const std::string& account);
+  RequestAppender(net::AdminClient& client, const net::Budget& buffer, const std::string& account);
   ~RequestAppender() override { static_cast<void>(wait()); }
   RequestAppender(const RequestAppender&) = delete;
   RequestAppender& operator=(const RequestAppender&) = delete;
@@ -62,6 +62,9 @@ class RequestAppender final : public AppendListener {
   // Errors are reported only by wait(). A failure does not stop later calls from appending, so the
   // appended records need not be a prefix of those that were added.
   void add(std::string_view stream, const Record& record) EXCLUDES(mutex_);
+  // The same for many records. If they were added one by one, the client would send the first ones
+  // at once, and each of those small batches would cost a flush.
+  void add(std::string_view stream, std::span<const BorrowedRecord> records) EXCLUDES(mutex_);
   // Blocks until every record has its outcome.
   [[nodiscard]] Outcome wait() EXCLUDES(mutex_);
 
@@ -76,13 +79,18 @@ class RequestAppender final : public AppendListener {
   static constexpr std::chrono::seconds kBufferWait{10};
   // The grant grows by at least this much, so that small records rarely take the pool's lock.
   static constexpr std::size_t kGrantStepBytes = std::size_t{16} << 10;
+  // The client is locked while it encodes records, so it gets at most about this much in one call.
+  static constexpr std::size_t kGroupBytes = std::size_t{1} << 20;
 
-  // Passes a record to the client if the share has space for its `bytes`.
-  [[nodiscard]] Result<void> try_add(std::string_view stream, const BorrowedRecord& record,
-                                     std::size_t bytes) EXCLUDES(mutex_);
+  // Charges the first of `sizes`, and further ones if the share has space. Returns their number.
+  [[nodiscard]] Result<std::size_t> reserve(std::span<const std::uint64_t> sizes) EXCLUDES(mutex_);
+  // Passes at least one record to the client, and returns their number.
+  [[nodiscard]] Result<std::size_t> try_add(std::string_view stream,
+                                            std::span<const BorrowedRecord> records,
+                                            std::span<const std::uint64_t> sizes) EXCLUDES(mutex_);
   void release(std::size_t bytes) REQUIRES(mutex_);
 
-  Client& client_;
+  net::AdminClient& client_;
   const net::Budget buffer_;
   Mutex mutex_;
   ConditionVariable changed_;
@@ -122,12 +130,13 @@ struct IdempotentAck {
 [[nodiscard]] Result<IdempotentAck> append_idempotent(net::AdminClient& client,
                                                       const std::string& stream,
                                                       const IdempotencyKey& idempotency_key,
-                                                      const std::vector<Record>& records);
+                                                      std::span<const BorrowedRecord> records);
 
 // The size of a record's message and fields.
 [[nodiscard]] std::size_t bytes_of(const Record& record);
 // The bytes that a record counts against a write quota: about its size in an uncompressed batch.
 [[nodiscard]] std::size_t quota_bytes_of(const Record& record);
+[[nodiscard]] std::size_t quota_bytes_of(const BorrowedRecord& record);
 
 // Adds a record to a batch. The event time (the record's own timestamp) defaults to now. Fails like
 // BatchBuilder::add().
