@@ -1,5 +1,7 @@
 #include "server/http/handler_context.h"
 
+#include <xxhash.h>
+
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -10,6 +12,7 @@
 #include <future>
 #include <memory>
 #include <optional>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -138,6 +141,11 @@ void KnownStreams::forget(const std::string& name) {
   streams_.erase(name);
 }
 
+std::size_t RecentLines::KeyHash::operator()(const Key& key) const {
+  static const std::uint64_t kSeed = std::random_device()();
+  return XXH3_64bits_withSeed(&key.second, sizeof key.second, kSeed + key.first.value());
+}
+
 std::optional<RecentLines::Position> RecentLines::find(StreamId stream, std::uint64_t fingerprint) {
   const MutexLock lock(mutex_);
   for (const Lines* const lines : {&newer_, &older_}) {
@@ -149,7 +157,10 @@ std::optional<RecentLines::Position> RecentLines::find(StreamId stream, std::uin
 
 void RecentLines::add(std::uint64_t fingerprint, const Position& position) {
   const MutexLock lock(mutex_);
-  if (newer_.size() >= kLinesMax) older_ = std::exchange(newer_, {});
+  if (newer_.size() >= kLinesMax) {
+    older_.swap(newer_);
+    newer_.clear();
+  }
   newer_.insert_or_assign({position.stream, fingerprint}, position);
 }
 

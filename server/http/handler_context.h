@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -151,7 +152,12 @@ class RecentLines {
   void add(std::uint64_t fingerprint, const Position& position) EXCLUDES(mutex_);
 
  private:
-  using Lines = std::map<std::pair<StreamId, std::uint64_t>, Position>;
+  using Key = std::pair<StreamId, std::uint64_t>;
+  // Has a secret seed, or a writer could put all its lines into one bucket.
+  struct KeyHash {
+    std::size_t operator()(const Key& key) const;
+  };
+  using Lines = std::unordered_map<Key, Position, KeyHash>;
 
   Mutex mutex_;
   Lines newer_ GUARDED_BY(mutex_);

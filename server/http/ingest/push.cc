@@ -130,10 +130,12 @@ class ContentAppend {
 
 // Equal only for records with the same time, level, text, fields and ID.
 std::uint64_t fingerprint_of(StreamId stream, const PushRecord& sent) {
-  std::string all;
+  fmt::basic_memory_buffer<char, 2048> all;
   const auto add = [&all](std::string_view part) {
-    all += fmt::format("{}:", part.size());
-    all += part;
+    const fmt::format_int size(part.size());
+    all.append(std::string_view(size.data(), size.size()));
+    all.push_back(':');
+    all.append(part);
   };
   add(fmt::format("{} {} {}", stream.value(), sent.time_ns.value_or(0),
                   sent.record.level ? static_cast<int>(*sent.record.level) : 0));

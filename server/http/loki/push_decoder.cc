@@ -260,6 +260,7 @@ void read_value(const json::value& value, LokiLines& lines) {
   }
   PushTime time = time_of(line == nullptr ? nullptr : sent_at);
   if (!time.unknown.empty()) lines.add_label("ts", std::move(time.unknown), metadata);
+  if (line != nullptr && line->is_string()) return lines.add(time.ns, line->get_string(), metadata);
   lines.add(time.ns, text_of(line == nullptr ? value : *line), metadata);
 }
 
