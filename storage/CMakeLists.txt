@@ -52,6 +52,7 @@ lignum_library(lignum_segment_format
 lignum_library(lignum_columns
   SOURCES
     columns/block_header.cc
+    columns/block_keys.cc
     columns/block_reader.cc
     columns/block_writer.cc
     columns/bloom_filter.cc
@@ -72,6 +73,7 @@ lignum_library(lignum_columns
     columns/part_codec.cc
     columns/plain_chunk.cc
     columns/run_counts.cc
+    columns/string_table.cc
     columns/value_splitter.cc
     columns/variable_list.cc
   PUBLIC lignum_segment_format lignum_formats Boost::headers

@@ -19,6 +19,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/columns/block_header.h"
+#include "storage/columns/block_keys.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
@@ -125,7 +126,6 @@ bool BlockWriter::add_rows(InputBatch& batch) {
     }
     shapes_.push_back(*shape);
     times_.push_back(static_cast<std::uint64_t>((*record)->timestamp));
-    if (extractor_.extract) extractor_.extract(**record, written_.keys);
   }
   const Dictionary& dictionary = dictionary_.dictionary();
   values_.resize(dictionary.columns.size());
@@ -196,15 +196,32 @@ Result<void> BlockWriter::write_rows() {
 }
 
 Result<void> BlockWriter::write_chunks() {
+  BlockKeys keys(extractor_, dictionary_.dictionary(), header_.shapes, written_.keys);
   listed_codes_.resize(values_.size());
   for (std::size_t column = 0; column < values_.size(); ++column) {
     if (values_[column].empty()) continue;
     TRY_ASSIGN(chunk, write_chunk(static_cast<std::uint16_t>(column), values_[column], dictionary_,
-                                  region_));
+                                  keys, region_));
     header_.chunks.push_back(chunk.location);
     listed_codes_[column] = std::move(chunk.listed_codes);
   }
   values_.clear();
+  return add_keys_of_records(keys.incomplete_rows(shapes_));
+}
+
+Result<void> BlockWriter::add_keys_of_records(std::span<const std::size_t> rows) {
+  for (std::size_t i = 0; !rows.empty(); ++i) {
+    const BlockBatch& batch = header_.batches[i];
+    const std::size_t end = batch.first_row + batch.rows;
+    if (rows.front() >= end) continue;
+    TRY_ASSIGN(reader, BatchReader::open(inputs_[i].payload.bytes()));
+    for (std::size_t row = batch.first_row; !rows.empty() && rows.front() < end; ++row) {
+      TRY_ASSIGN(record, reader.next());
+      if (row != rows.front()) continue;
+      extractor_.extract(*record, written_.keys);
+      rows = rows.subspan(1);
+    }
+  }
   return {};
 }
 

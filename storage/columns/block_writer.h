@@ -8,6 +8,7 @@
 #include <deque>
 #include <expected>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -79,6 +80,7 @@ class BlockWriter {
   void extend_runs(const InputBatch& input, const BlockBatch& batch);
   [[nodiscard]] Result<void> write_rows();
   [[nodiscard]] Result<void> write_chunks();
+  [[nodiscard]] Result<void> add_keys_of_records(std::span<const std::size_t> rows);
   // These three return the location of the block's header.
   [[nodiscard]] Result<PartLocation> write_plain_and_header();
   [[nodiscard]] Result<PartLocation> write_verified_header();

@@ -12,12 +12,15 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "storage/columns/block_header.h"
+#include "storage/columns/block_keys.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/dictionary_builder.h"
 #include "storage/columns/integer_codec.h"
 #include "storage/columns/part_codec.h"
+#include "storage/columns/string_table.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/columns/variable_list.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum::columns {
 
@@ -28,40 +31,77 @@ struct SplitValues {
   // By index in Column::lists. Empty if no value has a variable.
   std::vector<std::vector<std::string_view>> lists;
 
-  void add_variable(std::size_t list, std::string_view variable) {
+  // Returns its position in the list.
+  std::uint32_t add_variable(std::size_t list, std::string_view variable) {
     if (list >= lists.size()) lists.resize(list + 1);
     lists[list].push_back(variable);
+    return static_cast<std::uint32_t>(lists[list].size() - 1);
   }
 };
 
-SplitValues split_values(std::uint16_t column, std::span<const std::string_view> values,
-                         DictionaryBuilder& dictionary) {
-  if (auto codes = dictionary.list_values(column, values)) {
-    return {.codes = std::move(*codes), .lists = {}};
-  }
+// A value is split at its first occurrence. Later ones copy its variables within their lists.
+SplitValues split_distinct(std::uint16_t column, const DistinctTexts& values,
+                           DictionaryBuilder& dictionary, BlockKeys& keys) {
+  struct Seen {
+    std::uint32_t code = 0;
+    std::uint32_t first_position = 0;
+  };
   const std::vector<Template>& templates = dictionary.dictionary().columns[column].templates;
   SplitValues split;
-  split.codes.reserve(values.size());
+  split.codes.reserve(values.numbers.size());
+  std::vector<Seen> seen;
+  seen.reserve(values.texts.size());
+  std::vector<std::uint32_t> positions;
   ValueSplitter splitter;
-  for (const std::string_view value : values) {
-    const std::uint32_t code = splitter.split(value)
-                                   ? dictionary.code_of(column, splitter.template_text())
-                                   : kVerbatimCode;
+  std::uint32_t code = kVerbatimCode;
+  for (const std::uint64_t number : values.numbers) {
+    if (number < seen.size()) {
+      std::size_t next = seen[number].first_position;
+      split.codes.push_back(seen[number].code);
+      for (const Template::Variable& variable : templates[seen[number].code].variables) {
+        split.add_variable(variable.list, split.lists[variable.list][positions[next++]]);
+      }
+      continue;
+    }
+    const std::string_view value = values.texts[number];
+    if (!splitter.split(value)) {
+      code = kVerbatimCode;
+    } else if (!equal_short(splitter.template_text(), templates[code].text)) {
+      code = dictionary.code_of(column, splitter.template_text());
+    }
+    keys.add(value, code, splitter);
+    seen.push_back({.code = code, .first_position = static_cast<std::uint32_t>(positions.size())});
     split.codes.push_back(code);
     const std::vector<Template::Variable>& variables = templates[code].variables;
     for (std::size_t i = 0; i < variables.size(); ++i) {
-      split.add_variable(variables[i].list,
-                         code == kVerbatimCode ? value : splitter.variables()[i]);
+      positions.push_back(split.add_variable(
+          variables[i].list, code == kVerbatimCode ? value : splitter.variables()[i]));
     }
   }
+  return split;
+}
+
+SplitValues split_values(std::uint16_t column, std::span<const std::string_view> values,
+                         DictionaryBuilder& dictionary, BlockKeys& keys) {
+  const DistinctTexts distinct = distinct_texts(values, values.size());
+  SplitValues split;
+  keys.begin_column(column);
+  if (auto codes = dictionary.list_values(column, distinct)) {
+    split.codes = std::move(*codes);
+    for (const std::string_view value : distinct.texts) keys.add(value);
+  } else {
+    split = split_distinct(column, distinct, dictionary, keys);
+  }
+  keys.end_column(distinct.numbers);
   return split;
 }
 
 }  // namespace
 
 Result<WrittenChunk> write_chunk(std::uint16_t column, std::span<const std::string_view> values,
-                                 DictionaryBuilder& dictionary, RegionWriter& region) {
-  SplitValues split = split_values(column, values, dictionary);
+                                 DictionaryBuilder& dictionary, BlockKeys& keys,
+                                 RegionWriter& region) {
+  SplitValues split = split_values(column, values, dictionary, keys);
   PartEncoder codes;
   encode_integers(split.codes, codes);
   PartEncoder variables;

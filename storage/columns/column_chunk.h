@@ -20,17 +20,20 @@
 
 namespace lignum::columns {
 
+class BlockKeys;
+
 struct WrittenChunk {
   ChunkLocation location;
   // The template code of each value, if no value has a variable; otherwise empty.
   std::vector<std::uint64_t> listed_codes;
 };
 
-// Splits the values, adds their templates to `dictionary`, and appends the chunk to `region`. Fails
-// as RegionWriter::append().
+// Splits the values, adds their templates to `dictionary` and their keys to `keys`, and appends the
+// chunk to `region`. Fails as RegionWriter::append().
 [[nodiscard]] Result<WrittenChunk> write_chunk(std::uint16_t column,
                                                std::span<const std::string_view> values,
-                                               DictionaryBuilder& dictionary, RegionWriter& region);
+                                               DictionaryBuilder& dictionary, BlockKeys& keys,
+                                               RegionWriter& region);
 
 // A template, or a piece of it that begins at the position `begin`.
 struct TemplatePiece {

@@ -175,20 +175,13 @@ std::uint16_t DictionaryBuilder::column_of(const Slot& slot) {
 // ---------------------------------------------------------------- templates
 
 std::optional<std::vector<std::uint64_t>> DictionaryBuilder::list_values(
-    std::uint16_t column, std::span<const std::string_view> values) {
+    std::uint16_t column, const DistinctTexts& values) {
   ColumnState& state = states_[column];
-  const std::size_t new_max = std::min(limits_.listed_values_max - state.listed_values,
-                                       std::max(kFewValues, values.size() / kRepetitionsMin));
-  std::vector<std::string_view> distinct;
-  std::vector<std::uint64_t> codes;
-  CodeMap numbers;
+  const std::size_t new_max =
+      std::min(limits_.listed_values_max - state.listed_values,
+               std::max(kFewValues, values.numbers.size() / kRepetitionsMin));
   std::size_t new_values = 0;
-  for (const std::string_view value : values) {
-    const auto [found, is_first] =
-        numbers.try_emplace(value, static_cast<std::uint32_t>(distinct.size()));
-    codes.push_back(found->second);
-    if (!is_first) continue;
-    distinct.push_back(value);
+  for (const std::string_view value : values.texts) {
     if (value.size() > kTemplateBytesMax || std::ranges::any_of(value, is_placeholder) ||
         (!state.templates.find(value) && ++new_values > new_max)) {
       return std::nullopt;
@@ -196,9 +189,10 @@ std::optional<std::vector<std::uint64_t>> DictionaryBuilder::list_values(
   }
   state.listed_values += new_values;
   std::vector<std::uint32_t> distinct_codes;
-  for (const std::string_view value : distinct) {
+  for (const std::string_view value : values.texts) {
     if (distinct_codes.emplace_back(code_of(column, value)) == kVerbatimCode) return std::nullopt;
   }
+  std::vector<std::uint64_t> codes = values.numbers;
   for (std::uint64_t& code : codes) code = distinct_codes[code];
   return codes;
 }

@@ -8,7 +8,6 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -53,8 +52,8 @@ class DictionaryBuilder {
 
   // Lists `values`, which are all values of the column in one block, and returns their codes.
   // Returns nothing if they have to be split instead, because too many of them are distinct.
-  [[nodiscard]] std::optional<std::vector<std::uint64_t>> list_values(
-      std::uint16_t column, std::span<const std::string_view> values);
+  [[nodiscard]] std::optional<std::vector<std::uint64_t>> list_values(std::uint16_t column,
+                                                                      const DistinctTexts& values);
 
   // Returns the code of the template, which is added if it is new. Returns kVerbatimCode if there
   // is no room for it.

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <string_view>
 #include <vector>
 
 #include "storage/format/record.h"
@@ -26,6 +27,10 @@ struct KeyExtractor {
   std::uint32_t version = 0;
   // Adds the keys of a record. If it is empty, the file gets no filter.
   std::function<void(const RecordView& record, RecordKeys& keys)> extract = {};
+  // Adds the keys of a piece of a record, so that a repeated piece is examined once (block_keys.h).
+  // `in_json` is true if the piece may be part of a JSON text. Returns false if a record with this
+  // piece may have further keys. If it is empty, `extract` is called for every record.
+  std::function<bool(std::string_view piece, bool in_json, RecordKeys& keys)> extract_piece = {};
 };
 
 }  // namespace lignum::columns

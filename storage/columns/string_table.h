@@ -6,16 +6,28 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace lignum::columns {
 
-// The keys are borrowed.
-using CodeMap =
-    boost::unordered_flat_map<std::string_view, std::uint32_t, std::hash<std::string_view>>;
+struct TextHash {
+  [[nodiscard]] std::size_t operator()(std::string_view text) const;
+};
+
+// A sequence of borrowed texts, dictionary-encoded.
+struct DistinctTexts {
+  // In the order of their first occurrence.
+  std::vector<std::string_view> texts;
+  // For each element of the sequence, an index into `texts`.
+  std::vector<std::uint64_t> numbers;
+};
+// The result is empty if there are more than `distinct_max` different texts.
+[[nodiscard]] DistinctTexts distinct_texts(std::span<const std::string_view> sequence,
+                                           std::size_t distinct_max);
 
 // A map from strings to codes that owns its keys. Not thread-safe.
 class StringTable {
@@ -39,7 +51,7 @@ class StringTable {
  private:
   // A deque never moves its elements.
   std::deque<std::string> texts_;
-  CodeMap codes_;
+  boost::unordered_flat_map<std::string_view, std::uint32_t, TextHash> codes_;
 };
 
 }  // namespace lignum::columns

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -162,37 +161,18 @@ void encode_entries(VariableKind kind, Texts entries, PartEncoder& out) {
   for (const std::string_view entry : entries) at = std::ranges::copy(bytes_of(entry), at).out;
 }
 
-struct DictionaryEncoded {
-  std::vector<std::string_view> entries;
-  std::vector<std::uint64_t> codes;
-};
-
-// Returns nothing if the list has too few repetitions for the codes to pay off.
-std::optional<DictionaryEncoded> dictionary_encode(VariableKind kind, Texts variables) {
-  // An integer costs little more than a code.
-  const std::size_t entries_max = variables.size() / (is_numeric(kind) ? 4 : 2);
-  DictionaryEncoded encoded;
-  CodeMap codes;
-  for (const std::string_view variable : variables) {
-    const auto [found, is_new] =
-        codes.try_emplace(variable, static_cast<std::uint32_t>(codes.size()));
-    if (codes.size() > entries_max) return std::nullopt;
-    if (is_new) encoded.entries.push_back(variable);
-    encoded.codes.push_back(found->second);
-  }
-  return encoded;
-}
-
 }  // namespace
 
 void encode_variable_list(VariableKind kind, Texts variables, PartEncoder& out) {
   CHECK(!variables.empty());
-  const std::optional<DictionaryEncoded> encoded = dictionary_encode(kind, variables);
-  const Texts entries = encoded ? Texts(encoded->entries) : variables;
+  // Codes pay off only with enough repetitions. An integer costs little more than a code.
+  const DistinctTexts distinct =
+      distinct_texts(variables, variables.size() / (is_numeric(kind) ? 4 : 2));
+  const Texts entries = distinct.texts.empty() ? variables : Texts(distinct.texts);
   out.number(variables.size());
   out.number(entries.size());
   encode_entries(kind, entries, out);
-  if (encoded) encode_integers(encoded->codes, out);
+  encode_integers(distinct.numbers, out);
 }
 
 Result<VariableList> VariableList::decode(VariableKind kind, Bytes bytes, DecodeBudget& budget) {

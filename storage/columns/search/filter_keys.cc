@@ -63,7 +63,9 @@ std::uint64_t hash_of_key(std::string_view key) {
   if (leading_digits(key) == key.size()) key = strip_right(key, "0");
   key = key.substr(0, kKeyBytesMax);
   std::array<char, kKeyBytesMax> lowercase;
-  std::ranges::transform(key, lowercase.begin(), ascii_lower);
+  // Digits and dots have this bit already.
+  std::ranges::transform(key, lowercase.begin(),
+                         [](char c) { return static_cast<char>(c | 0x20); });
   return XXH3_64bits(lowercase.data(), key.size());
 }
 
@@ -95,16 +97,22 @@ bool ends_with_seconds(std::string_view text) {
 }
 
 // Calls `visit` for each word, and for each sequence of four numbers of up to
-// three digits with dots between them.
+// three digits with dots between them. Returns true if the text is ASCII, without escapes or
+// colors.
 template <class Visit>
-void each_candidate(std::string_view text, const Visit& visit) {
+bool each_candidate(std::string_view text, const Visit& visit) {
   constexpr std::size_t kOctets = 4;
   constexpr std::size_t kOctetDigitsMax = 3;
   std::array<std::size_t, kOctets> octet_begins{};
   std::size_t octets = 0;
   std::size_t previous_end = 0;
-  for (std::size_t at = 0; at < text.size(); ++at) {
-    if (!is_in_word(text, at)) continue;
+  bool is_plain = true;
+  for (std::size_t at = 0; at < text.size();) {
+    if (!is_in_word(text, at)) {
+      const char c = text[at++];
+      is_plain = is_plain && is_ascii_byte(c) && c != '\\' && c != '\x1b';
+      continue;
+    }
     const Span word = word_at(text, at);
     const std::size_t length = word.end - word.begin;
     visit(word);
@@ -117,13 +125,13 @@ void each_candidate(std::string_view text, const Visit& visit) {
     }
     previous_end = at = word.end;
   }
+  return is_plain;
 }
 
 // Returns false if a query may see other words in the text than it has.
-bool add_text_keys(std::string_view text, RecordKeys& keys) {
-  const bool may_be_json = text.starts_with('{') || text.starts_with('[');
+bool add_piece_keys(std::string_view text, bool may_be_json, RecordKeys& keys) {
   bool has_exponent = false;
-  each_candidate(text, [&](Span span) {
+  const bool is_plain = each_candidate(text, [&](Span span) {
     const std::string_view key = text_in(text, span);
     has_exponent = has_exponent || (may_be_json && is_like_exponent(key));
     if (!is_long_enough(key)) return;
@@ -132,8 +140,12 @@ bool add_text_keys(std::string_view text, RecordKeys& keys) {
     keys.omitted |= omitted;
     if (omitted == 0) keys.keys.push_back(hash_of_key(key));
   });
-  return !has_exponent && !text.contains('\\') && !text.contains('\x1b') &&
-         !query::may_hide_literals(text);
+  if (has_exponent || is_plain) return !has_exponent;
+  return !text.contains('\\') && !text.contains('\x1b') && !query::may_hide_literals(text);
+}
+
+bool add_text_keys(std::string_view text, RecordKeys& keys) {
+  return add_piece_keys(text, text.starts_with('{') || text.starts_with('['), keys);
 }
 
 void add_record_keys(const RecordView& record, RecordKeys& keys) {
@@ -179,7 +191,9 @@ std::uint32_t keys_version() {
   return crc32c(bytes_of(utf8proc_unicode_version())) << 16U | kRules;
 }
 
-KeyExtractor key_extractor() { return {.version = keys_version(), .extract = add_record_keys}; }
+KeyExtractor key_extractor() {
+  return {.version = keys_version(), .extract = add_record_keys, .extract_piece = add_piece_keys};
+}
 
 KeyFilter::KeyFilter(const ColumnReader& reader)
     : reader_(reader), usable_(reader.head().keys_version == keys_version()) {}

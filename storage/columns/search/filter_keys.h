@@ -7,7 +7,8 @@
 // seconds in timestamps are left out, because they would double the filter; a block notes their
 // lengths instead.
 //
-// Keys are derived from the text of records, and do not depend on how it was split.
+// Keys are derived from the text of records, and do not depend on how it was split. block_keys.cc
+// relies on which characters can join the words of a key.
 
 #include <cstdint>
 #include <map>
