@@ -40,7 +40,10 @@ std::array<std::size_t, kFilterProbes> filter_bits_of(std::uint64_t key, std::ui
 }  // namespace
 
 bool BloomFilterWriter::add_block(std::span<const std::uint64_t> keys) {
-  const boost::unordered_flat_set<std::uint64_t> distinct(keys.begin(), keys.end());
+  // Up to this size, a table that is too large costs less than one that grows.
+  constexpr std::size_t kReservedMax = std::size_t{1} << 15;
+  const boost::unordered_flat_set<std::uint64_t> distinct(keys.begin(), keys.end(),
+                                                          std::min(keys.size(), kReservedMax));
   blocks_.emplace_back();
   if (distinct.size() > keys_max_ - keys_) return false;
   blocks_.back().assign(distinct.begin(), distinct.end());

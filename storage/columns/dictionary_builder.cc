@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,6 +19,7 @@
 #include "storage/columns/value_splitter.h"
 #include "storage/format/record.h"
 #include "storage/format/record_fields.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum::columns {
 
@@ -30,10 +31,10 @@ constexpr std::size_t kContextBytesMax = 24;
 constexpr std::size_t kFewValues = 4;
 constexpr std::size_t kRepetitionsMin = 16;
 
-void append_with_length(std::string_view text, std::string& out) {
+char* write_with_length(std::string_view text, char* out) {
   const auto length = static_cast<std::uint32_t>(text.size());
-  out += text_of(std::as_bytes(std::span(&length, 1)));
-  out += text;
+  std::memcpy(out, &length, sizeof length);
+  return copy_short(text, out + sizeof length);
 }
 
 SlotKind slot_kind_of(JsonMember::Type type) {
@@ -97,12 +98,18 @@ void DictionaryBuilder::split_key_and_headers(const RecordView& record,
     slots_.push_back({.kind = nanos_in(header) ? SlotKind::kNanos : kind, .name = header.key});
     values.push_back(value);
   }
-  signature_.clear();
+  std::size_t bytes_max = 0;
   for (const SlotView& slot : slots_) {
-    signature_ += static_cast<char>(slot.kind);
-    append_with_length(slot.name, signature_);
-    if (slot.kind == SlotKind::kLevel) append_with_length(slot.text, signature_);
+    bytes_max += 1 + 2 * sizeof(std::uint32_t) + slot.name.size() + slot.text.size();
   }
+  signature_.resize(bytes_max);
+  char* out = signature_.data();
+  for (const SlotView& slot : slots_) {
+    *out++ = static_cast<char>(slot.kind);
+    out = write_with_length(slot.name, out);
+    if (slot.kind == SlotKind::kLevel) out = write_with_length(slot.text, out);
+  }
+  signature_.resize(static_cast<std::size_t>(out - signature_.data()));
 }
 
 std::optional<std::uint32_t> DictionaryBuilder::shape_with_members(std::string_view message) {

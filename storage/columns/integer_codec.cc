@@ -5,6 +5,7 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <vector>
 
@@ -45,6 +46,13 @@ std::uint64_t entropy_of(std::span<const std::uint64_t> values) {
     for (std::size_t i = 0; i < values.size(); i += stride) {
       ++histogram[(values[i] >> (8 * plane)) & 0xFFU];
     }
+    if (values.size() < histogram.size()) {
+      // The same sum with fewer terms, for the small blocks of a node with many streams.
+      for (const std::uint64_t value : values) {
+        entropy += scaled_log2(samples) - scaled_log2(histogram[(value >> (8 * plane)) & 0xFFU]);
+      }
+      continue;
+    }
     for (const std::uint32_t count : histogram) {
       if (count != 0) entropy += count * (scaled_log2(samples) - scaled_log2(count));
     }
@@ -79,6 +87,10 @@ std::vector<Integer> decode_sequence(PartDecoder& in, std::size_t count) {
 
 void encode_integers(std::span<const std::uint64_t> values, PartEncoder& out) {
   if (values.empty()) return;
+  if (std::ranges::adjacent_find(values, std::ranges::not_equal_to()) == values.end()) {
+    out.number(0);
+    return out.number(values.front());
+  }
   const std::uint64_t minimum = std::ranges::min(values);
   std::vector<std::uint64_t> offsets(values.size());
   std::vector<std::uint64_t> deltas(values.size());

@@ -36,6 +36,8 @@ Result<std::vector<std::byte>> compress_sections(const PartEncoder& part) {
   thread_local const std::unique_ptr<ZSTD_CCtx, std::size_t (*)(ZSTD_CCtx*)> kContext(
       ZSTD_createCCtx(), ZSTD_freeCCtx);
   const Bytes bytes = part.bytes();
+  // A frame has 9 bytes of headers. The codes of a constant column are shorter than that.
+  if (bytes.size() <= 10) return std::vector<std::byte>();
   ZSTD_CCtx* const context = kContext.get();
   if (context == nullptr || ZSTD_isError(ZSTD_CCtx_reset(context, ZSTD_reset_session_only)) != 0U ||
       ZSTD_isError(ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, kZstdLevel)) != 0U ||

@@ -1,6 +1,7 @@
 #include "storage/columns/value_splitter.h"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <optional>
 #include <string_view>
@@ -17,11 +18,19 @@ struct Recognized {
   std::size_t bytes = 0;
 };
 
-template <class Predicate>
-std::size_t skip_while(std::string_view text, std::size_t at, Predicate predicate) {
-  while (at < text.size() && predicate(text[at])) ++at;
+// A table avoids branches, which the digits and letters of a random ID would mispredict.
+template <auto kPredicate>
+std::size_t skip_while(std::string_view text, std::size_t at) {
+  static constexpr auto kHolds = [] {
+    std::array<bool, 256> table{};
+    for (std::size_t c = 0; c < table.size(); ++c) table[c] = kPredicate(static_cast<char>(c));
+    return table;
+  }();
+  while (at < text.size() && kHolds[static_cast<unsigned char>(text[at])]) ++at;
   return at;
 }
+
+constexpr bool is_template_text(char c) { return !is_digit(c) && !is_placeholder(c); }
 
 bool is_word_end(std::string_view text, std::size_t at) {
   return at == text.size() || !is_alphanumeric(text[at]);
@@ -29,10 +38,12 @@ bool is_word_end(std::string_view text, std::size_t at) {
 
 bool starts_with_uuid(std::string_view text) {
   if (text.size() < kUuidBytes || text[8] != '-' || !is_word_end(text, kUuidBytes)) return false;
-  for (std::size_t at = 0; at < kUuidBytes; ++at) {
-    if (is_uuid_dash(at) ? text[at] != '-' : !is_hex_digit(text[at])) return false;
+  std::size_t at = 0;
+  for (const std::size_t dash : {8U, 13U, 18U, 23U}) {
+    if (skip_while<is_hex_digit>(text, at) != dash || text[dash] != '-') return false;
+    at = dash + 1;
   }
-  return true;
+  return skip_while<is_hex_digit>(text, at) == kUuidBytes;
 }
 
 // True if `next` continues a number whose last separator is `previous`, or '\0' if it has none. The
@@ -51,8 +62,8 @@ std::optional<Recognized> leading_number(std::string_view text) {
   char separator = '\0';
   for (std::size_t at = 0; at < text.size() && is_digit(text[at]); ++at) {
     const std::size_t begin = at;
-    at = skip_while(text, at, is_digit);
-    const std::size_t end = skip_while(text, at, is_letter);
+    at = skip_while<is_digit>(text, at);
+    const std::size_t end = skip_while<is_letter>(text, at);
     if (at - begin > kIntegerDigitsMax || end > kNumberBytesMax) break;
     if (end - at <= kUnitLettersMax && is_word_end(text, end)) {
       longest = {.kind = kind, .bytes = end};
@@ -69,8 +80,8 @@ Recognized leading_variable(std::string_view text, std::size_t word_bytes) {
   if (word_bytes >= kHexDigitsMin) {
     if (starts_with_uuid(text)) return {.kind = VariableKind::kUuid, .bytes = kUuidBytes};
     const bool is_integer =
-        word_bytes <= kIntegerDigitsMax && skip_while(text, 0, is_digit) == word_bytes;
-    if (!is_integer && skip_while(text, 0, is_hex_digit) == word_bytes) {
+        word_bytes <= kIntegerDigitsMax && skip_while<is_digit>(text, 0) == word_bytes;
+    if (!is_integer && skip_while<is_hex_digit>(text, 0) == word_bytes) {
       return {.kind = VariableKind::kHex, .bytes = word_bytes};
     }
   }
@@ -84,24 +95,21 @@ bool ValueSplitter::split(std::string_view value) {
   variables_.clear();
   // The template has all of the value before this position.
   std::size_t copied = 0;
-  for (std::size_t at = 0; at < value.size(); ++at) {
-    if (!is_digit(value[at])) {
-      if (is_placeholder(value[at])) return false;
-      continue;
-    }
-    if (variables_.size() == kTemplateVariablesMax) return false;
+  while (true) {
+    const std::size_t at = skip_while<is_template_text>(value, copied);
+    if (at == value.size()) break;
+    if (is_placeholder(value[at]) || variables_.size() == kTemplateVariablesMax) return false;
     std::size_t begin = at;
     while (begin > copied && is_letter(value[begin - 1])) --begin;
     const Recognized variable =
-        leading_variable(value.substr(begin), skip_while(value, at, is_alphanumeric) - begin);
-    template_ += value.substr(copied, begin - copied);
+        leading_variable(value.substr(begin), skip_while<is_alphanumeric>(value, at) - begin);
+    if (begin != copied) template_ += value.substr(copied, begin - copied);
     template_ += static_cast<char>(variable.kind);
     variables_.push_back(value.substr(begin, variable.bytes));
     copied = begin + variable.bytes;
-    at = copied - 1;
   }
   if (template_.size() + (value.size() - copied) > kTemplateBytesMax) return false;
-  template_ += value.substr(copied);
+  if (copied != value.size()) template_ += value.substr(copied);
   return true;
 }
 

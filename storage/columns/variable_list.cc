@@ -18,6 +18,7 @@
 #include "storage/columns/part_codec.h"
 #include "storage/columns/string_table.h"
 #include "storage/columns/value_splitter.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum::columns {
 
@@ -34,24 +35,36 @@ constexpr char kLeadingDigits = '*';
 constexpr std::size_t kUuidDigits = 32;
 constexpr std::string_view kHexDigits = "0123456789abcdef";
 
-// Returns the integer of `variable`, and sets `format`.
-std::uint64_t split_number(std::string_view variable, std::string& format) {
-  format = variable;
+struct SplitNumber {
+  std::uint64_t integer = 0;
+  std::string_view format;
+};
+
+// The format of the result points into `format`.
+SplitNumber split_number(std::string_view variable, std::span<char> format) {
+  CHECK(variable.size() <= format.size());
+  std::size_t leading = variable.size();
   std::uint64_t integer = 0;
   std::uint64_t scale = 1;
   std::size_t digits = 0;
-  for (std::size_t at = format.size(); at-- > 0 && digits < kIntegerDigitsMax;) {
-    if (!is_digit(format[at])) continue;
-    integer += scale * static_cast<std::uint64_t>(format[at] - '0');
+  for (std::size_t at = variable.size(); at-- > 0;) {
+    const char c = variable[at];
+    if (!is_digit(c) || digits == kIntegerDigitsMax) {
+      format[at] = c;
+      leading = at;
+      continue;
+    }
+    integer += scale * static_cast<std::uint64_t>(c - '0');
     scale *= 10;
     ++digits;
     format[at] = kOneDigit;
   }
-  const std::size_t leading = std::min(format.find_first_not_of(kOneDigit), format.size());
+  std::string_view text(format.data(), variable.size());
   if (leading == 1 || (leading > 1 && variable.front() != '0')) {
-    format.replace(0, leading, 1, kLeadingDigits);
+    format[leading - 1] = kLeadingDigits;
+    text.remove_prefix(leading - 1);
   }
-  return integer;
+  return {.integer = integer, .format = text};
 }
 
 // Writes the variable so that it ends at `end`, and returns its start.
@@ -91,11 +104,14 @@ void encode_numbers(Texts entries, PartEncoder& out) {
   std::vector<std::string> formats;
   std::vector<std::uint64_t> format_codes;
   std::vector<std::uint64_t> integers;
-  std::string format;
+  format_codes.reserve(entries.size());
+  integers.reserve(entries.size());
+  std::array<char, kNumberBytesMax> buffer{};
   std::uint32_t code = 0;
   for (const std::string_view entry : entries) {
-    integers.push_back(split_number(entry, format));
-    if (formats.empty() || formats[code] != format) {
+    const auto [integer, format] = split_number(entry, buffer);
+    integers.push_back(integer);
+    if (formats.empty() || !equal_short(formats[code], format)) {
       code = table.find(format).value_or(static_cast<std::uint32_t>(formats.size()));
       if (code == formats.size()) table.insert(formats.emplace_back(format), code);
     }
@@ -116,24 +132,34 @@ std::size_t encode_lengths(Texts entries, PartEncoder& out) {
   return total;
 }
 
+std::byte* pack_hex_digits(std::string_view digits, std::byte* out) {
+  // Only letters have bit 6. A branch would be mispredicted in random IDs.
+  const auto value_of = [](char c) { return static_cast<std::byte>((c & 0xF) + 9 * (c >> 6)); };
+  for (std::size_t at = 1; at < digits.size(); at += 2) {
+    *out++ = value_of(digits[at - 1]) << 4U | value_of(digits[at]);
+  }
+  if (digits.size() % 2 != 0) *out++ = value_of(digits.back()) << 4U;
+  return out;
+}
+
 // Packs two digits into each byte, and skips dashes. Each entry starts a new byte, so that the
 // compressor finds repeated entries.
-void encode_hex_digits(Texts entries, PartEncoder& out) {
-  std::vector<std::byte> packed;
-  for (const std::string_view entry : entries) {
-    bool is_high = true;
-    for (const char c : entry) {
-      if (c == '-') continue;
-      const auto digit = static_cast<std::byte>(is_digit(c) ? c - '0' : c - 'a' + 10);
-      if (is_high) {
-        packed.push_back(digit << 4U);
-      } else {
-        packed.back() |= digit;
+void encode_hex_digits(VariableKind kind, Texts entries, PartEncoder& out) {
+  const bool is_uuid = kind == VariableKind::kUuid;
+  std::size_t total = 0;
+  for (const std::string_view entry : entries)
+    total += ((is_uuid ? kUuidDigits : entry.size()) + 1) / 2;
+  std::byte* at = out.extend_section(total).data();
+  for (std::string_view entry : entries) {
+    if (is_uuid) {
+      CHECK(entry.size() == kUuidBytes);
+      for (const std::size_t digits : {8U, 4U, 4U, 4U}) {
+        at = pack_hex_digits(entry.substr(0, digits), at);
+        entry.remove_prefix(digits + 1);
       }
-      is_high = !is_high;
     }
+    at = pack_hex_digits(entry, at);
   }
-  std::ranges::copy(packed, out.extend_section(packed.size()).begin());
 }
 
 // Writes the first `count` digits of `packed`.
@@ -154,9 +180,9 @@ void unpack_hex_digits(Bytes packed, std::size_t count, char* out) {
 
 void encode_entries(VariableKind kind, Texts entries, PartEncoder& out) {
   if (is_numeric(kind)) return encode_numbers(entries, out);
-  if (kind == VariableKind::kUuid) return encode_hex_digits(entries, out);
+  if (kind == VariableKind::kUuid) return encode_hex_digits(kind, entries, out);
   const std::size_t total = encode_lengths(entries, out);
-  if (kind == VariableKind::kHex) return encode_hex_digits(entries, out);
+  if (kind == VariableKind::kHex) return encode_hex_digits(kind, entries, out);
   auto at = out.extend_section(total).begin();
   for (const std::string_view entry : entries) at = std::ranges::copy(bytes_of(entry), at).out;
 }
