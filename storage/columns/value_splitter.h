@@ -53,10 +53,6 @@ inline constexpr std::size_t kTemplateVariablesMax = 512;
   return c >= 1 && c <= static_cast<char>(kVariableKindLast);
 }
 [[nodiscard]] constexpr bool is_numeric(VariableKind kind) { return kind <= VariableKind::kClock; }
-// True for the positions of the dashes in a UUID.
-[[nodiscard]] constexpr bool is_uuid_dash(std::size_t at) {
-  return at == 8 || at == 13 || at == 18 || at == 23;
-}
 
 // Splits one value after another, reusing its buffers. Not thread-safe.
 class ValueSplitter {

@@ -5,11 +5,13 @@
 #include <chrono>
 #include <cstddef>
 #include <thread>
+#include <vector>
 
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
 
 namespace lignum::server::http {
 namespace {
@@ -40,6 +42,22 @@ TEST(RequestAppenderTest, StuckRecordsOfOneUserLeaveSpaceForOthers) {
   const RequestAppender::Outcome flooded = eve.wait();
   EXPECT_NE(flooded.error.value().code(), Errc::kTooLarge);
   EXPECT_EQ(flooded.appended, 0U);
+  EXPECT_EQ(buffer.usage().held, 0U);
+}
+
+TEST(RequestAppenderTest, RefusedRecordIsNotChargedAndDoesNotStopItsGroup) {
+  net::AsioClient client({.endpoints = {"127.0.0.1:1"}, .connect_later = true}, "");
+  ASSERT_TRUE(client.start());
+  const net::Budget buffer({.name = "append buffer", .units = std::size_t{8} << 20});
+  const std::vector<std::byte> value(100'000);
+  const std::vector<FieldView> reserved = {{.name = "level", .value = "x"}};
+  std::vector<BorrowedRecord> records(5, {.value = value});
+  records[1].fields = reserved;
+  RequestAppender appender(client, buffer, "ada");
+  appender.add("app", records);
+  EXPECT_EQ(buffer.usage().held / value.size(), 4U);
+  client.cancel();
+  EXPECT_EQ(appender.wait().error.value().code(), Errc::kInvalidArgument);
   EXPECT_EQ(buffer.usage().held, 0U);
 }
 

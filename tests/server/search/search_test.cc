@@ -366,6 +366,22 @@ TEST_F(SearchedLog, TypicalQueriesReadFewBatches) {
   }
 }
 
+TEST_F(SearchedLog, IndexesActiveSegmentOnlyForTenMinutesAfterASearch) {
+  MonotonicTime now;
+  const auto indexes_after = [&](Duration pause) {
+    append(batch_of(std::vector{Made{.text = "word"}}, end));
+    storage::Log& log = world.log();
+    auto job = log.take_idle(log.durable(), now += pause);
+    if (job == nullptr) job = log.take_idle(log.durable(), now += kSecond);
+    return job != nullptr && job->run() && job->publish() && log.complete_idle(*job, {}, now);
+  };
+  EXPECT_FALSE(indexes_after(kSecond));
+  expect_truth("word");
+  EXPECT_TRUE(indexes_after(kSecond));
+  EXPECT_TRUE(indexes_after(9 * kMinute));
+  EXPECT_FALSE(indexes_after(kMinute));
+}
+
 TEST_F(SearchedLog, ReadsBatchesOmittedFromIndexForLackOfMemory) {
   world.options.search_index_memory_bytes = 14'000;
   ASSERT_TRUE(world.open());

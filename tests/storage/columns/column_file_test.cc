@@ -103,6 +103,56 @@ std::vector<TestRecord> numbered_records(std::size_t count) {
 
 // ---------------------------------------------------------------- the same bytes
 
+ColumnWriterOptions with_keys_of_records(ColumnWriterOptions options) {
+  options.extractor.extract_piece = nullptr;
+  return options;
+}
+
+TEST(BlockKeys, EqualTheKeysOfAllRandomRecords) {
+  for (std::uint64_t seed = 0; seed < 60; ++seed) {
+    const PlainSegment segment = RandomRecords(seed).segment(150);
+    ColumnWriterOptions options = default_options();
+    if (seed % 2 == 0) options.block_bytes = 500;
+    if (seed % 3 == 0) options.dictionary.listed_values_max = 0;
+    if (seed % 5 == 0) options.dictionary.columns_max = 3;
+    if (seed % 7 == 0) options.dictionary.column_templates_bytes_max = 300;
+    EXPECT_TRUE(convert(segment, options) == convert(segment, with_keys_of_records(options)))
+        << seed;
+  }
+}
+
+TEST(BlockKeys, IncludeKeysThatDependOnNeighboringPieces) {
+  ColumnWriterOptions options = default_options();
+  options.dictionary.listed_values_max = 0;
+  for (const char* text :
+       {"10.0.0.1:80.123456", "v1:22,123456", "1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.2.3.4.5.6.7.8",
+        "[1e7]", R"({"a":1e7})", R"({"a":"x\nword"})", "{\"stra\u00dfe\":1}", "wo\x1b[1mrd"}) {
+    SegmentBuilder builder;
+    builder.add_records(shard_number(0), std::vector<TestRecord>{{.value = text}});
+    builder.add_records(shard_number(1),
+                        std::vector<TestRecord>{{.headers = {{.key = "a", .value = text}}}});
+    const PlainSegment segment = builder.seal();
+    options.block_bytes = 1;
+    EXPECT_TRUE(convert(segment, options) == convert(segment, with_keys_of_records(options)))
+        << text;
+  }
+}
+
+TEST(BlockKeys, ExamineOnlyRecordsWithEscapesAsAWhole) {
+  std::vector<TestRecord> records(100);
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    records[i] = {.value = fmt::format(R"({{"msg":"took {} ms{}"}})", i, i == 70 ? "\\n" : ""),
+                  .headers = {{.key = "__ns", .value = "123456"}}};
+  }
+  SegmentBuilder builder;
+  builder.add_records(shard_number(0), records);
+  std::vector<Offset> examined;
+  ColumnWriterOptions options = default_options();
+  options.extractor.extract = [&](const auto& record, auto&) { examined.push_back(record.offset); };
+  round_trip(builder.seal(), options);
+  EXPECT_EQ(examined, std::vector{Offset(70)});
+}
+
 TEST(ColumnFile, KeepsABatchWithErasedRecordsPlainAndUnsearchable) {
   SegmentBuilder builder;
   builder.erase(OffsetSet(std::vector<OffsetRange>{{.from = Offset(12), .to = Offset(14)}}));

@@ -6,6 +6,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -54,6 +55,38 @@ void check(const std::vector<Row>& rows) {
     EXPECT_EQ(record.time, read_time(time, kNow)) << object;
     EXPECT_EQ(record.mapping_warning, std::nullopt) << object;
   }
+}
+
+// json_members() finds the members without JsonScanner, and assumes that all have escapes.
+void expect_same_as_full_parser(const std::string& text) {
+  const auto expected = parse_object(text, {});
+  const auto members = checked_members(text);
+  ASSERT_EQ(members.has_value(), expected.has_value()) << text;
+  ASSERT_EQ(check_object(text, {}).has_value(), expected.has_value()) << text;
+  if (!members) return;
+  const JsonRecord reference = to_json_record(json_members(text), {});
+  const JsonRecord record = to_json_record(*members, {});
+  EXPECT_EQ(fields_of(record), fields_of(reference)) << text;
+  EXPECT_EQ(record.message, reference.message) << text;
+}
+
+TEST(JsonMembers, AgreeWithTheFullParserAfterAnyChangeOfOneByte) {
+  using std::string_view_literals::operator""sv;
+  const std::string valid =
+      R"( {"msg":"a longer \"text\"\\","n\u00e9" : -0.5e+10,"o":{"a":[1, {}],"":null},)"
+      R"("s":"\ud83d\uDE00","t":true,"t":"12345678"} )";
+  for (std::size_t at = 0; at < valid.size(); ++at) {
+    expect_same_as_full_parser(valid.substr(0, at));
+    expect_same_as_full_parser(std::string(valid).erase(at, 1));
+    for (const char c : "\"\\{}[]:,.-09eu !#\t\0\x1f\x7f\x80\xa2\xdc\xff"sv) {
+      expect_same_as_full_parser(std::string(valid).replace(at, 1, 1, c));
+      expect_same_as_full_parser(std::string(valid).insert(at, 1, c));
+    }
+  }
+  for (std::size_t depth = 1; depth < 40; ++depth) {
+    expect_same_as_full_parser("{\"a\":" + std::string(depth, '[') + std::string(depth, ']') + "}");
+  }
+  EXPECT_THAT(fields_of(read(valid)), Contains("n\u00e9=-0.5e+10"));
 }
 
 TEST(JsonRecord, TriesOnlyTheFirstRepetitionsOfAName) {
