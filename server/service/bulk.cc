@@ -162,6 +162,19 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         call_.account.name);
   }
 
+  // Returns false if a scan declines the shard, or has settled it. Most shards are empty, or have
+  // been idle since before a short time range, and then need no lookup in the log.
+  bool needs_offsets(const Shard& state, wire::BulkResult& result) const {
+    const wire::BulkScan& scan = request_.scan();
+    if (scan.has_event_lead_max_us() && to_micros(state.event_time_lead) > scan.event_lead_max_us())
+      return false;
+    const bool is_idle =
+        scan.has_at_us() && state.start < state.next && state.last_append < wall_time(scan.at_us());
+    if ((state.next > Offset() && !is_idle) || !state.announced.groups.empty()) return true;
+    result.set_unchanged(true);
+    return false;
+  }
+
   void add_offsets(const DataGroup& group, int index, storage::FooterSet& footers) {
     const wire::OffsetsRequest& wanted = request_.offsets();
     wire::BulkResult& result = *reply_.mutable_results(index);
@@ -170,11 +183,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (!section || net::section_of(section->stored) > 0) return;
     OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
     if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
-    const wire::BulkScan& scan = request_.scan();
-    if (scan.has_at_us()) request.at = wall_time(scan.at_us());
-    if (scan.has_event_lead_max_us() &&
-        to_micros(section->state->event_time_lead) > scan.event_lead_max_us())
-      return;
+    if (request_.scan().has_at_us()) request.at = wall_time(request_.scan().at_us());
+    if (request_.has_scan() && !needs_offsets(*section->state, result)) return;
     // The offsets of a compacted shard do not tell its number of records.
     if (section->state->compaction &&
         (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
