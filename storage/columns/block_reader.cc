@@ -26,6 +26,7 @@
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum::columns {
 
@@ -158,8 +159,7 @@ char* BlockReader::room_for(std::size_t bytes) {
 }
 
 void BlockReader::append(std::string_view text) {
-  if (text.empty()) return;
-  std::ranges::copy(text, room_for(text.size()));
+  copy_short(text, room_for(text.size()));
   text_bytes_ += text.size();
 }
 
@@ -167,12 +167,8 @@ Result<void> BlockReader::append_value(ChunkReader& chunk, std::size_t value) {
   TRY_ASSIGN(codes, chunk.load_codes());
   const auto whole = TemplatePiece::of(chunk.column().templates[codes[value]]);
   TRY(chunk.prepare(whole));
-  if (whole.variables.empty()) {
-    append(whole.text);
-  } else {
-    char* const out = room_for(chunk.bytes_max(value, whole));
-    text_bytes_ += static_cast<std::size_t>(chunk.write(value, whole, out) - out);
-  }
+  char* const out = room_for(chunk.bytes_max(value, whole));
+  text_bytes_ += static_cast<std::size_t>(chunk.write(value, whole, out) - out);
   return {};
 }
 
@@ -187,10 +183,14 @@ Result<void> BlockReader::rebuild(std::size_t row, Slots slots) {
   for (const Slot& slot : row_shape.slots) {
     const std::size_t value = slot.has_column() ? next_values_[chunk_of(slot)]++ : 0;
     if (!outcome || (slots == Slots::kMessage && !is_in_message(slot.kind))) continue;
-    append(slot.text);
+    if (!slot.text.empty()) append(slot.text);
     if (slot.has_column()) {
-      if (auto appended = append_value(chunks_[chunk_of(slot)], value); !appended)
+      ChunkReader& chunk = chunks_[chunk_of(slot)];
+      if (const auto* const listed = chunk.listed_text(value)) {
+        append(*listed);
+      } else if (auto appended = append_value(chunk, value); !appended) {
         outcome = std::move(appended);
+      }
     }
     if (!is_in_message(slot.kind)) slot_ends_.push_back(text_bytes_);
   }
@@ -219,13 +219,14 @@ void BlockReader::fill_record(const Shape& shape) {
   std::size_t begin = 0;
   for (std::size_t i = 0; i < slot_ends_.size(); ++i) {
     const Slot& slot = shape.slots[i];
-    std::optional<Bytes> value = text.subspan(begin, slot_ends_[i] - begin);
+    const Bytes value = text.subspan(begin, slot_ends_[i] - begin);
     begin = slot_ends_[i];
-    if (slot.kind == SlotKind::kNullField) value = std::nullopt;
     if (slot.kind == SlotKind::kKey) {
       record_.key = value;
     } else {
-      headers_.push_back({.key = slot.name, .value = value});
+      HeaderView& header = headers_.emplace_back();
+      header.key = slot.name;
+      if (slot.kind != SlotKind::kNullField) header.value.emplace(value);
     }
   }
   record_.headers = headers_;

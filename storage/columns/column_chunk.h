@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -97,6 +98,14 @@ class ChunkReader {
       if (!lists_[variable.list].is_prepared) TRY(prepare_list(variable.list));
     }
     return {};
+  }
+
+  // Returns the text of a value without variables. Returns null for other values, and before
+  // load_values().
+  [[nodiscard]] const std::string* listed_text(std::size_t value) const {
+    if (!values_loaded_) return nullptr;
+    const Template& whole = column_.templates[codes_[value]];
+    return whole.variables.empty() ? &whole.text : nullptr;
   }
 
   // These take a prepared piece of the value's template. Values can be read in any order.
