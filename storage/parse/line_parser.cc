@@ -183,6 +183,8 @@ std::vector<JsonMember> logfmt_members(std::string_view text) {
   constexpr std::string_view kNameLetters =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.@-";
   std::vector<JsonMember> members;
+  // Most lines have no pairs, and this test is much faster than the one below.
+  if (!text.substr(0, text.find(' ')).contains('=')) return members;
   while (!text.empty()) {
     const std::size_t equals = text.find_first_not_of(kNameLetters);
     if (equals == 0 || equals == std::string_view::npos || text[equals] != '=') break;

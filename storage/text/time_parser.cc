@@ -142,7 +142,9 @@ class Scanner {
     std::size_t letters = 0;
     while (is_letter(peek(letters))) ++letters;
     const std::string_view word = text_.substr(at_, letters);
+    const char first = ascii_lower(peek());
     for (std::size_t i = 0; i < kCount; ++i) {
+      if (first != names.at(i).front()) continue;
       if (letters != 3 && letters != names.at(i).size()) continue;
       if (!std::ranges::equal(word, names.at(i).substr(0, letters), {}, ascii_lower)) continue;
       at_ += letters;
@@ -340,6 +342,8 @@ std::optional<ParsedTime> leading_time(std::string_view text, std::string_view f
 std::optional<ParsedTime> leading_time(std::string_view text) {
   if (text.empty() || (!is_digit(text.front()) && !is_letter(text.front()))) return std::nullopt;
   for (const std::string_view format : kFormats) {
+    const bool starts_with_name = format.front() == 'w' || format.front() == 'b';
+    if (starts_with_name != is_letter(text.front())) continue;
     if (auto time = leading_time(text, format)) return time;
   }
   return std::nullopt;
