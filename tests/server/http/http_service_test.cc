@@ -21,6 +21,8 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <set>
+#include <sstream>
 #include "raft/base/error.h"
 #include "server/app/app.h"
 #include "server/http/exchange.h"
@@ -83,6 +85,43 @@ TEST_F(HttpServiceTest, KeepsLinesThatAreNotValidJson) {
   EXPECT_EQ(count(read, "\n"), 4U);
   EXPECT_THAT(read,
               AllOf(HasSubstr("panic: oops"), HasSubstr("parse_error"), HasSubstr(R"("msg":"c")")));
+}
+
+TEST_F(HttpServiceTest, BorrowedAndCopiedJsonLinesGiveTheSameRecords) {
+  std::string wide = "{";
+  for (int i = 0; i < 1021; ++i) wide += R"("a":1,)";
+  const std::string body =
+      R"({"msg":"a\tb","k":"\u00e9","n\u0061me":[1, 2],"level":"loud"})"
+      "\n{}\n{\"a\":1,\"a\":\"\xff\"}\r\n{\"a\":1e999,\"lvl\":\"warn\"}\n{\"a\":\n" +
+      wide +
+      R"("b":2})"
+      "\n"
+      R"({"MESSAGE":[104,105]})";
+  const auto stored = [&](const std::string& stream, const std::string& head) {
+    const std::string target = "/v1/streams/" + stream + "/records";
+    EXPECT_EQ(call("POST", target + "?field=host=web1&key_field=k&level=debug", body, head).status,
+              200);
+    std::multiset<std::string> records;
+    std::istringstream lines(call("GET", target).body);
+    for (std::string line; std::getline(lines, line);)
+      records.insert(line.substr(line.find("\"level\"")));
+    return records;
+  };
+  const auto borrowed = stored("borrowed", std::string(kLines));
+  EXPECT_EQ(borrowed.size(), 7U);
+  // The records of a tenant are copied, and this tenant adds no field.
+  EXPECT_EQ(borrowed, stored("copied", std::string(kLines) + "X-Scope-OrgID: fake\r\n"));
+}
+
+TEST_F(HttpServiceTest, RecordsOfARequestShareOneBatch) {
+  // The records for a stream that the client has yet to look up wait for each other anyway.
+  ASSERT_EQ(call("POST", kRecords, "first").status, 200);
+  std::string body;
+  for (int i = 0; i < 900; ++i) body += "line\n";
+  ASSERT_EQ(call("POST", kRecords, body).status, 200);
+  const std::string read = call("GET", std::string(kRecords) + "?query=line").body;
+  const std::size_t time = read.find("append_time");
+  EXPECT_EQ(count(read, read.substr(time, read.find(',', time) - time)), 900U);
 }
 
 TEST_F(HttpServiceTest, RetriedProducerRequestIsAppendedOnce) {
