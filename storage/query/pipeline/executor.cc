@@ -156,6 +156,8 @@ Result<void> PipelineExecutor::add(RowBlock& block, Selection rows, std::size_t 
   CHECK(!finished_ && pipeline_.is_mergeable());
   TRY_ASSIGN(weights, block.weights(rows));
   TRY(phases_.front()->run(block, rows, bytes_max));
+  // An alert rule keeps many executors, and bytes() counts only their states.
+  for (const auto& each : phases_.front()->operators) each->release();
   if (weights.empty()) records_ += rows.size();
   for (const std::uint64_t weight : weights) records_ += weight;
   return {};

@@ -34,6 +34,10 @@ class RecordMap : public RowOperator {
   };
 
   Result<SelectedRows> apply(RowBlock& block, Selection rows) override;
+  void release() override {
+    RowOperator::release();
+    mapped_.reset();
+  }
 
   // The definition of the stage. Afterwards `record` may point into `arena`.
   [[nodiscard]] virtual Result<void> change(Row row, ReadRecord& record, Arena& arena) = 0;

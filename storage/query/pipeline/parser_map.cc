@@ -202,6 +202,12 @@ void ParserMap::commit() {
   total_.truncated += pending_.truncated;
 }
 
+void ParserMap::release() {
+  RecordMap::release();
+  found_ = std::vector<FieldView>();
+  sorted_names_ = std::vector<std::string_view>();
+}
+
 void ParserMap::write_state(StateWriter& out) const {
   RecordMap::write_state(out);
   for (const std::uint64_t rows : {total_.rows, total_.matched, total_.truncated}) out.count(rows);

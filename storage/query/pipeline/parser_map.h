@@ -40,6 +40,7 @@ class ParserMap final : public RecordMap {
 
   Result<SelectedRows> apply(RowBlock& block, Selection rows) override;
   void commit() override;
+  void release() override;
   Result<void> change(Row row, ReadRecord& record, Arena& arena) override;
   [[nodiscard]] bool affects(std::string_view name) const override;
   void write_state(StateWriter& out) const override;

@@ -63,6 +63,9 @@ class KeepFieldsOperator final : public RowOperator {
 
   Result<SelectedRows> apply(RowBlock& block, Selection rows) override {
     const std::size_t width = reader().names().size();
+    if (auto* const records = dynamic_cast<RecordRows*>(&block)) {
+      for (const std::string& name : reader().names()) records->expect(name);
+    }
     TRY_ASSIGN(columns, block.arena().allocate<Vector>(width));
     for (std::size_t column = 0; column < width; ++column) {
       TRY_ASSIGN(values, reader().text(block, column, rows));

@@ -37,6 +37,8 @@ class RowOperator {
   [[nodiscard]] virtual Result<SelectedRows> apply(RowBlock& block, Selection rows) = 0;
   // Counts the rows of the last apply() for the report. Until then, they may be passed again.
   virtual void commit() {}
+  // Frees the result of the last apply(), and the buffers behind it.
+  virtual void release() { output_.reset(); }
   // The number of rows after which all others would be dropped.
   [[nodiscard]] virtual std::uint64_t rows_wanted() const {
     return std::numeric_limits<std::uint64_t>::max();
