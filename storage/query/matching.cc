@@ -302,7 +302,8 @@ class Evaluation {
   // Null if the text is not JSON.
   const json::value& parsed(std::string_view text) {
     for (const Parsed& known : parsed_) {
-      if (known.text.data() == text.data()) return known.value;
+      // An extracted field may be the beginning of the message.
+      if (known.text.data() == text.data() && known.text.size() == text.size()) return known.value;
     }
     boost::system::error_code error;
     json::parse_options options;
