@@ -198,9 +198,15 @@ TEST_F(CountReadTest, OversizedCountsFallBackToRecords) {
   const auto answer = node->call(wanted);
   ASSERT_TRUE(answer && answer->response.has_read());
   const wire::ReadReply& reply = answer->response.read();
-  EXPECT_EQ(reply.next_offset(), 80U);
-  EXPECT_EQ(reply.batches_size(), 1);
+  EXPECT_EQ(reply.next_offset(), 10U);
   EXPECT_EQ(net::counts_of(answer->payload.back().bytes())->records.size(), 10U);
+  // The batch is returned only after it has also failed to fit into an empty state.
+  wanted.mutable_read()->set_from_offset(10);
+  const auto rest = node->call(wanted);
+  ASSERT_TRUE(rest);
+  EXPECT_EQ(rest->response.read().next_offset(), 80U);
+  EXPECT_EQ(rest->response.read().batches_size(), 1);
+  EXPECT_EQ(rest->response.read().counts_bytes(), 0U);
 }
 
 // Entire batches are often counted or skipped by their header or by a raw byte search, which must
@@ -311,9 +317,11 @@ TEST_F(AggregateReadTest, SendsBatchesForUnknownStagesOrVersion) {
 TEST_F(AggregateReadTest, SendsBatchWhoseStateExceedsReplyAndNoPartOfItsState) {
   append_batch({{.host = "small"}});
   std::vector<Made> large(40'000);
-  for (std::size_t i = 0; i < large.size(); ++i) large[i].host = std::to_string(i);
+  for (std::size_t i = 0; i < large.size(); ++i)
+    large[i].host = std::to_string(i) + std::string(150, 'x');
   append_batch(large, Codec::kZstd);
-  EXPECT_EQ(summary_of(aggregate(0, "", "| stats count(msg) by host")), "1 batches small 1");
+  EXPECT_EQ(summary_of(aggregate(0, "", "| stats count(msg) by host")), "0 batches small 1");
+  EXPECT_EQ(summary_of(aggregate(1, "", "| stats count(msg) by host")), "1 batches");
 }
 
 }  // namespace
