@@ -427,14 +427,18 @@ class ParsedRows final : public MappedRows {
     return lacking;
   }
 
-  // Adds the rows that would match if they had nothing but their message.
+  // Adds the rows whose message alone makes them match. They must have no field of the node's name.
   Result<void> find_in_messages(const Node& node, Selection rows, RowSet& found) {
     if (rows.empty()) return {};
     const bool needs_name = node.kind == Node::Kind::kField && !names_message(node.name);
     const auto if_matching = [&](std::string_view message) -> Result<RowText> {
       if (needs_name && !may_define(message, node.name)) return std::nullopt;
       TRY(arena().reserve(matching_bytes(record_of_message(message))));
-      return matches(node, record_of_message(message)) ? RowText("") : std::nullopt;
+      // A text search also looks into the message's pairs, but a field may hide those.
+      const bool holds = node.kind == Node::Kind::kText
+                             ? may_continue(message.size()) && node.condition.holds(message)
+                             : matches(node, record_of_message(message));
+      return holds ? RowText("") : std::nullopt;
     };
     TRY_ASSIGN(texts, messages(rows));
     TRY_ASSIGN(matching, map_entries(arena(), texts, if_matching));

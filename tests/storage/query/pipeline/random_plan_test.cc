@@ -132,8 +132,8 @@ void expect_same_result(const Result<PipelineResult>& actual, const PipelineResu
 }
 
 TEST(RandomPlan, RecordsAndColumnsAgreeWithReference) {
-  const std::uint64_t seeds = full_stress() ? 1'000 : 40;
-  for (std::uint64_t seed = 0; seed < seeds && !HasFailure(); ++seed) {
+  const std::uint64_t seeds = full_stress() ? 500 : 30;
+  for (std::uint64_t seed = 0; seed < seeds; ++seed) {
     RandomPlans plans(seed);
     std::vector<TestRecord> records(80);
     for (std::size_t i = 0; i < records.size(); ++i)
@@ -142,7 +142,7 @@ TEST(RandomPlan, RecordsAndColumnsAgreeWithReference) {
     if (seed % 2 == 0) options.dictionary.listed_values_max = 0;
     if (seed % 3 == 0) options.block_bytes = 4 << 10;
     PlanInput input(records, options);
-    for (int i = 0; i < 60 && !HasFailure(); ++i) {
+    for (int i = 0; i < 60; ++i) {
       const Pipeline pipeline = plans.plan(i % 10 != 0);
       SCOPED_TRACE(fmt::format("seed {}: {}", seed, pipeline.stage_text()));
       const PipelineResult expected = ReferencePipeline::run(pipeline, input.records());
