@@ -266,12 +266,13 @@ class BlockFilter::Leaf {
   }
 
   Result<void> decide_by_terms(CellGroup& group) {
-    // The variables of the whole chunk are searched, which does not pay for a few of its values, or
-    // for one pair in each.
+    // If variables can have a term, those of the whole chunk are searched. That does not pay for a
+    // few of its values, or for one pair in each.
     constexpr std::size_t kFewDivisor = 16;
     const Reading reading = group.source.reading;
-    if (!uses_terms(group.source) || reading == Reading::kPairs ||
-        (group.chunk != nullptr && group.cells.size() < group.chunk->size() / kFewDivisor)) {
+    if (!uses_terms(group.source)) return {};
+    if (group.chunk != nullptr && possible_in_variables(*group.chunk) != 0 &&
+        (reading == Reading::kPairs || group.cells.size() < group.chunk->size() / kFewDivisor)) {
       return {};
     }
     TRY_ASSIGN(by_cell, group.chunk == nullptr ? message_terms(group) : cell_terms(group));

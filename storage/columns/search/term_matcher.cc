@@ -260,9 +260,11 @@ bool TermMatcher::may_be_in(VariableKind kind, const Term& term) {
   if (term.form) return false;
   const auto letters = static_cast<std::size_t>(std::ranges::count_if(term.text, is_letter));
   const bool is_hex = std::ranges::all_of(term.text, is_hex_digit);
-  if (kind == VariableKind::kUuid) return is_hex;
-  if (letters == term.text.size() && !term.open_start && !term.open_end) return false;
-  if (kind == VariableKind::kHex) return is_hex;
+  const bool is_whole = !term.open_start && !term.open_end;
+  // The words of a UUID have 4, 8 or 12 digits, and a hexadecimal variable has at least 8.
+  if (kind == VariableKind::kUuid) return is_hex && (!is_whole || term.text.size() % 4 == 0);
+  if (letters == term.text.size() && is_whole) return false;
+  if (kind == VariableKind::kHex) return is_hex && (!is_whole || term.text.size() >= 8);
   // A number has the letters of its unit, and the T of a timestamp.
   return !is_numeric(kind) || letters <= kUnitLettersMax + 1;
 }

@@ -110,6 +110,8 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
       {.message = "at 2026-12-22T07:23:15.123456Z", .query = "\"07:23:15.123456Z\""},
       {.message = "at 07:23:15.123456 ok", .query = "123456"},
       {.message = "1c0b524e-dead-4307-b884-a4ae0ee3bac9", .query = "dead"},
+      {.message = "at 1c0b524e", .query = "1c0b524e"},
+      {.message = "at 1c0b524e", .query = "*524*"},
       {.message = "timeout2", .query = "timeo*"},
       {.message = "id 12345e\u0301", .query = "12345\u00e9"},
       {.message = "id \uFF11\uFF12345", .query = "12345"},
