@@ -36,7 +36,16 @@ constexpr char kRest = '\xfd';
 constexpr std::string_view kRegexSpace = " \t\n\f\r";
 
 bool continues_word(char c) {
-  return is_word_character(c) || std::string_view("-.+%@").contains(c);
+  // This runs for every byte of every distinct message.
+  static constexpr auto kInWord = [] {
+    std::array<bool, 256> table{};
+    for (std::size_t letter = 0; letter < 26; ++letter)
+      table['a' + letter] = table['A' + letter] = true;
+    for (const char other : std::string_view("0123456789_-.+%@"))
+      table[static_cast<unsigned char>(other)] = true;
+    return table;
+  }();
+  return kInWord[static_cast<unsigned char>(c)];
 }
 
 bool is_punctuation(char c) { return c > ' ' && c < '\x7f' && !is_word_character(c); }
@@ -65,7 +74,7 @@ bool begins_with_date(std::string_view text) {
 // Moves a word, or else one character, from `text` to `out`.
 void move_word(std::string_view& text, std::string& out) {
   const std::string_view word(text.begin(), std::ranges::find_if_not(text, continues_word));
-  if (word.find_first_of("0123456789") != std::string_view::npos) {
+  if (std::ranges::any_of(word, [](char c) { return c >= '0' && c <= '9'; })) {
     // 10:15:00 and 10.0.0.1:80 are one variable.
     if (out.ends_with("\xff:") || out.ends_with("\xff/")) out.resize(out.size() - 2);
     out += kVariable;
