@@ -79,7 +79,7 @@ TEST_P(TailScanTest, FindsEveryRecordOnceDespiteFaults) {
 TEST_P(TailScanTest, ReportsUnreadableAndTrimmedRecords) {
   TailFixture fixture(1);
   for (std::uint32_t i = 0; i < 9; ++i) fixture.append(fixture.app, i % 3, "x");
-  fixture.append(fixture.web, 0, "x");
+  for (const char* const value : {"trimmed", "kept"}) fixture.append(fixture.web, 0, value);
   fixture.world.cluster.trim(fixture.web, 0, Offset(1));
   // The scan meets the first gap, and a later read the second.
   for (const std::uint32_t shard : {0U, 1U}) {
@@ -91,7 +91,7 @@ TEST_P(TailScanTest, ReportsUnreadableAndTrimmedRecords) {
   options.start = {.kind = TailStart::Kind::kTime, .time = kStart};
   options.skip_gaps = true;
   options.on_trimmed = [&](std::string_view stream, WallTime, bool) { trimmed.emplace(stream); };
-  EXPECT_EQ(total_of(fixture, options), 7U);
+  EXPECT_EQ(total_of(fixture, options), 8U);
   EXPECT_EQ(fixture.gaps.size(), 2U);
   EXPECT_EQ(trimmed, std::set<std::string>{"web"});
 }
