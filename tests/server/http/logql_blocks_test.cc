@@ -160,11 +160,13 @@ class RandomLogql {
   Random random_;
 };
 
-// One block of a column file, with the streams "app" and "web".
-class ColumnBlock {
+// A column file. Half of the records are in the stream "app", and the others in "web" unless
+// `second_shard` is 0. Only small streams share a block.
+class StoredLines {
  public:
-  explicit ColumnBlock(std::span<const fixture::TestRecord> records)
-      : search(must(fixture::open_bytes(file_of(records))), must(query::Query::parse(""))) {
+  explicit StoredLines(std::span<const fixture::TestRecord> records, std::uint32_t second_shard = 4)
+      : search(must(fixture::open_bytes(file_of(records, second_shard))),
+               must(query::Query::parse(""))) {
     for (const columns::Run& run : search.reader().head().runs) {
       runs.push_back({.run = &run, .stream = run.shard.stream == StreamId(1) ? "app" : "web"});
     }
@@ -174,10 +176,11 @@ class ColumnBlock {
   std::vector<columns::ScopedRun> runs;
 
  private:
-  static std::vector<std::byte> file_of(std::span<const fixture::TestRecord> records) {
+  static std::vector<std::byte> file_of(std::span<const fixture::TestRecord> records,
+                                        std::uint32_t second_shard) {
     fixture::SegmentBuilder builder;
     builder.add_records(fixture::shard_number(0), records.first(records.size() / 2));
-    builder.add_records(fixture::shard_number(4), records.subspan(records.size() / 2));
+    builder.add_records(fixture::shard_number(second_shard), records.subspan(records.size() / 2));
     return fixture::convert(builder.seal());
   }
 };
@@ -253,7 +256,7 @@ TEST(LogqlBlocks, RandomQueriesAgreeWithWholeLines) {
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     SCOPED_TRACE(seed);
     RandomLogql random(seed);
-    ColumnBlock file(random.records());
+    StoredLines file(random.records());
     const auto [columns, rows] = must(file.search.select(file.runs));
     query::Arena arena;
     query::RecordRows records(arena);
@@ -289,7 +292,7 @@ std::vector<fixture::TestRecord> access_log() {
 }
 
 TEST(LogqlBlocks, JsonReadsOnlyNamedMembers) {
-  ColumnBlock file(access_log());
+  StoredLines file(access_log(), 0);
   const auto found = must(file.search.select(file.runs));
   const auto answer = [&](std::string_view text) {
     return by_blocks(must(read_logql(text)), *found.block, found.rows);
@@ -311,7 +314,7 @@ TEST(LogqlBlocks, JsonReadsOnlyNamedMembers) {
 }
 
 TEST(LogqlBlocks, PlainCountOpensNoBlock) {
-  ColumnBlock file(access_log());
+  StoredLines file(access_log());
   const LokiQuery parsed = must(read_logql("sum by (stream, host) (count_over_time({}[10s]))"));
   const auto& aggregation = std::get<RangeAggregation>(parsed.metric->node);
   RangeSink sink(aggregation, aggregation.source.lines, kFourPoints, net::MemoryMeter::unlimited());
