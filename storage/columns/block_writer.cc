@@ -100,7 +100,12 @@ void BlockWriter::add(InputBatch batch) {
     described.base_sequence = header.base_sequence;
     // Compressors change their output between versions, so a compressed batch is never rebuilt.
     if (header.attributes == 0) described.plain_bytes = 0;
+    // BatchBuilder takes the base from the first record, but a Kafka client need not.
+    if (header.base_timestamp != static_cast<TimeMs>(times_[described.first_row])) {
+      has_unusual_batch_ = true;
+    }
   }
+  if (described.plain_bytes != 0) has_unusual_batch_ = true;
   header_.batches.push_back(described);
   extend_runs(input, described);
 }
@@ -165,7 +170,7 @@ void BlockWriter::extend_runs(const InputBatch& input, const BlockBatch& batch) 
 Result<WrittenBlock> BlockWriter::finish() {
   TRY(write_rows());
   TRY(write_chunks());
-  TRY_ASSIGN(header, content_ == FileContent::kSegment ? write_verified_header()
+  TRY_ASSIGN(header, content_ != FileContent::kRecords ? write_verified_header()
                                                        : write_header_of_records());
   written_.header = header;
   count_runs();
@@ -236,6 +241,9 @@ Result<PartLocation> BlockWriter::write_plain_and_header() {
 }
 
 Result<PartLocation> BlockWriter::write_verified_header() {
+  // The caller would compare only the plain copy of a batch, and not its columns.
+  if (content_ == FileContent::kUnverifiedSegment && !has_unusual_batch_)
+    return write_plain_and_header();
   const std::uint64_t unverified = region_.size();
   // The second round stores plain what the first could not rebuild.
   for (int round = 0; round < 2; ++round) {

@@ -28,8 +28,9 @@ namespace lignum::columns {
 
 // What can be rebuilt from a column file.
 enum class FileContent : std::uint8_t {
-  kSegment,  // every byte of the segment
-  kRecords,  // only the records in the columns; no batch is stored plain
+  kSegment,            // every byte of the segment
+  kUnverifiedSegment,  // the same, if the caller finds so (ColumnWriterOptions::caller_verifies)
+  kRecords,            // only the records in the columns; no batch is stored plain
 };
 
 // A batch that is about to be added to a block.
@@ -96,6 +97,8 @@ class BlockWriter {
   // They own the bytes that values_ points to.
   std::deque<InputBatch> inputs_;
   std::size_t bytes_ = 0;
+  // True if a batch is stored plain, or will probably have to be.
+  bool has_unusual_batch_ = false;
   BlockHeader header_;
   WrittenBlock written_;
   // For each row, an index into Dictionary::shapes, and the event time.

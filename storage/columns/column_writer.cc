@@ -46,7 +46,8 @@ class FileWriter {
         layout_(layout),
         options_(options),
         out_(out),
-        builder_(options, FileContent::kSegment),
+        builder_(options,
+                 options.caller_verifies ? FileContent::kUnverifiedSegment : FileContent::kSegment),
         head_(builder_.head()),
         plain_(builder_.body()) {}
 

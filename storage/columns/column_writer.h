@@ -49,6 +49,9 @@ struct ColumnWriterOptions {
   DictionaryLimits dictionary = {};
   // Called after about every block. An error aborts the work, and is returned. May be empty.
   std::function<Result<void>()> check_cancelled = {};
+  // If true, blocks of ordinary batches are not read back. The caller must then compare the file
+  // with the segment (verify_column_file()), and write it again without this option if they differ.
+  bool caller_verifies = false;
 };
 
 // Writing a block and reading it back takes about this many times the size of its batches.
@@ -58,8 +61,9 @@ inline constexpr std::size_t kBlockMemoryFactor = 8;
 [[nodiscard]] ColumnWriterOptions options_within(std::size_t memory_bytes);
 
 // Writes the column file to the empty file `out`, without syncing it, and returns its size. Every
-// frame and batch has been rebuilt from the columns and compared with the original. The result
-// depends only on the arguments and on the version of zstd. Safe from any thread.
+// frame and batch has been rebuilt from the columns and compared with the original, unless
+// `caller_verifies` is set. The result depends only on the arguments and on the version of zstd.
+// Safe from any thread.
 //
 //   kCorrupt    a frame is invalid, or the segment is shorter than the layout
 //   kTooLarge   the segment exceeds kPlainSegmentBytesMax

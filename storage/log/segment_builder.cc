@@ -21,6 +21,7 @@
 #include "storage/columns/column_reader.h"
 #include "storage/columns/column_writer.h"
 #include "storage/columns/part_codec.h"
+#include "storage/columns/read_only_file.h"
 #include "storage/format/compression.h"
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
@@ -53,10 +54,14 @@ Result<std::uint64_t> estimate_compressed_bytes(const File& file, std::uint64_t 
   return size * stored / sampled;
 }
 
+enum class Attempt : std::uint8_t { kFirst, kSecond };
+
 // Verifies every frame, so a corrupt segment is not compressed.
 Result<std::uint64_t> write_columns(const SegmentedLogOptions& options, const PlainSegment& source,
-                                    const CancellationCheck& check_cancelled, File& out) {
+                                    const CancellationCheck& check_cancelled, Attempt attempt,
+                                    File& out) {
   columns::ColumnWriterOptions writer = columns::options_within(options.search_index_memory_bytes);
+  writer.caller_verifies = attempt == Attempt::kFirst;
   writer.key = source.key;
   writer.extractor = options.search_keys;
   writer.check_cancelled = check_cancelled;
@@ -66,6 +71,18 @@ Result<std::uint64_t> write_columns(const SegmentedLogOptions& options, const Pl
                                      .frames_end = source.record.frames_end,
                                      .footer_position = source.record.footer_at},
                                     writer, out);
+}
+
+// Bypasses the page cache, so that the reader sees what is on the disk. Each of the file's many
+// small parts then costs a disk read, so a file of up to `memory_bytes` is read at once.
+Result<std::shared_ptr<const columns::ColumnReader>> read_from_disk(Directory& directory,
+                                                                    const std::string& name,
+                                                                    std::size_t memory_bytes) {
+  TRY_ASSIGN(stored, directory.open(name, OpenMode::kWriteDirect));
+  TRY_ASSIGN(size, stored->size());
+  if (size > memory_bytes) return columns::ColumnReader::open(std::move(stored));
+  TRY_ASSIGN(bytes, columns::read_range(*stored, {.position = 0, .bytes = size}));
+  return columns::ColumnReader::open(std::make_unique<columns::MemoryFile>(std::move(bytes)));
 }
 
 std::size_t frame_bytes_of(const RetainedItem& item) {
@@ -111,24 +128,34 @@ Result<std::optional<std::uint64_t>> compress_segment(Directory& directory,
   const std::uint64_t bytes_max = size - size / 5;
   TRY_ASSIGN(estimate, estimate_compressed_bytes(source.file, size));
   if (estimate > bytes_max) return std::nullopt;
-  Reservation space = options.reservation(SpaceUse::kRewrite);
-  TRY(space.ensure(directory, estimate));
   const std::string name = unfinished_file_name(source.record.id);
-  const auto write = [&]() -> Result<std::optional<std::uint64_t>> {
+  bool written_wrongly = false;
+  const auto write = [&](Attempt attempt) -> Result<std::optional<std::uint64_t>> {
+    Reservation space = options.reservation(SpaceUse::kRewrite);
+    TRY(space.ensure(directory, estimate));
     TRY_ASSIGN(out, directory.open(name, OpenMode::kCreate));
-    TRY_ASSIGN(bytes, write_columns(options, source, check_cancelled, *out));
+    TRY_ASSIGN(bytes, write_columns(options, source, check_cancelled, attempt, *out));
     space.settle(bytes);
     if (bytes > bytes_max) return std::nullopt;
     TRY(out->sync());
-    // This mode bypasses the page cache, so the comparison sees what is on the disk.
-    TRY_ASSIGN(stored, directory.open(name, OpenMode::kWriteDirect));
-    TRY_ASSIGN(reader, columns::ColumnReader::open(std::move(stored)));
-    const columns::ColumnFile file(std::move(reader), options.search_index_memory_bytes / 3);
-    TRY(columns::verify_column_file(file, source.file, check_cancelled));
+    TRY_ASSIGN(reader, read_from_disk(directory, name, options.search_index_memory_bytes / 4));
+    const columns::ColumnFile file(reader, options.search_index_memory_bytes / 3);
+    if (auto same = columns::verify_column_file(file, source.file, check_cancelled); !same) {
+      // If the checksums are right, the disk has stored what the writer gave it.
+      written_wrongly = same.error().code() == Errc::kCorrupt &&
+                        reader->check() == std::vector<columns::FileRange>();
+      return std::unexpected(std::move(same.error()));
+    }
     TRY(check_cancelled());
     return bytes;
   };
-  auto outcome = write();
+  // Rebuilding the records is a third of the writer's work, and the comparison above repeats it. So
+  // the writer does it only in a second attempt, to find the batches that it has to store plain.
+  auto outcome = write(Attempt::kFirst);
+  if (written_wrongly) {
+    TRY(directory.remove(name));
+    outcome = write(Attempt::kSecond);
+  }
   if (!outcome || !*outcome) (void)directory.remove(name);
   return outcome;
 }

@@ -41,9 +41,11 @@
 #include "storage/columns/search/column_search.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/columns/value_splitter.h"
+#include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
+#include "storage/format/record_batch.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
@@ -380,6 +382,29 @@ TEST_F(SearchedLog, IndexesActiveSegmentOnlyForTenMinutesAfterASearch) {
   EXPECT_TRUE(indexes_after(kSecond));
   EXPECT_TRUE(indexes_after(9 * kMinute));
   EXPECT_FALSE(indexes_after(kMinute));
+}
+
+TEST_F(SearchedLog, CompressesSegmentWithABatchThatColumnsCannotRebuild) {
+  enable_compression();
+  // It is large enough to have a block of its own. The length of its first record gets padded.
+  Entry entry = batch_of(std::vector(3000, Made{.text = "word"}), end);
+  std::vector batch(entry.payload.bytes().begin(), entry.payload.bytes().end());
+  batch[kBatchHeaderBytes] |= std::byte{0x80};
+  batch.insert(batch.begin() + kBatchHeaderBytes + 1, std::byte{0});
+  store_be<std::int32_t>(batch, 8, static_cast<std::int32_t>(batch.size() - 12));
+  store_be<std::uint32_t>(batch, 17, crc32c(Bytes(batch).subspan(kBatchHashedFrom)));
+  entry.header.payload_bytes = static_cast<std::uint32_t>(batch.size());
+  entry.header.payload_crc = crc32c(batch);
+  entry.payload = Payload(std::move(batch));
+  append(entry);
+  seal();
+  const std::string path = storage::segment_file_name(SegmentId(1));
+  const std::vector<std::byte> plain = disk.contents(path);
+  run_idle_jobs();
+  const auto file = storage::open_segment(*disk.root(), path).value();
+  EXPECT_NE(storage::columns_of(*file), nullptr);
+  std::vector<std::byte> rebuilt(plain.size());
+  EXPECT_TRUE(file->read_at(0, rebuilt) && rebuilt == plain);
 }
 
 TEST_F(SearchedLog, ReadsBatchesOmittedFromIndexForLackOfMemory) {
