@@ -7,6 +7,7 @@
 // stream is a named log and a shard one of its parts, like Kafka's topic and partition.
 
 #include <atomic>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -16,7 +17,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -157,7 +157,7 @@ class RecentLines {
   struct KeyHash {
     std::size_t operator()(const Key& key) const;
   };
-  using Lines = std::unordered_map<Key, Position, KeyHash>;
+  using Lines = boost::unordered_flat_map<Key, Position, KeyHash>;
 
   Mutex mutex_;
   Lines newer_ GUARDED_BY(mutex_);
