@@ -9,6 +9,7 @@
 #include <boost/json/string.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <iterator>
 #include <optional>
 #include <ranges>
@@ -155,10 +156,20 @@ std::size_t CountTable::bytes() const {
          kCountedRowBytes * (series_of_.size() + series_.size());
 }
 
+// A second copy of long values would halve the number that fit. So a series is found by the hash of
+// its values, which are compared with those of its first group. A collision takes the next tag.
+std::uint32_t CountTable::series_for(Group group, const query::CountKey& key) {
+  const std::hash<std::optional<std::string_view>> hash;
+  for (auto tag = static_cast<std::int64_t>((31 * hash(key.value) + hash(key.second_value)) / 4);;
+       ++tag) {
+    const std::uint32_t series = series_.insert({.tag = tag});
+    if (series == first_groups_.size()) first_groups_.push_back(group);
+    const query::CountKey first = key_of(first_groups_[series]);
+    if (first.value == key.value && first.second_value == key.second_value) return series;
+  }
+}
+
 void CountTable::index_groups() {
-  // If a value has only one group, its text need not be stored a second time.
-  const bool has_one_group = by_.interval == Duration::zero() && !by_.level;
-  query::StateWriter buffer;
   for (auto group = static_cast<Group>(series_of_.size()); group < counts_.groups().size();
        ++group) {
     const query::CountKey key = key_of(group);
@@ -169,9 +180,7 @@ void CountTable::index_groups() {
     }
     has_field_ = has_field_ || key.value.has_value();
     has_second_field_ = has_second_field_ || key.second_value.has_value();
-    const query::CountKey values{.value = key.value, .second_value = key.second_value};
-    series_of_.push_back(
-        series_.insert(has_one_group ? query::KeyTable::Key{.tag = group} : values.encode(buffer)));
+    series_of_.push_back(series_for(group, key));
   }
   series_errors_.resize(series_.size(), error_max_);
 }
@@ -183,10 +192,7 @@ std::vector<CountTable::Series> CountTable::all_series() const {
     const std::uint32_t number = series_of_[group];
     if (number == query::KeyTable::kNone) continue;
     if (number == all.size()) {
-      all.push_back(
-          {.number = number,
-           .any_group = group,
-           .bytes = kCountedRowBytes + query::KeyTable::kKeyBytes + series_[number].cells.size()});
+      all.push_back({.number = number, .bytes = kCountedRowBytes + query::KeyTable::kKeyBytes});
     }
     all[number].records += counts_.groups().count(group);
     all[number].bytes += kCountedRowBytes + counts_.groups().bytes(group);
@@ -216,6 +222,7 @@ void CountTable::move_to_others(std::span<const Series> moved) {
   std::erase(series_errors_, kMoved);
   series_ = {};
   series_of_.clear();
+  first_groups_.clear();
   fixed_bytes_ = 0;
   index_groups();
 }
@@ -243,8 +250,8 @@ void CountTable::keep_most_frequent(std::size_t count) {
   std::ranges::nth_element(std::span(all), rest.begin(),
                            [this](const Series& left, const Series& right) {
                              if (left.records != right.records) return left.records > right.records;
-                             const query::CountKey first = key_of(left.any_group);
-                             const query::CountKey second = key_of(right.any_group);
+                             const query::CountKey first = key_of(first_groups_[left.number]);
+                             const query::CountKey second = key_of(first_groups_[right.number]);
                              return std::tie(first.value, first.second_value) <
                                     std::tie(second.value, second.second_value);
                            });

@@ -108,7 +108,6 @@ class CountTable {
   // The groups of one value, which differ in interval and level.
   struct Series {
     std::uint32_t number = 0;
-    Group any_group = 0;
     std::uint64_t records = 0;
     std::size_t bytes = 0;
   };
@@ -119,6 +118,7 @@ class CountTable {
   }
   // Assigns the new groups to their series.
   void index_groups();
+  [[nodiscard]] std::uint32_t series_for(Group group, const query::CountKey& key);
   [[nodiscard]] std::vector<Series> all_series() const;
   // Evicts the rarest values until a quarter of the memory is free.
   void evict();
@@ -142,7 +142,8 @@ class CountTable {
   // Numbers the series. series_of_ is indexed by group, and has kNone for a group without a value.
   query::KeyTable series_;
   std::vector<std::uint32_t> series_of_;
-  // By series: error_max_ when it was inserted.
+  // By series: its first group, and error_max_ when it was inserted.
+  std::vector<Group> first_groups_;
   std::vector<std::uint64_t> series_errors_;
   std::uint64_t error_max_ = 0;
   // The memory that the groups without a value had when they were indexed.
