@@ -130,12 +130,8 @@ TEST_F(CompactorTest, MovedShardOfACompactedStreamKeepsItsRecordsAndIsReported) 
   // This is a change whose check for seals ended before the move began.
   router.on_meta([deadline = router.now().monotonic + kSecond](MetaGroup& meta) {
     meta.change_stream(
-        {.name = "table",
-         .retention_ms = std::nullopt,
-         .retention_bytes = std::nullopt,
-         .deadline = deadline,
-         .config = {{"cleanup.policy", "compact"}, {"max.compaction.lag.ms", "30000"}}},
-        [](const auto& changed) { EXPECT_TRUE(changed.has_value()); });
+        "table", {.config = {{"cleanup.policy", "compact"}, {"max.compaction.lag.ms", "30000"}}},
+        deadline, [](const auto& changed) { EXPECT_TRUE(changed.has_value()); });
   });
   clients->advance(kSecond);
   clients->loses = [](const wire::Request&) { return false; };
