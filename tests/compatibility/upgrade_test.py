@@ -175,9 +175,9 @@ class Upgrade(unittest.TestCase):
         rows = [{"kind": kind, "records": 100, "total": sum(range(first, 300, 3))} for first, kind in enumerate("abc")]
         for programs in self.old, self.new:
             self.assertEqual(self.cluster.json("read", "wide", stats, programs=programs), rows)
-            counts = self.cluster.json("count", "wide", "hit", "--by", "kind", programs=programs)
+            counts = self.cluster.json("count", "wide", "msg:hit", "--by", "kind", programs=programs)
             self.assertEqual([row["records"] for row in counts], [100] * 3)
-            newest = self.cluster.json("read", "wide", "miss", "--reverse", programs=programs)
+            newest = self.cluster.json("read", "wide", "msg:miss", "--reverse", programs=programs)
             self.assertEqual(sorted(int(each["fields"]["n"]) for each in newest), list(range(300, 400)))
         logql = urllib.parse.quote('sum(sum_over_time({stream="wide"} |= "hit" | unwrap n [1d]))')
         for node in self.cluster.nodes:
