@@ -159,11 +159,10 @@ TEST(PlanOnColumns, ReadsOnlyTheColumnsThatItNames) {
   for (std::size_t i = 0; i < records.size(); ++i) {
     std::string noise;
     while (noise.size() < 400) noise += fmt::format("{:016x} ", random.next());
-    records[i] = {
-        .message = fmt::format(
-            R"({{"level":"warn","msg":"took {} ms","status":{},"req":{{"verb":"GET"}},"noise":"{}"{}}})",
-            i, 200 + i, noise, i % 9 == 0 ? R"(,"error":"late")" : ""),
-        .fields = {{"pod", i % 3 == 0 ? "a" : "b"}}};
+    records[i] = {.message = fmt::format(R"({{"level":"warn","msg":"took {} ms","status":{},)"
+                                         R"("req":{{"method":"GET"}},"noise":"{}"{}}})",
+                                         i, 200 + i, noise, i % 9 == 0 ? R"(,"error":"late")" : ""),
+                  .fields = {{"pod", i % 3 == 0 ? "a" : "b"}}};
   }
   PlanInput input(records, columns::fixture::default_options());
   const auto work_of = [&](std::string_view text) {
@@ -175,7 +174,8 @@ TEST(PlanOnColumns, ReadsOnlyTheColumnsThatItNames) {
   };
   const std::uint64_t noise_bytes = work_of("| stats count_uniq(noise)");
   for (const std::string_view text :
-       {"| where status>=500 | top pod, _stream", "| json | where status>=500 pod=a | top req.verb",
+       {"| where status>=500 | top pod, _stream",
+        "| json | where status>=500 pod=a | top req.method",
         "| json | stats sum(status) by level, error",
         "| json | where error=late msg:took | top pod",
         R"(| json | extract "took <ms> ms" | where ms>100 | stats max(ms))",
