@@ -605,6 +605,7 @@ class Reader {
     progress_.watch_opening(source->tail);
     if (options_.show_stats) progress_.collect_stats(source->tail);
     if (pipeline_) source->zone = pipeline_->zone();
+    source->now = std::chrono::floor<Duration>(std::chrono::system_clock::now());
     source->report = [&terminal = session_.terminal](std::string_view text, bool is_loss) {
       const std::string line = fmt::format("-- {} --", text);
       is_loss ? terminal.notice(line) : terminal.status(line);

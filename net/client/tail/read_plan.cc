@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <chrono>
 #include <memory>
 #include <optional>
 #include <set>
@@ -114,7 +113,7 @@ Result<std::unique_ptr<Tail>> open_in_order(Client& client, const ReadPlan& plan
                                {.newest_first = plan.reverse || plan.last_max,
                                 .limit = plan.last_max ? plan.last_max : first,
                                 .memory = source.memory},
-                               std::chrono::floor<Duration>(std::chrono::system_clock::now()));
+                               source.now);
   }
   if (!plan.reverse) return client.tail(std::move(source.tail));
   TRY_ASSIGN(oldest, first_creation(client, source.tail.streams));

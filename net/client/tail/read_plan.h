@@ -92,6 +92,8 @@ struct ReadSource {
   net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   // The zone in which the caller runs the pipeline.
   TimeZone zone = TimeZone::utc();
+  // The wall clock. It affects only the cost of ordering by event time.
+  WallTime now{};
 };
 
 // Expands the plan's patterns. kNotFound if no stream matches, unless the plan follows.

@@ -173,6 +173,7 @@ Result<ReadSource> source_of(const RecordSelection& selection, Client& client,
   TRY_ASSIGN(source, find_streams(client, selection));
   source.tail.shard = selection.shard;
   source.memory = &memory;
+  source.now = read_wall_clock();
   // Lists omit internal streams, and a reverse tail reports errors only after the reply has begun.
   for (const std::string& name : selection.streams) {
     if (selection.reverse && is_internal_stream(name)) TRY(client.describe_stream(name));
