@@ -38,7 +38,8 @@ lignum_test(pipeline_tests
     query/pipeline/pushdown_test.cc query/pipeline/random_pipeline_test.cc
     query/pipeline/random_plan_test.cc
     query/pipeline/stage_parser_test.cc query/pipeline/stages_test.cc
-  LIBRARIES lignum_pipeline lignum_column_search lignum_formats PkgConfig::RE2 LABELS "unit;stress")
+  LIBRARIES lignum_pipeline lignum_column_search lignum_formats PkgConfig::RE2 PkgConfig::XXHASH
+  LABELS "unit;stress")
 lignum_test(parse_tests
   SOURCES parse/container_log_parser_test.cc parse/json_record_test.cc parse/line_parser_test.cc
   LIBRARIES lignum_parse LABELS unit)

@@ -73,7 +73,9 @@ const std::vector<Restriction>& restrictions() {
        .adapters = kClientAdapters + kServerAdapters + kTools},
       {.what = "a random device",
        .words = {"std::random_device", "getrandom"},
-       .adapters = kClientAdapters + kServerAdapters + kTools},
+       // No result of a KeyTable depends on its secret, so the simulator stays deterministic.
+       .adapters =
+           kClientAdapters + kServerAdapters + kTools + Names{"storage/query/exec/key_table.cc"}},
       {.what = "a sleep",
        .words = {"sleep_for", "sleep_until", "usleep", "nanosleep"},
        .adapters = {}},

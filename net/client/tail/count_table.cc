@@ -9,7 +9,6 @@
 #include <boost/json/string.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <optional>
 #include <ranges>
@@ -159,7 +158,9 @@ std::size_t CountTable::bytes() const {
 // A second copy of long values would halve the number that fit. So a series is found by the hash of
 // its values, which are compared with those of its first group. A collision takes the next tag.
 std::uint32_t CountTable::series_for(Group group, const query::CountKey& key) {
-  const std::hash<std::optional<std::string_view>> hash;
+  const auto hash = [](std::optional<std::string_view> text) {
+    return text.transform(query::KeyTable::hash_of).value_or(0);
+  };
   for (auto tag = static_cast<std::int64_t>((31 * hash(key.value) + hash(key.second_value)) / 4);;
        ++tag) {
     const std::uint32_t series = series_.insert({.tag = tag});

@@ -3,11 +3,13 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <optional>
+#include <random>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -15,6 +17,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/random.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
@@ -23,8 +26,31 @@ namespace lignum::query {
 
 namespace {
 
-// Fibonacci hashing. Tags differ in their lower half, or only in their upper one.
+// Writers choose texts and tags. Keys with neighboring slots would take quadratic time to insert,
+// and probing cannot be canceled.
+struct KeyHashSecret {
+  // As long as XXH3's own secret.
+  std::array<std::uint64_t, 24> for_texts = {};
+  std::uint64_t for_tags = 0;
+};
+
+const KeyHashSecret& key_hash_secret() {
+  static const KeyHashSecret kSecret = [] {
+    std::random_device device;
+    Random random(std::uniform_int_distribution<std::uint64_t>{}(device));
+    KeyHashSecret secret{.for_tags = random.next()};
+    for (std::uint64_t& word : secret.for_texts) word = random.next();
+    return secret;
+  }();
+  return kSecret;
+}
+
 std::uint64_t hash_of_tag(std::int64_t tag) {
+  return Random(static_cast<std::uint64_t>(tag) ^ key_hash_secret().for_tags).next();
+}
+
+// Fibonacci hashing. Tags differ in their lower half, or only in their upper one.
+std::uint64_t cache_slot_of_tag(std::int64_t tag) {
   const auto bits = static_cast<std::uint64_t>(tag);
   return ((bits ^ (bits >> 29U)) * 0x9e37'79b9'7f4a'7c15U) >> 32U;
 }
@@ -82,11 +108,15 @@ class CellEncoder {
 
 }  // namespace
 
+std::uint64_t KeyTable::hash_of(std::string_view text) {
+  const auto& secret = key_hash_secret().for_texts;
+  return XXH3_64bits_withSecret(text.data(), text.size(), secret.data(), sizeof secret);
+}
+
 std::uint32_t KeyTable::insert(Key key) {
   if (key.tag == kSkip) return kNone;
   if (2 * size() >= index_.size()) rebuild_index();
-  const auto hash = static_cast<std::uint32_t>(XXH3_64bits(key.cells.data(), key.cells.size()) ^
-                                               hash_of_tag(key.tag));
+  const auto hash = static_cast<std::uint32_t>(hash_of(key.cells) ^ hash_of_tag(key.tag));
   const std::size_t mask = index_.size() - 1;
   std::size_t slot = hash & mask;
   for (; index_[slot] != kNone; slot = (slot + 1) & mask) {
@@ -130,7 +160,7 @@ Result<std::span<const std::uint32_t>> KeyTable::insert(Arena& arena, const Rows
       continue;
     }
     const std::uint64_t code = combined.codes[i];
-    Cached& cached = cache[(code + hash_of_tag(tag)) & (slots - 1)];
+    Cached& cached = cache[(code + cache_slot_of_tag(tag)) & (slots - 1)];
     if (cached.tag != tag || cached.code != code) {
       TRY(encoder.encode(i));
       cached = {

@@ -43,6 +43,9 @@ class KeyTable {
   // Receives the size of the keys since its last call, including the one that is built next.
   using Admit = std::function<Result<void>(std::size_t bytes)>;
 
+  // Differs between processes, so that a writer cannot prepare values that collide.
+  [[nodiscard]] static std::uint64_t hash_of(std::string_view text);
+
   // Returns the number of the key, which must not point into this table.
   std::uint32_t insert(Key key);
   // Returns the number of each row's key. Calls `admit` about once per 16 KiB of keys. After its

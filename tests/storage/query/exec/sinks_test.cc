@@ -3,10 +3,12 @@
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
+#include <xxhash.h>
 
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <ctime>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -29,6 +31,7 @@
 #include "storage/query/exec/aggregator.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/count_sink.h"
+#include "storage/query/exec/key_table.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/state_codec.h"
@@ -177,6 +180,24 @@ TEST(Aggregator, RejectsKeysWithWrongCellsOrPaddedLengths) {
   EXPECT_FALSE(is_accepted("\x02x\x02y"));
   EXPECT_FALSE(is_accepted("\x04x"));
   EXPECT_FALSE(is_accepted({"\x82\0x", 3}));
+}
+
+TEST(KeyTable, KeysThatCollideInThePublicHashAreNotSlower) {
+  constexpr std::size_t kKeys = 60'000;
+  constexpr std::uint64_t kSlots = std::uint64_t{1} << 17;
+  const auto cpu_time_within = [&](std::uint64_t slots) {
+    std::vector<std::string> keys;
+    for (int i = 0; keys.size() < kKeys; ++i) {
+      const std::string key = std::to_string(i);
+      if (XXH3_64bits(key.data(), key.size()) % kSlots < slots) keys.push_back(key);
+    }
+    const std::clock_t start = std::clock();
+    KeyTable table;
+    for (const std::string& key : keys) table.insert({.cells = key});
+    EXPECT_EQ(table.size(), kKeys);
+    return std::clock() - start;
+  };
+  EXPECT_LT(cpu_time_within(kSlots / 16), 20 * cpu_time_within(kSlots) + CLOCKS_PER_SEC / 10);
 }
 
 TEST(SortStage, RebuildsOnlyTheRowsThatItKeeps) {
