@@ -22,7 +22,7 @@ def count_of(query, logsql, condition):
 
 
 def count_of_regex(regex):
-    return count_of(f'msg:~"{regex}"', f'~"(?i){regex}"', f"match(msg, '(?i){regex}')")
+    return count_of(f'msg:~"{regex}"', f'~"{regex}"', f"match(msg, '{regex}')")
 
 
 def top_of(field, lignum=None):
@@ -30,19 +30,24 @@ def top_of(field, lignum=None):
                     f"SELECT {field}, count() n GROUP BY 1 ORDER BY n DESC LIMIT 10")
 
 
-def common_questions(word, end):
-    """Lignum ignores the case of words, so the others are asked to do the same."""
-    has_word = f"hasTokenCaseInsensitive(msg, '{word}')"
+def common_questions(word, regex, end):
+    """Each system treats case as it does by default, because ignoring it costs VictoriaLogs up to ten times as much.
+
+    For the answers to agree, `word` and `regex` must have a capital letter, or the messages must have none.
+    """
+    has_word = f"hasToken(msg, '{word}')"
     return {
-        "count a word in the message": count_of(f"msg:{word}", f"i({word})", has_word),
-        "count a word in any field": count_of(word, f"i({word})", has_word),
+        "count a word in the message": count_of(f"msg:{word}", word, has_word),
+        "count a word in any field": count_of(word, word, has_word),
+        "count a word, ignoring case": count_of(f"msg:{word.lower()}", f"i({word})",
+                                                f"hasTokenCaseInsensitive(msg, '{word}')"),
         "search for an absent word": Question(records("nowhere"), "nowhere",
                                               "SELECT * WHERE hasToken(msg, 'nowhere')", None),
-        "count a regex with literals": count_of_regex("connection (refused|closed)"),
-        "count a regex without": count_of_regex("[a-z]{4} [0-9]{4} [a-z]{2}[^a-z]"),
-        "the newest 100 with a word": Question(records(word, last=100), f"i({word}) | last 100 by (_time)",
+        "count a regex with literals": count_of_regex(regex),
+        "count a regex without": count_of_regex("[A-Za-z]{4} [0-9]{4} [a-z]{2}[^a-z]"),
+        "the newest 100 with a word": Question(records(word, last=100), f"{word} | last 100 by (_time)",
                                                f"SELECT * WHERE {has_word} ORDER BY time DESC LIMIT 100", None),
-        "all records with a word": Question(records(word), f"i({word})", f"SELECT * WHERE {has_word}", None),
+        "all records with a word": Question(records(word), word, f"SELECT * WHERE {has_word}", None),
         "count by stream": Question(records("| stats count() by _stream"), "* | stats by (_stream) count() n",
                                     "SELECT app, count() n GROUP BY 1"),
         "count by host": Question(counts(by="host"), "* | stats by (host) count() n",
@@ -60,7 +65,7 @@ def common_questions(word, end):
 
 def text_questions(end):
     address = "[0-9]+[.][0-9]+[.][0-9]+[.][0-9]+"
-    return common_questions("exception", end) | {
+    return common_questions("Exception", "Connection (refused|closed)", end) | {
         "extract, top": Question(
             records('| extract "from <ip> port" | top 10 ip'), '* | extract "from <ip> port" | ip:* | top 10 by (ip)',
             "SELECT extract(msg, 'from (.*?) port') ip, count() n WHERE ip != '' GROUP BY 1 ORDER BY n DESC LIMIT 10"),
@@ -89,7 +94,7 @@ def service_questions(sample, begin, end, as_lines):
                         "SELECT toStartOfFiveMinutes(time), method, sum(bytes) n GROUP BY 1, 2")
 
     trace = sample["trace_id"]
-    return common_questions("timeout", end) | {
+    return common_questions("timeout", "connection (refused|closed)", end) | {
         "find a trace ID": Question(records(f"trace_id:{trace}"), f"trace_id:{trace}",
                                     f"SELECT * WHERE trace_id = '{trace}'", None),
         "count by level": top_of("level"),

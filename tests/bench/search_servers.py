@@ -163,7 +163,11 @@ class VictoriaLogs(Server):
 
 
 class ClickHouse(Server):
-    """Runs in this process. It has the advantage of a typed column for each member, and of no HTTP."""
+    """Runs in this process. It has the advantage of a typed column for each member, and of no HTTP.
+
+    It also loads all records with one statement. However, its table has no skipping index, so it scans a whole
+    column for a rare word or ID.
+    """
 
     FEW_VALUES = {"level", "app", "service", "host", "pod", "region", "version", "thread", "method", "path",
                   "user_agent", "tenant"}
