@@ -1,7 +1,6 @@
 #include "jepsen/sim/env/sim_client.h"
 
 #include <algorithm>
-#include <climits>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
