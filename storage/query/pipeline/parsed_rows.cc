@@ -126,6 +126,15 @@ bool sees_through_json(const Node& node) {
          std::ranges::count(node.value, '.') > 1;
 }
 
+// `text` is JSON, or its outline, in which a control character stands for a word such as u005c.
+bool may_escape_backslash(std::string_view text) {
+  for (std::size_t at = text.find('\\'); at != std::string_view::npos; at = text.find('\\')) {
+    text.remove_prefix(at + 1);
+    if (text < " " || text.starts_with('\\') || text.starts_with("u005")) return true;
+  }
+  return false;
+}
+
 class ParsedRows final : public MappedRows {
  public:
   ParsedRows(RowBlock& block, ParserMap& parser, Selection rows)
@@ -453,8 +462,8 @@ class ParsedRows final : public MappedRows {
     RowSet opaque;
     if (sees_through_json(node)) {
       // A search decodes only so many levels of escapes, and the parser removes one of them.
-      const auto is_nested = [](const FieldView& /*member*/, std::string_view outline) {
-        return outline.contains(R"(\\)");
+      const auto is_nested = [](const FieldView& /*member*/, std::string_view text) {
+        return may_escape_backslash(text);
       };
       TRY(find_in_members(
           rows, [](const FieldView& /*member*/) { return true; }, is_nested, opaque));
@@ -475,19 +484,26 @@ class ParsedRows final : public MappedRows {
     return find_in_input(node, rows_except(rows, found), found);
   }
 
-  // Adds the split rows in which `holds` is true for the outline of a wanted string or array.
+  // Adds the split rows in which `holds` is true for a wanted string or array, and for its outline.
   template <class Wanted, class Holds>
   Result<void> find_in_members(Selection rows, Wanted is_wanted, Holds holds, RowSet& found) {
     for (const auto& [parsed, part] : split_rows(rows)) {
       for (const FieldView& member : parsed->output.fields) {
         const std::size_t slot = parsed->slot_of(&member);
         if (parsed->slots[slot].kind == LayoutSlot::Kind::kLiteral || !is_wanted(member)) continue;
-        TRY_ASSIGN(outlines, input().slot_outlines(slot, part));
-        insert_rows(rows_where(outlines, part,
-                               [&](std::string_view outline) { return holds(member, outline); }),
-                    found);
+        TRY(find_in_slot(slot, part, std::bind_front(holds, member), found));
       }
     }
+    return {};
+  }
+
+  template <class Holds>
+  Result<void> find_in_slot(std::size_t slot, Selection rows, Holds holds, RowSet& found) {
+    TRY_ASSIGN(outlines, input().slot_outlines(slot, rows));
+    const RowSet candidates = rows_where(outlines, rows, holds);
+    if (candidates.empty()) return {};
+    TRY_ASSIGN(texts, input().slot_text(slot, candidates));
+    insert_rows(rows_where(texts, candidates, holds), found);
     return {};
   }
 

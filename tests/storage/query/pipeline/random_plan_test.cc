@@ -9,6 +9,7 @@
 #include <deque>
 #include <limits>
 #include <map>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -182,6 +183,23 @@ TEST(PlanOnColumns, ReadsOnlyTheColumnsThatItNames) {
         "| json | patterns | fields count", "| fields -pod | fields status | sort status"}) {
     EXPECT_LT(work_of(text), noise_bytes / 4) << text;
   }
+}
+
+TEST(PlanOnColumns, FindsTextUnderBackslashesInAnySpelling) {
+  std::vector<TestRecord> records;
+  for (const std::string_view backslash : {"\\\\", "\\u005c", "\\u005C"}) {
+    // The member is JSON, whose member is a quoted "needle" with an escaped n.
+    records.push_back({.message = fmt::format(
+                           R"({{"a":"{{\"b\":\"{0}\"{0}{0}u006eeedle{0}\"\"}}"}})", backslash)});
+  }
+  columns::ColumnWriterOptions options = columns::fixture::default_options();
+  options.dictionary.listed_values_max = 0;
+  PlanInput input(records, options);
+  const Pipeline pipeline = must(Pipeline::parse("| json | where needle | top a"));
+  const PipelineResult expected = ReferencePipeline::run(pipeline, input.records());
+  ASSERT_EQ(expected.rows.size(), 1U);
+  Random random(1);
+  expect_same_result(input.run_on_columns(pipeline, random), expected, "columns");
 }
 
 TEST(PipelineExecutor, LimitEndsInputWithItsLastRecord) {
