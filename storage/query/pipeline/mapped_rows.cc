@@ -22,19 +22,32 @@
 namespace lignum::query {
 
 Result<SelectedRows> RecordMap::apply(RowBlock& block, Selection rows) {
+  const auto* const lazy = dynamic_cast<MappedRows*>(&block);
+  if (lazy != nullptr && lazy->wraps_records()) return apply_on_demand(block, rows, 0);
   if (dynamic_cast<RecordRows*>(&block) == nullptr) {
     TRY_ASSIGN(mapped, wrap(block, rows));
     mapped_ = std::move(mapped);
     return SelectedRows{.block = mapped_.get(), .rows = rows};
   }
-  // These records are decoded already, so no shortcut is faster than changing them.
+  // These records are decoded already, so no shortcut is faster than changing them. But the fields
+  // of nested JSON can be a thousand times as large as its text.
+  constexpr std::size_t kArenaBytesMax = std::size_t{32} << 20;
   RecordRows& output = new_output(block.arena());
-  for (const Row row : rows) {
-    TRY_ASSIGN(record, block.record(row));
-    TRY(change(row, record, block.arena()));
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    if (block.arena().bytes() > kArenaBytesMax && rows.size() > 1 && stage().input.empty())
+      return apply_on_demand(block, rows, i);
+    TRY_ASSIGN(record, block.record(rows[i]));
+    TRY(change(rows[i], record, block.arena()));
     TRY(output.adopt(record));
   }
   return SelectedRows{.block = &output, .rows = output.rows()};
+}
+
+Result<SelectedRows> RecordMap::apply_on_demand(RowBlock& block, Selection rows, std::size_t seen) {
+  mapped_ = std::make_unique<MappedRows>(block, *this);
+  // The report covers every row, even if no later stage asks for it.
+  for (const Row row : rows.subspan(seen)) TRY(mapped_->record(row));
+  return SelectedRows{.block = mapped_.get(), .rows = rows};
 }
 
 Result<std::unique_ptr<RowBlock>> RecordMap::wrap(RowBlock& block, Selection /*rows*/) {
@@ -50,6 +63,11 @@ const RecordMap::Probes& RecordMap::probes_of(const Node& node) {
         .has_pair = {.kind = Node::Kind::kText, .condition = Condition::contains(*node.written)}};
   }
   return probes->second;
+}
+
+bool MappedRows::wraps_records() const {
+  if (const auto* const lazy = dynamic_cast<MappedRows*>(&input_)) return lazy->wraps_records();
+  return dynamic_cast<RecordRows*>(&input_) != nullptr;
 }
 
 Result<ReadRecord> MappedRows::record(Row row) {

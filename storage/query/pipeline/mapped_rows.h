@@ -52,6 +52,10 @@ class RecordMap : public RowOperator {
  private:
   // Returns the lazy block; by default a MappedRows.
   [[nodiscard]] virtual Result<std::unique_ptr<RowBlock>> wrap(RowBlock& block, Selection rows);
+  // Returns a block that holds one changed record at a time, and changes it again for each
+  // question. change() has received the first `seen` rows.
+  [[nodiscard]] Result<SelectedRows> apply_on_demand(RowBlock& block, Selection rows,
+                                                     std::size_t seen);
 
   std::unique_ptr<RowBlock> mapped_;
   std::map<const Node*, Probes> probes_;
@@ -62,6 +66,9 @@ class RecordMap : public RowOperator {
 class MappedRows : public RowBlock {
  public:
   MappedRows(RowBlock& input, RecordMap& map) : input_(input), map_(map) {}
+
+  // True if the rows come from decoded records, which were too large to change all at once.
+  [[nodiscard]] bool wraps_records() const;
 
   Arena& arena() final { return input_.arena(); }
   Result<Selection> filter(const Node& node, Selection rows) final;

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <gtest/gtest.h>
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -200,6 +201,30 @@ TEST(PlanOnColumns, FindsTextUnderBackslashesInAnySpelling) {
   ASSERT_EQ(expected.rows.size(), 1U);
   Random random(1);
   expect_same_result(input.run_on_columns(pipeline, random), expected, "columns");
+}
+
+TEST(PipelineExecutor, DoesNotHoldTheFieldsOfAllRecordsOfABlock) {
+  // Each message has 9 KB, and its fields have 2.4 MB.
+  std::string members = R"("x":0)";
+  for (int i = 0; i < 400; ++i) members += fmt::format(R"(,"{}":0)", i);
+  PipelineOptions options;
+  std::size_t peak = 0;
+  options.on_memory = [&](std::size_t bytes) -> Result<void> {
+    peak = std::max(peak, bytes);
+    return {};
+  };
+  PipelineExecutor executor(must(Pipeline::parse("| json | json | where i>=2 | stats sum(i)")),
+                            options);
+  std::vector<FieldView> fields;
+  for (int i = 0; i < 20; ++i) {
+    const TestRecord record{.message = fmt::format(R"(at noon {{"i":{},"{}":{{{}}}}})", i,
+                                                   std::string(6000, 'k'), members)};
+    ASSERT_TRUE(executor.add(record.view(0, fields)));
+  }
+  const PipelineResult result = must(finish_pipeline(executor));
+  ASSERT_EQ(result.rows.size(), 1U);
+  EXPECT_TRUE(result.rows.front().ends_with("189")) << result.rows.front();
+  EXPECT_LT(peak, std::size_t{56} << 20);
 }
 
 TEST(PipelineExecutor, LimitEndsInputWithItsLastRecord) {
