@@ -79,7 +79,8 @@ void SearchProgress::print_stats() const {
   const MutexLock lock(totals_->mutex);
   if (totals_->by_node.empty()) {
     session_.terminal.notice(
-        "no statistics: the nodes had nothing to search, or they run version 1.0");
+        "no statistics: the nodes had nothing to search, they run version 1.0, or you are not an "
+        "administrator");
   }
   for (const auto& [node, work] : totals_->by_node) {
     session_.terminal.notice(

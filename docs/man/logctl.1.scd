@@ -269,6 +269,7 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 *--stats*
 	At the end, print what the search did on each node: the segments and blocks
 	skipped, the bytes decompressed, the rows examined and the time. Also for *count*.
+	In a cluster with users, this is only for administrators.
 *--skip-gaps*
 	Continue after records that are missing or unreadable, instead of stopping.
 

@@ -56,19 +56,27 @@ void serve_alerts(const ServiceContext& context, Call call, Respond respond) {
   respond(failure(Error(Errc::kUnsupported, "this server does not support alerts")));
 }
 
-Respond with_search_stats(const Call& call, Respond respond) {
+Respond with_search_stats(const ServiceContext& context, const Call& call, Respond respond) {
   if (!call.search || !net::read_in(call.request).with_stats()) return respond;
-  return [search = call.search, respond = std::move(respond)](ServiceReply reply) mutable {
-    // The read of an older section may have been relayed to another node, which reports its own.
-    if (!reply.response.has_search_stats())
-      *reply.response.mutable_search_stats() = search->stats();
-    respond(std::move(reply));
-  };
+  // Streams share Bloom filters and dictionaries, so the work of a search reveals whether a word
+  // occurs in the other streams of a segment, including the audit log.
+  const bool is_allowed =
+      check_access(*context.router.users(), context.access, call.caller, Permission::kAdmin, {})
+          .has_value();
+  return
+      [is_allowed, search = call.search, respond = std::move(respond)](ServiceReply reply) mutable {
+        // The read of an older section may have been relayed to another node, which reports its
+        // own.
+        if (!reply.response.has_search_stats())
+          *reply.response.mutable_search_stats() = search->stats();
+        if (!is_allowed) reply.response.clear_search_stats();
+        respond(std::move(reply));
+      };
 }
 
 void call_service(const ServiceContext& context, Call call, Respond respond) {
   call.search = Search::of(context, call);
-  respond = with_search_stats(call, std::move(respond));
+  respond = with_search_stats(context, call, std::move(respond));
   const Router& router = context.router;
   using Body = wire::Request::BodyCase;
   switch (call.request.body_case()) {

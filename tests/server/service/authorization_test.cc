@@ -554,6 +554,10 @@ TEST_F(Access, BulkRequestsAndWatchesFollowCurrentPermissions) {
   }
   EXPECT_EQ(node->call_as(reader, scan)->response.bulk().results_size(), 2);
   EXPECT_EQ(node->call_as(writer, scan)->response.bulk().results_size(), 3);
+  // Its statistics depend on the records of other streams.
+  scan.mutable_bulk()->mutable_read()->set_with_stats(true);
+  EXPECT_FALSE(node->call_as(reader, scan)->response.has_search_stats());
+  EXPECT_TRUE(node->call_as(logged_in("ada", "key of ada"), scan)->response.has_search_stats());
 
   const wire::BulkReply begun = node->call_as(reader, read)->response.bulk();
   wire::Request watch;
