@@ -252,7 +252,9 @@ Result<StreamDescription> FakeClient::create_stream(std::string_view name, Strea
 
 Result<std::vector<StreamDescription>> FakeClient::list_streams() {
   std::vector<StreamDescription> descriptions;
-  for (const auto& [name, stream] : streams) descriptions.push_back(stream.description);
+  for (const auto& [name, stream] : streams) {
+    if (name != "__audit") descriptions.push_back(stream.description);
+  }
   return descriptions;
 }
 

@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "net/client/tail/event_time_tail.h"
@@ -83,6 +84,28 @@ Result<void> ReadPlan::check(const ReadOptionNames& names) const {
   return {};
 }
 
+namespace {
+
+// Lists omit the internal streams, so these are looked up by name. A tail that follows a pattern
+// keeps comparing lists, and therefore cannot include them.
+Result<SelectedStreams> expand_patterns(Client& client, const ReadPlan& plan) {
+  SelectedStreams internal;
+  std::vector<std::string> listed;
+  for (const std::string& name : plan.streams) {
+    if (plan.follow || !name.starts_with("__") || has_pattern({name})) {
+      listed.push_back(name);
+      continue;
+    }
+    TRY_ASSIGN(stream, client.describe_stream(name));
+    internal.emplace(name, stream.id);
+  }
+  TRY_ASSIGN(matched, selected_streams(client, listed));
+  matched.merge(internal);
+  return matched;
+}
+
+}  // namespace
+
 Result<ReadSource> find_streams(Client& client, const ReadPlan& plan) {
   ReadSource source;
   if (!has_pattern(plan.streams)) {
@@ -90,7 +113,7 @@ Result<ReadSource> find_streams(Client& client, const ReadPlan& plan) {
     source.tail.streams.assign(names.begin(), names.end());
     return source;
   }
-  TRY_ASSIGN(matched, selected_streams(client, plan.streams));
+  TRY_ASSIGN(matched, expand_patterns(client, plan));
   if (matched.empty() && !plan.follow) {
     return fail(Errc::kNotFound,
                 fmt::format("no stream matches '{}'", fmt::join(plan.streams, ",")));

@@ -171,6 +171,13 @@ TEST_F(SearchTest, ReverseSplitsOversizedWindow) {
   EXPECT_EQ(out[out.size() - 2], 'a');
 }
 
+TEST_F(SearchTest, InternalStreamCanBeNamedBesideAPattern) {
+  add("a");
+  add("b", {}, Level::kInfo, "__audit");
+  EXPECT_EQ(print({"count", "a*", "__audit"}), "2\n");
+  EXPECT_EQ(print({"count", "*"}), "1\n");
+}
+
 TEST_F(SearchTest, StatsAreSummedForEachNode) {
   add("a");
   EXPECT_THAT(hint({"read", "app", "--stats"}), HasSubstr("no statistics"));
