@@ -79,8 +79,8 @@ void SearchProgress::print_stats() const {
   const MutexLock lock(totals_->mutex);
   if (totals_->by_node.empty()) {
     session_.terminal.notice(
-        "no statistics: the nodes had nothing to search, they run version 1.0, or you are not an "
-        "administrator");
+        "no statistics: only administrators get them, and there are none without a query, with -A, "
+        "-B or -C, for an empty range, or from nodes of version 1.0");
   }
   for (const auto& [node, work] : totals_->by_node) {
     session_.terminal.notice(
