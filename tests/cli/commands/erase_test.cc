@@ -85,6 +85,20 @@ TEST_F(EraseCommandTest, ErasesTheMatchesAndSaysWhereCopiesRemain) {
   EXPECT_EQ(erasures().back(), "erase app/0 23");
 }
 
+TEST_F(EraseCommandTest, TimeRangeLimitsEveryAlternativeOfTheQuery) {
+  client_.make("timed");
+  for (const int time_ms : {999'999, 1'000'000, 2'000'000}) {
+    for (const char* const value : {"one", "two", "other"}) {
+      ASSERT_TRUE(client_.append_wait("timed", {.time = time_ms, .value = to_bytes(value)}));
+    }
+  }
+  const CommandResult result = run_logctl(
+      client_,
+      {"erase", "timed", "--query", "one OR two", "--since", "@1000", "--until", "@2000", "--yes"});
+  ASSERT_TRUE(result.outcome) << result.outcome.error().message();
+  EXPECT_EQ(erased_offsets(), " 3 4");
+}
+
 TEST_F(EraseCommandTest, RefusesAMissingOrEmptyFilter) {
   EXPECT_FALSE(run_logctl(client_, {"erase", "app", "--yes"}).outcome);
   EXPECT_FALSE(run_logctl(client_, {"erase", "app", "-S", "@0", "--query", "", "--yes"}).outcome);
