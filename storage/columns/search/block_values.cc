@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <limits>
 #include <optional>
 #include <span>
 #include <string>
@@ -146,11 +147,6 @@ int sign_of_number(const FieldSource& source, const TemplatePiece& piece) {
   return negative ? -1 : 1;
 }
 
-std::uint32_t slots_of_column(std::span<const Slot> slots, std::uint16_t column) {
-  return static_cast<std::uint32_t>(std::ranges::count_if(
-      slots, [column](const Slot& slot) { return slot.column == column && slot.has_column(); }));
-}
-
 }  // namespace
 
 // ---------------------------------------------------------------- blocks and memory
@@ -200,11 +196,31 @@ Result<void> BlockValues::open(std::uint32_t number) {
   opened->budget().set_check([this](std::size_t bytes) { return account(block_bytes_, bytes); });
   // For the selections of the filter.
   TRY(opened->budget().reserve(4 * opened->header().rows() * sizeof(query::Row)));
+  index_slots(*opened);
+  TRY(opened->budget().reserve(slot_count() * sizeof(SlotUse)));
   block_ = std::move(opened);
   block_number_ = number;
   ++stats_.blocks_opened;
   value_starts_.assign(block_->header().chunks.size(), std::nullopt);
   return {};
+}
+
+void BlockValues::index_slots(const BlockReader& block) {
+  slot_uses_.resize(1);
+  first_slots_.clear();
+  last_uses_.assign(block.header().chunks.size(), 0);
+  for (std::uint32_t shape = 0; shape < block.header().shapes.size(); ++shape) {
+    first_slots_.push_back(slot_uses_.size());
+    for (const Slot& slot : block.shape(shape).slots) {
+      const auto number = static_cast<std::uint32_t>(slot_uses_.size());
+      const std::uint32_t previous =
+          slot.has_column() ? std::exchange(last_uses_[block.chunk_of(slot)], number) : 0;
+      const bool repeats = previous >= first_slots_.back();
+      slot_uses_.push_back({.shape = shape,
+                            .earlier = repeats ? slot_uses_[previous].earlier + 1 : 0,
+                            .previous = previous});
+    }
+  }
 }
 
 std::span<const std::optional<Level>> BlockValues::shape_levels() {
@@ -258,9 +274,8 @@ Result<std::span<const std::uint32_t>> BlockValues::value_starts(const Slot& slo
   std::optional<std::vector<std::uint32_t>>& known = value_starts_[block_->chunk_of(slot)];
   if (known) return *known;
   std::vector<std::uint32_t> by_shape(block_->header().shapes.size());
-  for (std::size_t shape = 0; shape < by_shape.size(); ++shape) {
-    by_shape[shape] = slots_of_column(block_->shape(shape).slots, slot.column);
-  }
+  for (auto use = last_uses_[block_->chunk_of(slot)]; use != 0; use = slot_uses_[use].previous)
+    ++by_shape[slot_uses_[use].shape];
   if (std::ranges::count(by_shape, 1U) == std::ssize(by_shape)) return known.emplace();
   TRY_ASSIGN(shapes, block_->row_shapes());
   TRY(query::check_work(shapes.size_bytes()));
@@ -278,7 +293,7 @@ struct BlockValues::CellTarget {
   std::size_t group = 0;
   // As value_starts().
   std::span<const std::uint32_t> starts = {};
-  // The number of earlier slots of the shape that have the same column.
+  // As in SlotUse.
   std::uint32_t earlier = 0;
 
   [[nodiscard]] std::uint32_t value_of(query::Row row) const {
@@ -286,22 +301,28 @@ struct BlockValues::CellTarget {
   }
 };
 
-Result<BlockValues::CellTarget> BlockValues::target_of(const FieldSource& source,
-                                                       const Shape& shape,
-                                                       std::vector<CellGroup>& groups) {
+Result<BlockValues::CellTarget> BlockValues::target_of(const FieldSource& source, std::size_t shape,
+                                                       std::vector<CellGroup>& groups,
+                                                       std::span<std::size_t> first_groups) {
   const Slot* const slot = source.slot;
   ChunkReader* const chunk = slot == nullptr ? nullptr : &block_->chunk(block_->chunk_of(*slot));
-  const auto found = std::ranges::find_if(groups, [&](const CellGroup& group) {
+  const auto fits = [&](const CellGroup& group) {
     return group.chunk == chunk && group.source.reading == source.reading &&
            group.source.path == source.path;
-  });
-  const auto group = static_cast<std::size_t>(found - groups.begin());
+  };
+  std::size_t group = 0;
+  if (slot != nullptr) {
+    std::size_t& first = first_groups[block_->chunk_of(*slot)];
+    group = first = std::min(first, groups.size());
+  }
+  while (group < groups.size() && !fits(groups[group])) ++group;
   if (group == groups.size()) groups.push_back({.source = source, .chunk = chunk});
   if (slot == nullptr) return CellTarget{.group = group};
   TRY_ASSIGN(starts, value_starts(*slot));
+  const auto number = static_cast<std::size_t>(slot - block_->shape(shape).slots.data());
   return CellTarget{.group = group,
                     .starts = starts,
-                    .earlier = slots_of_column({shape.slots.data(), slot}, slot->column)};
+                    .earlier = slot_uses_[first_slots_[shape] + number].earlier};
 }
 
 Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources add_sources) {
@@ -311,6 +332,7 @@ Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources ad
   std::vector<std::uint32_t> uses(block_->header().shapes.size());
   for (const query::Row row : rows) ++uses[shapes[row]];
   std::vector<CellGroup> groups;
+  std::vector first_groups(last_uses_.size(), std::numeric_limits<std::size_t>::max());
   std::vector<std::size_t> sizes;
   std::size_t cells = 0;
   // Those of each shape follow each other.
@@ -321,7 +343,7 @@ Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources ad
     sources.clear();
     if (uses[shape] != 0) add_sources(block_->shape(shape), sources);
     for (const FieldSource& source : sources) {
-      TRY_ASSIGN(target, target_of(source, block_->shape(shape), groups));
+      TRY_ASSIGN(target, target_of(source, shape, groups, first_groups));
       targets.push_back(target);
       sizes.resize(groups.size());
       sizes[target.group] += uses[shape];

@@ -65,6 +65,8 @@ class BlockValues {
   [[nodiscard]] BlockReader& block() { return *block_; }
   // By index in BlockHeader::shapes.
   [[nodiscard]] std::span<const std::optional<Level>> shape_levels();
+  // The slots of all shapes of the block. Each locate() may have to look at them.
+  [[nodiscard]] std::size_t slot_count() const { return slot_uses_.size() - 1; }
   [[nodiscard]] SearchStats stats() const;
 
   // The arena of results, and one that the filter resets as it likes.
@@ -113,10 +115,21 @@ class BlockValues {
  private:
   struct CellTarget;
   class Pieces;
+  // A slot of one of the block's shapes. Those of a chunk form a list.
+  struct SlotUse {
+    std::uint32_t shape = 0;
+    // The number of earlier slots of the shape that have the same chunk.
+    std::uint32_t earlier = 0;
+    // An index into slot_uses_, or 0 at the end of the list.
+    std::uint32_t previous = 0;
+  };
 
-  // Adds a group if none fits the source.
-  [[nodiscard]] Result<CellTarget> target_of(const FieldSource& source, const Shape& shape,
-                                             std::vector<CellGroup>& groups);
+  void index_slots(const BlockReader& block);
+  // Adds a group if none fits the source. `first_groups` has the first group of each chunk, or a
+  // number beyond all groups.
+  [[nodiscard]] Result<CellTarget> target_of(const FieldSource& source, std::size_t shape,
+                                             std::vector<CellGroup>& groups,
+                                             std::span<std::size_t> first_groups);
   // Returns the number of the chunk's values before each row, or nothing if each row has one.
   [[nodiscard]] Result<std::span<const std::uint32_t>> value_starts(const Slot& slot);
   [[nodiscard]] Result<query::Vector> split_messages(const CellGroup& group, query::Arena& arena);
@@ -145,6 +158,10 @@ class BlockValues {
   std::uint32_t block_number_ = 0;
   std::unique_ptr<BlockReader> block_;
   std::vector<std::optional<Level>> levels_;
+  // From index 1, shape after shape. The other two point into it, by shape and by chunk.
+  std::vector<SlotUse> slot_uses_;
+  std::vector<std::size_t> first_slots_;
+  std::vector<std::uint32_t> last_uses_;
   // By chunk.
   std::vector<std::optional<std::vector<std::uint32_t>>> value_starts_;
   std::vector<FieldView> record_fields_;
