@@ -489,6 +489,9 @@ Result<void> BlockFilter::admit(std::string_view text) {
 Result<BlockFilter::Rows> BlockFilter::match_leaf(const Node& node, Rows rows) {
   // Further conditions examine the templates again in each block.
   constexpr std::size_t kTermsBytesMax = std::size_t{6} << 20;
+  // Thousands of conditions take long even if none of them examines a text.
+  unchecked_bytes_ += rows.size() + values_.slot_count();
+  TRY(admit({}));
   const auto [known, is_new] = terms_.try_emplace(&node, node);
   LeafTerms& terms = known->second;
   terms_bytes_ -= terms.bytes;

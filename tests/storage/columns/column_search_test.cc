@@ -256,6 +256,16 @@ TEST_F(SearchOfRequests, StopsAFilterThatIsOverdueOrCancelled) {
   EXPECT_EQ(cancelled.error().code(), Errc::kCancelled);
 }
 
+TEST_F(SearchOfRequests, StopsAnOverdueFilterThatExaminesNoText) {
+  const auto reader = must(open_bytes(convert(segment_, fixture::default_options())));
+  std::string words;
+  for (int i = 0; i < 200; ++i) words += "-refused ";
+  ColumnSearch search(reader, must(Query::parse(words)), {}, [] { return true; });
+  const auto late = search.find(reader->head().runs.front());
+  ASSERT_FALSE(late);
+  EXPECT_EQ(late.error().code(), Errc::kTimeout);
+}
+
 TEST_F(SearchOfRequests, ReturnsTheErrorOfTheMemoryCheck) {
   ColumnSearch search(reader_, must(Query::parse("refused")),
                       [](std::size_t) -> Result<void> { return fail(Errc::kOverloaded, "full"); });
