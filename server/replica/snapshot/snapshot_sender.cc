@@ -46,6 +46,35 @@ bool TransferRateLimiter::take(std::size_t bytes, MonotonicTime now) {
 
 namespace {
 
+// The step by which a sender borrows from the future of the rate limit. It is shorter than the
+// limiter's burst, so stepping on after a refusal skips no unused capacity.
+constexpr Duration kBorrowStep = 50 * kMillisecond;
+
+// Returns true if a chunk may be read for a pull that has waited this long. Each tick of waiting
+// lets it borrow more, because the transfers that tick first would otherwise take all capacity.
+bool admits_chunk(TransferRateLimiter& pace, MonotonicTime now, std::uint32_t waited_ticks) {
+  for (std::uint32_t steps = 0; steps <= waited_ticks; ++steps) {
+    if (pace.take(0, now + steps * kBorrowStep)) return true;
+  }
+  return false;
+}
+
+// Counts a chunk against the limit, even if that is used up. Only the read tells a chunk's size,
+// which may be far below the maximum or, for one large entry, above it.
+void charge_chunk(TransferRateLimiter& pace, MonotonicTime now, std::size_t bytes) {
+  while (!pace.take(bytes, now)) now += kBorrowStep;
+}
+
+std::size_t chunk_size_of(const net::SnapshotFileChunk& chunk) { return chunk.bytes.size(); }
+
+std::size_t chunk_size_of(const net::SnapshotLogChunk& chunk) {
+  std::size_t bytes = chunk.file ? chunk.file->bytes.size() : 0;
+  for (const storage::RetainedItem& item : chunk.items) {
+    bytes += sizeof(item.entry.header) + item.entry.payload.size();
+  }
+  return bytes;
+}
+
 // The result of opening the newest snapshot file on the pool.
 struct OpenedSnapshotFile {
   std::shared_ptr<const storage::SnapshotFileSource> source;
@@ -189,7 +218,8 @@ bool SnapshotSender::advance_transfer(Transfer& transfer, const raft::Core& core
     if (++transfer.idle_ticks > kIdleTicks) return false;
     open(transfer);
   } else if (transfer.held) {
-    transfer.idle_ticks = 0;
+    // While a pull is held, this counts how long it has waited, and causes no timeout.
+    ++transfer.idle_ticks;
     if (transfer.busy) return true;
     net::SnapshotPull pull = *std::move(transfer.held);
     transfer.held.reset();
@@ -253,7 +283,8 @@ void SnapshotSender::on_pull(net::SnapshotPull pull) {
       pull.snapshot != transfer.snapshot.id) {
     return;
   }
-  transfer.idle_ticks = 0;
+  // A repeated pull keeps the waiting time of the held one.
+  if (!transfer.held) transfer.idle_ticks = 0;
   transfer.pulled = true;
   transfer.held.reset();
   if (!transfer.busy) serve(transfer, std::move(pull));
@@ -262,10 +293,11 @@ void SnapshotSender::on_pull(net::SnapshotPull pull) {
 void SnapshotSender::serve(Transfer& transfer, net::SnapshotPull pull) {
   const bool chunk = pull.want == net::SnapshotPull::Want::kLog ||
                      pull.want == net::SnapshotPull::Want::kSnapshotFile;
-  if (chunk && !pace_.take(chunk_bytes_, env_.now().monotonic)) {
+  if (chunk && !admits_chunk(pace_, env_.now().monotonic, transfer.idle_ticks)) {
     transfer.held = std::move(pull);
     return;
   }
+  transfer.idle_ticks = 0;
   switch (pull.want) {
     case net::SnapshotPull::Want::kNothing:
       return;
@@ -289,6 +321,7 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
   env_.run(Pool::kRead, std::move(read),
            lifetime_.guard([this, body, number = transfer.number](const Result<void>& outcome) {
              ++reads_done_;
+             charge_chunk(pace_, env_.now().monotonic, chunk_size_of(*body));
              Transfer* const mine = find(body->to, number);
              if (mine == nullptr) return;
              mine->busy = false;
