@@ -231,7 +231,7 @@ class BlockStages::Pass {
     for (; next_ < plan_.stages_.size() && !rows.empty(); ++next_) {
       const LokiStage& stage = plan_.stages_[next_];
       if (stage.filters()) {
-        TRY(filter(stage, rows));
+        TRY(stage.unwraps_number ? unwrap(stage, rows) : filter(stage, rows));
       } else if (!extract_members(stage, layout)) {
         break;
       }
@@ -400,6 +400,30 @@ class BlockStages::Pass {
     TRY(Combinations(inputs, rows.size(), !decides).map<Outcome>(compute, use));
     rows.resize(kept);
     return finish(undecided);
+  }
+
+  // Printing the numbers of a column and parsing them again would double the cost of a query.
+  Result<void> unwrap(const LokiStage& stage, std::vector<query::Row>& rows) {
+    const Input* const input = only_input(stage.labels.front());
+    if (input == nullptr) return filter(stage, rows);
+    TRY_ASSIGN(numbers, block_.slot_numbers(input->slot, rows));
+    if (numbers.empty()) return filter(stage, rows);
+    std::vector<query::Row> others;
+    std::size_t kept = 0;
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      if (numbers[i] == 0) {
+        others.push_back(rows[i]);
+      } else {
+        lines_[rows[i]].number = numbers[i];
+        rows[kept++] = rows[i];
+      }
+    }
+    if (others.empty()) return {};
+    TRY(filter(stage, others));
+    std::vector<query::Row> passing(kept + others.size());
+    std::ranges::merge(std::span(rows).first(kept), others, passing.begin());
+    rows = std::move(passing);
+    return {};
   }
 
   // An unwrapped label differs in most lines, and would make each a combination of its own.

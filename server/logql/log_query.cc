@@ -221,8 +221,11 @@ Result<void> LogQueryParser::read_unwrap() {
     number = found.value_or(0);
     return found ? std::optional(true) : std::nullopt;
   };
-  found_.lines.stages.push_back(
-      {.run = run, .kind = LokiStage::Kind::kUnwrap, .labels = {*name}, .decide = decide});
+  found_.lines.stages.push_back({.run = run,
+                                 .kind = LokiStage::Kind::kUnwrap,
+                                 .labels = {*name},
+                                 .unwraps_number = unit == LogqlUnit::kNone,
+                                 .decide = decide});
   return {};
 }
 

@@ -305,14 +305,29 @@ Result<std::span<const RowLayout>> ColumnRows::layouts(Selection rows) {
   return layouts.first(count);
 }
 
-Result<Vector> ColumnRows::slot_values(std::size_t slot, Selection rows, Sampling sampling) {
+Result<std::vector<CellGroup>> ColumnRows::locate_slot(std::size_t slot, Selection rows) {
   const auto add_slot = [slot](const Shape& shape, std::vector<FieldSource>& out) {
     std::size_t number = 0;
     for (const Slot& each : shape.slots) {
       if (is_in_layout(each) && number++ == slot) out.push_back({.slot = &each});
     }
   };
-  TRY_ASSIGN(groups, values_.locate(rows, add_slot));
+  return values_.locate(rows, add_slot);
+}
+
+Result<std::span<const double>> ColumnRows::slot_numbers(std::size_t slot, Selection rows) {
+  TRY_ASSIGN(groups, locate_slot(slot, rows));
+  TRY_ASSIGN(numbers, arena().allocate<double>(rows.size()));
+  const auto set = [&](std::size_t position, double number) {
+    numbers[position] = number;
+    return true;
+  };
+  for (CellGroup& group : groups) TRY(values_.take_numbers(group, set));
+  return numbers;
+}
+
+Result<Vector> ColumnRows::slot_values(std::size_t slot, Selection rows, Sampling sampling) {
+  TRY_ASSIGN(groups, locate_slot(slot, rows));
   return values_.first_values(groups, rows.size(), arena(), sampling);
 }
 

@@ -64,6 +64,7 @@ class ColumnRows final : public query::RowBlock {
   Result<query::Vector> slot_text(std::size_t slot, Selection rows) override {
     return slot_values(slot, rows, Sampling::kNone);
   }
+  Result<std::span<const double>> slot_numbers(std::size_t slot, Selection rows) override;
   Result<query::Vector> slot_outlines(std::size_t slot, Selection rows) override {
     return slot_values(slot, rows, Sampling::kTemplate);
   }
@@ -85,6 +86,7 @@ class ColumnRows final : public query::RowBlock {
   // Calls `visit` for each batch that has some of the rows, with the range of their positions.
   template <class Visit>
   void each_batch(Selection rows, const Visit& visit) const;
+  [[nodiscard]] Result<std::vector<CellGroup>> locate_slot(std::size_t slot, Selection rows);
   [[nodiscard]] Result<query::Vector> slot_values(std::size_t slot, Selection rows,
                                                   Sampling sampling);
   [[nodiscard]] query::RowLayout::Message message_of(const Shape& shape);

@@ -110,6 +110,12 @@ class RowBlock {
   [[nodiscard]] virtual Result<std::span<const RowLayout>> layouts(Selection rows) = 0;
   // Returns the stored text of RowLayout::slots[slot]. All `rows` must have the same layout.
   [[nodiscard]] virtual Result<Vector> slot_text(std::size_t slot, Selection rows) = 0;
+  // Returns the number that each slot_text() spells with digits, a minus and a decimal point. An
+  // element is 0 if only the text can tell, and the result may be empty instead of all 0.
+  [[nodiscard]] virtual Result<std::span<const double>> slot_numbers(std::size_t /*slot*/,
+                                                                     Selection /*rows*/) {
+    return {};
+  }
   // Like slot_text(), but may return a value's template instead, which has the same brackets,
   // braces and backslashes, and needs no variables to be decoded.
   [[nodiscard]] virtual Result<Vector> slot_outlines(std::size_t slot, Selection rows) {

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
@@ -311,6 +312,27 @@ TEST(LogqlBlocks, JsonReadsOnlyNamedMembers) {
   const std::uint64_t named_bytes = file.search.stats().decompressed_bytes;
   ASSERT_TRUE(found.block->messages(found.rows));
   EXPECT_LT(5 * named_bytes, file.search.stats().decompressed_bytes);
+}
+
+TEST(LogqlBlocks, UnwrapsStoredNumbersLikeTheirText) {
+  std::vector<fixture::TestRecord> records;
+  for (int i = 0; i < 100; ++i) {
+    for (const char* const form :
+         {"#", "-#", "00#", "#.10", "0.00000#", "#e2", "#s", "1.2.#", "#.", "900719925474099#"}) {
+      std::string number = form;
+      number.replace(number.find('#'), 1, std::to_string(i));
+      records.push_back({.time = 5000, .value = "x", .headers = {{.key = "n", .value = number}}});
+    }
+  }
+  StoredLines file(records, 0);
+  const auto [columns, rows] = must(file.search.select(file.runs));
+  EXPECT_EQ(std::ranges::min(must(columns->slot_numbers(0, rows))), -99);
+  query::Arena arena;
+  query::RecordRows lines(arena);
+  for (const query::Row row : rows) CHECK(lines.copy(must(columns->record(row))));
+  const LokiQuery parsed =
+      must(read_logql("max_over_time({} | unwrap n | __error__=`` [10s]) by (n)"));
+  EXPECT_EQ(by_blocks(parsed, *columns, rows), by_lines(parsed, lines));
 }
 
 TEST(LogqlBlocks, PlainCountOpensNoBlock) {
