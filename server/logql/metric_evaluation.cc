@@ -134,17 +134,23 @@ void select_series(const VectorAggregation& aggregation, MetricVector& members) 
     return std::tuple<bool, double, const SeriesLabels&>(is_nan, is_nan ? 0 : value,
                                                          *sample.labels);
   };
-  std::ranges::sort(members, {}, rank);
-  if (aggregation.kind < VectorAggregation::Kind::kSort)
-    members.resize(std::min(members.size(), aggregation.series_max));
+  if (aggregation.kind >= VectorAggregation::Kind::kSort ||
+      members.size() <= aggregation.series_max) {
+    std::ranges::sort(members, {}, rank);
+    return;
+  }
+  const auto last = members.begin() + static_cast<std::ptrdiff_t>(aggregation.series_max);
+  std::ranges::partial_sort(members, last, {}, rank);
+  members.erase(last, members.end());
 }
 
 Result<MetricVector> aggregate(const VectorAggregation& aggregation, const MetricVector& vector,
                                LabelMapping& grouping) {
   std::unordered_map<Labels, std::size_t> positions;
   std::vector<std::pair<Labels, MetricVector>> groups;
+  const bool is_one_group = !aggregation.by.without && aggregation.by.labels.empty();
   for (const MetricSample& sample : vector) {
-    TRY_ASSIGN(group, grouping.of(sample.labels));
+    TRY_ASSIGN(group, grouping.of((is_one_group ? vector.front() : sample).labels));
     const auto [position, is_new] = positions.try_emplace(group, groups.size());
     if (is_new) groups.emplace_back(group, MetricVector());
     groups[position->second].second.push_back(sample);
@@ -390,8 +396,9 @@ Result<std::vector<LokiSeries>> evaluate_metric(const MetricExpression& expressi
       series.points.push_back({.time = to_millis(steps.time_of(point)), .value = sample.value});
     }
   }
-  if (matrix.size() > 1 || !evaluator.has_sorted()) {
-    std::ranges::sort(order, [](Labels left, Labels right) { return *left < *right; });
+  const auto precedes = [](Labels left, Labels right) { return *left < *right; };
+  if ((matrix.size() > 1 || !evaluator.has_sorted()) && !std::ranges::is_sorted(order, precedes)) {
+    std::ranges::sort(order, precedes);
   }
   std::vector<LokiSeries> all;
   for (const Labels labels : order) {

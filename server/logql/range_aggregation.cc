@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <boost/container_hash/hash.hpp>
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
@@ -45,7 +46,7 @@ namespace {
 
 using Function = RangeAggregation::Function;
 
-// What a node of a std::map or std::set and its allocation take beside the value.
+// What a node of a map or set and its allocation take beside the value.
 constexpr std::size_t kNodeBytes = 48;
 
 bool is_rate(Function function) {
@@ -126,6 +127,15 @@ double quantile_of(double quantile, std::span<const double> window) {
 }
 
 }  // namespace
+
+std::size_t MetricArena::Hash::operator()(const SeriesLabels& labels) const {
+  std::size_t hash = 0;
+  for (const auto& [name, value] : labels) {
+    boost::hash_combine(hash, query::KeyTable::hash_of(name));
+    boost::hash_combine(hash, query::KeyTable::hash_of(value));
+  }
+  return hash;
+}
 
 Result<const SeriesLabels*> MetricArena::intern(SeriesLabels labels) {
   const auto [known, is_new] = labels_.insert(std::move(labels));
@@ -455,7 +465,8 @@ Result<void> RangeSamples::add_points(const SeriesLabels* labels,
   std::vector<double> values;
   std::vector<TimedNumber> numbers;
   // Before each slice, and after the last one. Sums of lines and bytes are exact.
-  std::vector<NumberSummary> before(1);
+  std::vector<NumberSummary> before(series.size() + 1);
+  slices.reserve(series.size());
   for (const std::uint32_t number : series) {
     Slice& slice = slices_[number];
     std::ranges::copy(std::exchange(slice.values, {}), std::back_inserter(values));
@@ -463,8 +474,9 @@ Result<void> RangeSamples::add_points(const SeriesLabels* labels,
       std::ranges::sort(slice.numbers, {}, &TimedNumber::order);
       std::ranges::copy(std::exchange(slice.numbers, {}), std::back_inserter(numbers));
     }
-    before.push_back({.count = before.back().count + slice.summary.count,
-                      .sum = before.back().sum + slice.summary.sum});
+    const NumberSummary& earlier = before[slices.size()];
+    before[slices.size() + 1] = {.count = earlier.count + slice.summary.count,
+                                 .sum = earlier.sum + slice.summary.sum};
     slices.push_back(std::move(slice));
   }
   std::size_t begin = 0;

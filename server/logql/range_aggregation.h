@@ -13,11 +13,11 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <unordered_set>
 #include <vector>
 
 #include "net/client/client.h"
@@ -92,8 +92,12 @@ class MetricArena {
   [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
 
  private:
+  struct Hash {
+    std::size_t operator()(const SeriesLabels& labels) const;
+  };
+
   const MetricLimits limits_;
-  std::set<SeriesLabels> labels_;
+  std::unordered_set<SeriesLabels, Hash> labels_;
   std::uint64_t visits_ = 0;
 };
 
