@@ -103,8 +103,8 @@ Result<void> load(std::span<Input> inputs, query::RowBlock& block, query::Select
   for (Input& input : inputs) {
     TRY_ASSIGN(values, read_input(input, block, rows));
     input.values = values;
+    TRY(query::check_work(rows.size() * kBytesPerRow));
   }
-  TRY(query::check_work(rows.size() * kBytesPerRow));
   return block.arena().reserve(rows.size() * kBytesPerRow);
 }
 
@@ -230,12 +230,14 @@ class BlockStages::Pass {
     std::vector<query::Row> rows(layout.rows.begin(), layout.rows.end());
     for (; next_ < plan_.stages_.size() && !rows.empty(); ++next_) {
       const LokiStage& stage = plan_.stages_[next_];
+      TRY(check_names(stage.labels.size() + stage.paths.size(), layout));
       if (stage.filters()) {
         TRY(stage.unwraps_number ? unwrap(stage, rows) : filter(stage, rows));
       } else if (!extract_members(stage, layout)) {
         break;
       }
     }
+    TRY(check_names(plan_.output_.labels.size(), layout));
     return finish(rows);
   }
 
@@ -245,6 +247,11 @@ class BlockStages::Pass {
     std::optional<bool> passes = std::nullopt;
     double number = 0;
   };
+
+  // Accounts for comparing this many names with all others, which even one row requires.
+  [[nodiscard]] Result<void> check_names(std::size_t names, const query::RowLayout& layout) const {
+    return query::check_work((names + 1) * (inputs_.size() + layout.slots.size()));
+  }
 
   // True if the remaining stages or the output may depend on the input.
   [[nodiscard]] bool is_needed(const Input& input) const {

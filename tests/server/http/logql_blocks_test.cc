@@ -36,6 +36,7 @@
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 #include "tests/storage/columns/segment_builder.h"
 
@@ -333,6 +334,19 @@ TEST(LogqlBlocks, UnwrapsStoredNumbersLikeTheirText) {
   const LokiQuery parsed =
       must(read_logql("max_over_time({} | unwrap n | __error__=`` [10s]) by (n)"));
   EXPECT_EQ(by_blocks(parsed, *columns, rows), by_lines(parsed, lines));
+}
+
+TEST(LogqlBlocks, ComparingManyNamesCanBeCanceled) {
+  const std::vector<FieldView> fields(3000, {.name = "b", .value = "1"});
+  std::string text = "{} | json a";
+  for (int i = 0; i < 2000; ++i) text += ",a";
+  const RowFilter filter = make_line_filter(line_request(must(read_logql(text + " | c=`1`"))),
+                                            net::MemoryMeter::unlimited());
+  query::Arena arena;
+  query::RecordRows block(arena);
+  ASSERT_TRUE(block.borrow({.stream = "app", .fields = fields}));
+  query::MatchGuard guard([]() -> Result<void> { return fail(Errc::kTimeout, "too late"); });
+  EXPECT_FALSE(filter(block, block.rows()));
 }
 
 TEST(LogqlBlocks, PlainCountOpensNoBlock) {
