@@ -34,9 +34,12 @@ namespace lignum::server::alerts {
 
 namespace {
 
-// The memory of a summary without groups.
-constexpr std::size_t kEmptySummaryBytes = 2048;
 constexpr std::size_t kLateSummaryBytesMax = std::size_t{256} << 10;
+
+// The memory of a summary without groups. It has several copies of each name in the query.
+std::size_t empty_summary_bytes(const RuleScanner::Rule& rule) {
+  return std::max<std::size_t>(2048, 48 * rule.plan->query().text().size());
+}
 
 }  // namespace
 
@@ -206,7 +209,7 @@ void RuleScanner::update(Target& target, Intervals::Key key, std::uint64_t recor
   std::unique_ptr<Summary>& summary = target.open[key];
   if (!summary) {
     summary = rules_[target.rule].plan->summary(target.selector, &source_of(target).lines);
-    bytes_ += kEmptySummaryBytes + summary->bytes();
+    bytes_ += empty_summary_bytes(rules_[target.rule]) + summary->bytes();
   }
   const std::size_t before = summary->bytes();
   const Result<void> added = change(*summary);
@@ -215,7 +218,7 @@ void RuleScanner::update(Target& target, Intervals::Key key, std::uint64_t recor
     // A backlog must not keep the rule from evaluating the records that are on time.
     if (added && summary->bytes() <= kLateSummaryBytesMax) return;
     result.late_unknown = interval;
-    bytes_ -= kEmptySummaryBytes + summary->bytes();
+    bytes_ -= empty_summary_bytes(rules_[target.rule]) + summary->bytes();
     target.open.erase(key);
   } else if (!added) {
     result.errors.emplace(interval, added.error());
@@ -243,7 +246,7 @@ void RuleScanner::note_stream(const Target& target, std::string_view name, std::
 void RuleScanner::close(Target& target) {
   Buckets& result = results_[target.rule];
   for (const auto& [key, summary] : std::exchange(target.open, {})) {
-    bytes_ -= kEmptySummaryBytes + summary->bytes();
+    bytes_ -= empty_summary_bytes(rules_[target.rule]) + summary->bytes();
     if (result.errors.contains(key.interval)) continue;
     result.summaries.push_back({.interval = key.interval,
                                 .selector = target.selector,

@@ -73,9 +73,11 @@ WallTime line_time(TimeMs time) {
 }
 
 // Returns the fields that the series of an aggregation without stages depend on, if the names of
-// its labels tell.
+// its labels tell and are few. Each of them costs a vector, even if no record has the field.
 std::optional<std::vector<std::string>> grouped_fields(const RangeAggregation& aggregation) {
-  if (!aggregation.by || aggregation.by->without) return std::nullopt;
+  constexpr std::size_t kLabelsMax = 8;
+  if (!aggregation.by || aggregation.by->without || aggregation.by->labels.size() > kLabelsMax)
+    return std::nullopt;
   std::vector<std::string> fields;
   for (const std::string& label : aggregation.by->labels) {
     if (label == "stream" || is_level_label(label)) continue;

@@ -16,6 +16,8 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -23,6 +25,7 @@
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/query_set.h"
 #include "server/alerts/rule_plan.h"
+#include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_state.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/decoded_record.h"
@@ -227,6 +230,34 @@ TEST(RulePlanTest, RejectsQueriesWithoutOneValuePerSeries) {
     ASSERT_FALSE(plan) << text;
     EXPECT_THAT(plan.error().message(), HasSubstr(message));
   }
+}
+
+TEST(RuleScannerTest, ChargesTheLabelNamesOfEachSummary) {
+  constexpr int kLabels = 1000;
+  constexpr int kIntervals = 50;
+  std::string labels = "a";
+  for (int i = 0; i < kLabels; ++i) labels += ",a" + std::to_string(i);
+  schema::AlertQuery query;
+  query.set_logql(true);
+  query.set_text("sum by (" + labels + ") (count_over_time({stream=`app`}[1m])) > 0");
+  const auto plan = RulePlan::compile(query, {}).value();
+  const Cluster cluster;
+  net::Grant resolved;
+  const RuleScanner::Rule rule{
+      .plan = plan,
+      .sources = plan->resolve(cluster.streams, resolved, [] { return Result<void>(); }).value()};
+  net::Grant grant = cluster.memory_of("eve");
+  net::MemoryMeter meter(grant, {});
+  RuleScanner scanner({&rule, 1}, meter);
+  const auto requests = scanner.requests(kStart, kStart + kHour, SIZE_MAX);
+  const std::size_t before = meter.used();
+  for (int i = 0; i < kIntervals; ++i) {
+    const WallTime time = kStart + i * kMinute;
+    const ReadRecord record{.stream = "app", .append_time = time, .event_time = to_millis(time)};
+    ASSERT_TRUE(scanner.add(requests.at(0), record));
+  }
+  ASSERT_TRUE(scanner.finish());
+  EXPECT_GT(meter.used() - before, 3 * sizeof(std::string) * kLabels * kIntervals);
 }
 
 TEST(RuleTableTest, RefusesStaleChangesAndDanglingReceivers) {
