@@ -11,7 +11,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <deque>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -150,10 +152,11 @@ Result<ingest::InputOptions> input_options(const Request& request) {
 // The records of a body, in their order, and what they point to. It may be moved.
 struct ParsedBody {
   std::vector<BorrowedRecord> records;
-  std::vector<std::vector<char>> items;
-  std::vector<storage::JsonRecord> json;
-  std::vector<Record> owned;
-  std::vector<std::vector<FieldView>> fields;
+  // Deques have no spare capacity, which would count against the memory of a body of short lines.
+  std::deque<std::vector<char>> items;
+  std::deque<std::unique_ptr<const std::string>> decoded;
+  std::deque<Record> owned;
+  std::deque<std::vector<FieldView>> fields;
 };
 
 // Collects the records of a body, and charges their memory.
@@ -174,8 +177,8 @@ class BodyRecords {
     TRY_ASSIGN(taken, ingest_.take(item));
     for (Record& record : taken.records) {
       if (tenant_) set_tenant(*tenant_, record);
-      TRY(charge_.add(memory_of(record) + sizeof(BorrowedRecord) +
-                      record.fields.size() * sizeof(FieldView)));
+      // memory_of() includes two PushRecords, which is more than the elements of body_ take.
+      TRY(charge_.add(memory_of(record) + record.fields.size() * sizeof(FieldView)));
       const Record& owned = body_.owned.emplace_back(std::move(record));
       body_.records.push_back(net::borrow(owned, body_.fields.emplace_back(net::fields_of(owned))));
     }
@@ -202,14 +205,16 @@ class BodyRecords {
     const std::size_t encoded = quota_bytes_of(view->record);
     if (encoded > kRecordBytesMax / 2) return std::nullopt;
     storage::JsonRecord& parts = view->parts;
-    parts.mapping_warning.reset();
     // A growing vector has capacity for up to twice its elements.
-    std::size_t bytes = 2 * (sizeof(item) + sizeof(*view)) + item.size() + encoded +
-                        parts.fields.capacity() * sizeof(FieldView);
-    for (const auto& decoded : parts.decoded) bytes += 2 * sizeof(*decoded) + decoded->size();
+    std::size_t bytes = 2 * sizeof(BorrowedRecord) + sizeof(item) + sizeof(parts.fields) +
+                        item.size() + encoded + parts.fields.capacity() * sizeof(FieldView);
+    for (auto& decoded : parts.decoded) {
+      bytes += 2 * sizeof(std::string) + decoded->size();
+      body_.decoded.push_back(std::move(decoded));
+    }
     body_.records.push_back(view->record);
     body_.items.push_back(std::move(item));
-    body_.json.push_back(std::move(parts));
+    body_.fields.push_back(std::move(parts.fields));
     return bytes;
   }
 

@@ -15,14 +15,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <span>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include <fmt/format.h>
-#include <set>
-#include <sstream>
 #include "raft/base/error.h"
 #include "server/app/app.h"
 #include "server/http/exchange.h"

@@ -45,6 +45,13 @@ class Memory(HttpCase):
         self.assert_refused([reply])
         self.assertEqual((reply.status, self.records("fields*")), (413, []))
 
+    def test_body_of_many_short_lines_fits(self):
+        # Version 1.0 accepts it. The stream is looked up after the whole body has been charged.
+        for media in "text/plain", "application/x-ndjson":
+            reply = self.call("/v1/streams/missing/records?create=false", b"{}\n" * 125_000,
+                              {"Content-Type": media}, self.admin)
+            self.assertEqual(reply.status, 404, reply.body)
+
     def test_concurrent_pushes_that_expand_are_refused(self):
         resource = field(1, field(1, field(1, "k") + field(2, field(1, "x" * 500_000))))
         body = gzip.compress(field(1, resource + field(2, field(2, b"") * 200)))
