@@ -12,6 +12,7 @@
 
 #include "raft/base/payload.h"
 #include "storage/columns/part_codec.h"
+#include "storage/columns/string_table.h"
 #include "storage/format/byte_order.h"
 
 namespace lignum::columns {
@@ -37,13 +38,19 @@ std::array<std::size_t, kFilterProbes> filter_bits_of(std::uint64_t key, std::ui
   return bits;
 }
 
+// Keys are public hashes, so a writer could choose words that share a slot. Boost mixes the result.
+struct SaltedKeyHash {
+  std::uint64_t salt = TextHash()("salt");
+  std::size_t operator()(std::uint64_t key) const { return key ^ salt; }
+};
+
 }  // namespace
 
 bool BloomFilterWriter::add_block(std::span<const std::uint64_t> keys) {
   // Up to this size, a table that is too large costs less than one that grows.
   constexpr std::size_t kReservedMax = std::size_t{1} << 15;
-  const boost::unordered_flat_set<std::uint64_t> distinct(keys.begin(), keys.end(),
-                                                          std::min(keys.size(), kReservedMax));
+  const boost::unordered_flat_set<std::uint64_t, SaltedKeyHash> distinct(
+      keys.begin(), keys.end(), std::min(keys.size(), kReservedMax));
   blocks_.emplace_back();
   if (distinct.size() > keys_max_ - keys_) return false;
   blocks_.back().assign(distinct.begin(), distinct.end());

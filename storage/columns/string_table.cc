@@ -5,6 +5,7 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <random>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -14,10 +15,13 @@
 namespace lignum::columns {
 
 std::size_t TextHash::operator()(std::string_view text) const {
-  // Addresses are randomized, so a writer cannot prepare values that share a slot. No result
-  // depends on the seed.
-  static constexpr char kSeed = 0;
-  return XXH3_64bits_withSeed(text.data(), text.size(), std::bit_cast<std::uintptr_t>(&kSeed));
+  // The seed is secret, so a writer cannot prepare values that share a slot. No result depends on
+  // it.
+  static const std::uint64_t kSeed = [] {
+    std::random_device device;
+    return std::uniform_int_distribution<std::uint64_t>{}(device);
+  }();
+  return XXH3_64bits_withSeed(text.data(), text.size(), kSeed);
 }
 
 DistinctTexts distinct_texts(std::span<const std::string_view> sequence, std::size_t distinct_max) {

@@ -73,9 +73,9 @@ const std::vector<Restriction>& restrictions() {
        .adapters = kClientAdapters + kServerAdapters + kTools},
       {.what = "a random device",
        .words = {"std::random_device", "getrandom"},
-       // No result of a KeyTable depends on its secret, so the simulator stays deterministic.
-       .adapters =
-           kClientAdapters + kServerAdapters + kTools + Names{"storage/query/exec/key_table.cc"}},
+       // No result of a hash table depends on its secret, so the simulator stays deterministic.
+       .adapters = kClientAdapters + kServerAdapters + kTools +
+                   Names{"storage/columns/string_table.cc", "storage/query/exec/key_table.cc"}},
       {.what = "a sleep",
        .words = {"sleep_for", "sleep_until", "usleep", "nanosleep"},
        .adapters = {}},
