@@ -2,7 +2,6 @@
 
 // The memory for the vectors of one block.
 
-#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <memory_resource>
@@ -35,7 +34,7 @@ class Arena {
   }
   [[nodiscard]] Result<std::string_view> copy(std::string_view text) {
     TRY_ASSIGN(bytes, allocate<char>(text.size()));
-    std::ranges::copy(text, bytes.begin());
+    text.copy(bytes.data(), bytes.size());
     return std::string_view(bytes.data(), bytes.size());
   }
 
