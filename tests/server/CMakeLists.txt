@@ -24,7 +24,7 @@ lignum_test(server_replica_tests
     replica/snapshot_fetcher_test.cc
     replica/snapshot_throttle_test.cc
     replica/replica_test.cc
-  LIBRARIES lignum_group lignum_sim LABELS server)
+  LIBRARIES lignum_service lignum_sim lignum_peer LABELS server)
 lignum_test(server_peer_tests
   SOURCES peer/clock_offset_monitor_test.cc group/membership_reconciler_test.cc
     peer/peer_link_test.cc peer/peer_test.cc group/cluster_bootstrap_test.cc
