@@ -8,7 +8,6 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "raft/base/time.h"
 #include "server/http/api/json_record_input.h"
 #include "server/http/api/read_records.h"
 #include "server/http/authenticator.h"
@@ -19,7 +18,6 @@ namespace lignum::fuzz {
 
 void fuzz_one(Bytes bytes) {
   using namespace server::http;
-  constexpr WallTime kNow = wall_time(1'796'119'200'000'000);
   constexpr std::size_t kBodyMax = std::size_t{1} << 20;
   const std::string_view text = text_of(bytes);
   const std::string_view target = text.substr(0, text.find('\0'));
@@ -27,8 +25,7 @@ void fuzz_one(Bytes bytes) {
   Request request;
   request.method = "GET";
   if (set_target(request, target) && request.path.size() > 2) {
-    static_cast<void>(
-        parse_record_selection(request, kNow, TimeOf::kEvent, net::MemoryMeter::unlimited()));
+    static_cast<void>(parse_record_selection(request, net::MemoryMeter::unlimited()));
   }
   static_cast<void>(login_of(target));
   visit_json_items(body, [body](std::string_view item) {
