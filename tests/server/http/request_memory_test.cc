@@ -263,7 +263,7 @@ std::vector<Attack> pipelines() {
       attack("escaped cells", "binary", "| fields msg"),
       attack("patterns", "*", "| patterns"),
       attack("many expressions", "small", repeated(R"x(| regexp "(?P<a>\pL{10})" )x", 32)),
-      attack("a message in many fields", "large", copies + "| stats count()", 413),
+      attack("a message in many fields", "large", copies + "| stats count()"),
       attack("many large fields", "nested", repeated("| json ", 30) + "| stats count()", 413),
       attack("many filters", "small", repeated("| where " + repeated("~a ", 60), 30), 413),
   };
