@@ -259,7 +259,7 @@ TEST_F(SearchOfRequests, StopsAFilterThatIsOverdueOrCancelled) {
 TEST_F(SearchOfRequests, StopsAnOverdueFilterThatExaminesNoText) {
   const auto reader = must(open_bytes(convert(segment_, fixture::default_options())));
   std::string words;
-  for (int i = 0; i < 200; ++i) words += "-refused ";
+  for (int i = 0; i < 200; ++i) words += fmt::format("-status>{} ", 1000 + i);
   ColumnSearch search(reader, must(Query::parse(words)), {}, [] { return true; });
   const auto late = search.find(reader->head().runs.front());
   ASSERT_FALSE(late);
