@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ratio>
 #include <utility>
 
 #include "cli/config/session.h"

@@ -17,7 +17,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/count_aggregation.h"
-#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/exec/stage_names.h"
 #include "storage/query/pipeline/row_json.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/statistic_format.h"

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {

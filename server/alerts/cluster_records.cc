@@ -24,6 +24,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"

@@ -15,7 +15,7 @@
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/rules.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/operation.h"

@@ -22,7 +22,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
 #include "net/rpc/stall_watch.h"

@@ -15,7 +15,7 @@
 #include "net/client/admin/audit_chain.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -14,6 +14,7 @@
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/operation.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"

@@ -19,6 +19,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -15,6 +15,7 @@
 
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

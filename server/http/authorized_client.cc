@@ -21,7 +21,7 @@
 #include "net/client/proto_convert.h"
 #include "net/client/tail/event_time_tail.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"

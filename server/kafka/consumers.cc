@@ -19,6 +19,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"

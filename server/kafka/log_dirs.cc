@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/kafka/handlers.h"

@@ -17,6 +17,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

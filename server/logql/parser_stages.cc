@@ -178,7 +178,7 @@ std::optional<Step> take_index(LogqlLexer& in) {
   if (auto name = in.take_string()) {
     step = {.member = *std::move(name)};
   } else if (const std::string_view digits = in.take_number(); !digits.empty()) {
-    if (const auto index = parse_integer<std::size_t>(digits)) step = {.index = *index};
+    if (const auto index = parse_integer<std::size_t>(digits)) step = {.index = index};
   }
   return in.take("]") ? step : std::nullopt;
 }

@@ -651,13 +651,15 @@ Result<void> RangeSink::add(query::RowBlock& block, query::Selection rows, std::
 std::optional<query::CountedRows> RangeSink::counted_rows(TimeMs earliest, TimeMs latest) const {
   const auto& fields = samples_.fields_;
   const auto& by = samples_.aggregation_.by;
-  if (has_stages_ || !by || !fields || fields->size() > 1 ||
+  if (!by) return std::nullopt;
+  const bool reads_level = std::ranges::any_of(by->labels, is_level_label);
+  if (has_stages_ || !fields || fields->size() > 1 ||
       measures_bytes(samples_.aggregation_.function) ||
       samples_.points_at(earliest) != samples_.points_at(latest)) {
     return std::nullopt;
   }
   return query::CountedRows{
-      .level = std::ranges::any_of(by->labels, is_level_label),
+      .level = reads_level,
       .field = fields->empty() ? std::nullopt : std::optional(fields->front())};
 }
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -15,6 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/operation.h"
 #include "net/wire/session_resources.h"

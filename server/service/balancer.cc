@@ -17,6 +17,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"

@@ -19,8 +19,8 @@
 
 #include <fmt/format.h>
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/message_framing.h"
 #include "net/wire/search_request_detection.h"
 #include "raft/base/error.h"

@@ -11,6 +11,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

@@ -14,6 +14,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -78,8 +78,7 @@ void call_service(const ServiceContext& context, Call call, Respond respond) {
   call.search = Search::of(context, call);
   respond = with_search_stats(context, call, std::move(respond));
   const Router& router = context.router;
-  using Body = wire::Request::BodyCase;
-  switch (call.request.body_case()) {
+  switch (using Body = wire::Request::BodyCase; call.request.body_case()) {
     case Body::kRouting:
       return serve_routing(router, context.address_of, std::move(respond));
     case Body::kResolve:

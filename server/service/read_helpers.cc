@@ -13,8 +13,8 @@
 
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -57,8 +57,9 @@ Findings check_primitives(const Tree& tree) {
           std::ranges::find_if(lines, [&](auto& line) { return has_word(line, word); });
       if (use == lines.end()) continue;
       found[NamePair(word, path)] = {
-          path, static_cast<int>(use - lines.begin()) + 1,
-          std::string(word) + ": use one of the shared primitives of docs/HACKING.md"};
+          .file = path,
+          .line = static_cast<int>(use - lines.begin()) + 1,
+          .message = std::string(word) + ": use one of the shared primitives of docs/HACKING.md"};
     }
   }
   return without_listed(tree, "tests/tidy/primitive_users.txt", std::move(found));

@@ -19,7 +19,7 @@
 #include "jepsen/sim/workload/record_registry.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

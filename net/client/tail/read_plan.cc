@@ -22,7 +22,6 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/pushdown.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"

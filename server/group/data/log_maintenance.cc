@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

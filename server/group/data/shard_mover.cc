@@ -15,6 +15,7 @@
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -206,8 +206,8 @@ class BodyRecords {
     if (encoded > kRecordBytesMax / 2) return std::nullopt;
     storage::JsonRecord& parts = view->parts;
     // A growing vector has capacity for up to twice its elements.
-    std::size_t bytes = 2 * sizeof(BorrowedRecord) + sizeof(item) + sizeof(parts.fields) +
-                        item.size() + encoded + parts.fields.capacity() * sizeof(FieldView);
+    std::size_t bytes = 2 * sizeof(BorrowedRecord) + 2 * sizeof(std::vector<char>) + item.size() +
+                        encoded + parts.fields.capacity() * sizeof(FieldView);
     for (auto& decoded : parts.decoded) {
       bytes += 2 * sizeof(std::string) + decoded->size();
       body_.decoded.push_back(std::move(decoded));

@@ -23,6 +23,7 @@
 #include "net/ingest/record_builder.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"

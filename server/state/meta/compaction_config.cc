@@ -6,7 +6,7 @@
 #include <optional>
 #include <string_view>
 
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/check.h"
 #include "raft/base/time.h"
 #include "server/state/meta/stream_config.h"

@@ -19,6 +19,7 @@
 #include "net/proto/parse_proto.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -15,8 +15,8 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/proto/parse_proto.h"
-#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "server/base/stream_validation.h"
 #include "storage/format/record_batch.h"

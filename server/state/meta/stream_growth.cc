@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

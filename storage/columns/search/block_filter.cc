@@ -11,12 +11,12 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/part_codec.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/block_values.h"
 #include "storage/columns/search/term_matcher.h"

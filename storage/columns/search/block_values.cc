@@ -21,6 +21,7 @@
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/dictionary.h"
+#include "storage/columns/part_codec.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/columns/value_splitter.h"

@@ -25,6 +25,7 @@
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
+#include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"

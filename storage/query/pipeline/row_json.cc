@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "storage/format/decoded_record.h"
-#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/exec/stage_names.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/text/encoding.h"
 #include "storage/text/utf8.h"

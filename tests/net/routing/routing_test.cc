@@ -16,6 +16,7 @@
 
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"

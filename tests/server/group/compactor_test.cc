@@ -14,7 +14,7 @@
 
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

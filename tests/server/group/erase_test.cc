@@ -18,7 +18,6 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/client/proto_convert.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

@@ -14,7 +14,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
-#include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -20,7 +20,6 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"

@@ -14,6 +14,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/types.h"
 #include "server/audit/change_details.h"
