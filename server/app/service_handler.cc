@@ -18,6 +18,7 @@
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
 #include "server/audit/change_details.h"
+#include "server/group/router.h"
 #include "server/process/access_log.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
@@ -27,6 +28,20 @@
 namespace lignum::server {
 
 namespace {
+
+bool is_of_records(const wire::Request& request) {
+  return request.has_append() || request.has_read();
+}
+
+AuditedAction action_of_call(const Call& call, const Router& router) {
+  // Appends and reads are too frequent to prepare an audit entry that only a refusal needs.
+  if (is_of_records(call.request))
+    return {.action = net::operation_of(call.request).action, .changes = false};
+  AuditedAction audited = audited_action_of(call.request, *router.table());
+  // The front end logs these, because a best-effort event would not name the real client.
+  if (audited.frequent && call.caller.acts_for_others) audited.changes = false;
+  return audited;
+}
 
 // Returns `respond`, extended to record a change or a search in the audit log.
 Respond tracked(AuditLog& audit, Call& call, const AuditedAction& audited, Respond respond) {
@@ -130,14 +145,8 @@ void ServiceHandler::serve(Call call, Respond respond) {
   const wire::Request& request = call.request;
   const MonotonicTime append_from =
       request.has_append() ? context_.router.now().monotonic : MonotonicTime();
-  // Appends and reads are too frequent to prepare an audit entry that only a refusal needs.
-  const bool of_records = request.has_append() || request.has_read();
-  const StreamId stream = of_records ? net::shard_named_by(request).stream : StreamId();
-  AuditedAction audited =
-      of_records ? AuditedAction{.action = net::operation_of(request).action, .changes = false}
-                 : audited_action_of(request, *context_.router.table());
-  // The front end logs these, because a best-effort event would not name the real client.
-  if (audited.frequent && call.caller.acts_for_others) audited.changes = false;
+  const StreamId stream = is_of_records(request) ? net::shard_named_by(request).stream : StreamId();
+  AuditedAction audited = action_of_call(call, context_.router);
   if (request.has_users()) respond = sso_.warn_if_forbidden(call, std::move(respond));
   if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,

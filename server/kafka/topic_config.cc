@@ -22,7 +22,6 @@
 #include "raft/base/types.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
-#include "server/group/meta/meta_group.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
 #include "server/kafka/request_context.h"

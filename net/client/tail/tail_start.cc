@@ -20,6 +20,7 @@
 #include "net/client/tail/tail_scan.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"

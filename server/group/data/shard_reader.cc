@@ -23,7 +23,6 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/group/data/compacted_log_reader.h"
-#include "server/group/data/search_job.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"

@@ -23,6 +23,7 @@
 #include "storage/columns/column_reader.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/block_values.h"

@@ -20,6 +20,7 @@
 #include "raft/base/random.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/json_splitter.h"
+#include "storage/columns/part_codec.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/format/decoded_record.h"
 #include "storage/parse/line_parser.h"
