@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <cstring>
 #include <expected>
-#include <optional>
 #include <string>
 #include <utility>
 

@@ -23,7 +23,6 @@
 #include "net/client/client.h"
 #include "net/client/producer/producer_batch.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

@@ -334,7 +334,7 @@ Result<void> TailReader::add_streams() {
 }
 
 Result<bool> TailReader::add_known_streams() {
-  const auto table = std::exchange(options_.metadata, nullptr);
+  const std::shared_ptr<const RoutingTable> table = std::exchange(options_.metadata, nullptr);
   if (!table || options_.tail.shard) return false;
   std::vector<const StreamRoute*> streams;
   for (const std::string& name : options_.tail.streams) {

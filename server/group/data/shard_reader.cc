@@ -23,6 +23,7 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/group/data/compacted_log_reader.h"
+#include "server/group/data/search_job.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
@@ -465,12 +466,12 @@ void ShardReader::search(SearchRequest request, Reply<SearchOutcome> reply) {
 void ShardReader::admit_search(const SearchPtr& search) {
   if (stopping_) return search->reply(shutting_down());
   const std::uint64_t ticket = next_search_ticket_++;
-  const bool admitted =
-      search->request.job->admit([this, &env = env_, alive = lifetime_.flag(), ticket] {
-        env.post([this, alive, ticket] {
-          if (*alive) resume_search(ticket);
-        });
-      });
+  SearchJob& queued = *search->request.job;
+  const bool admitted = queued.admit([this, &env = env_, alive = lifetime_.flag(), ticket] {
+    env.post([this, alive, ticket] {
+      if (*alive) resume_search(ticket);
+    });
+  });
   if (!admitted) {
     queued_searches_.emplace(ticket, search);
     return;
