@@ -232,7 +232,7 @@ class BlockStages::Pass {
       const LokiStage& stage = plan_.stages_[next_];
       TRY(check_names(stage.labels.size() + stage.paths.size(), layout));
       if (stage.filters()) {
-        TRY(stage.unwraps_number ? unwrap(stage, rows) : filter(stage, rows));
+        TRY(stage.reads_number ? filter_numbers(stage, rows) : filter(stage, rows));
       } else if (!extract_members(stage, layout)) {
         break;
       }
@@ -410,26 +410,32 @@ class BlockStages::Pass {
   }
 
   // Printing the numbers of a column and parsing them again would double the cost of a query.
-  Result<void> unwrap(const LokiStage& stage, std::vector<query::Row>& rows) {
+  Result<void> filter_numbers(const LokiStage& stage, std::vector<query::Row>& rows) {
+    constexpr std::size_t kProbedRows = 32;
     const Input* const input = only_input(stage.labels.front());
     if (input == nullptr) return filter(stage, rows);
+    // A column with few values stores them as texts, so a pass for its numbers would find none.
+    TRY_ASSIGN(probed, block_.slot_numbers(
+                           input->slot, std::span(rows).first(std::min(rows.size(), kProbedRows))));
+    if (std::ranges::count(probed, 0.0) == std::ssize(probed)) return filter(stage, rows);
     TRY_ASSIGN(numbers, block_.slot_numbers(input->slot, rows));
-    if (numbers.empty()) return filter(stage, rows);
     std::vector<query::Row> others;
     std::size_t kept = 0;
     for (std::size_t i = 0; i < rows.size(); ++i) {
-      if (numbers[i] == 0) {
+      double number = numbers[i];
+      if (number == 0) {
         others.push_back(rows[i]);
-      } else {
-        lines_[rows[i]].number = numbers[i];
+      } else if (stage.kind == LokiStage::Kind::kUnwrap) {
+        lines_[rows[i]].number = number;
+        rows[kept++] = rows[i];
+      } else if (stage.decide({}, number) == true) {
         rows[kept++] = rows[i];
       }
     }
+    rows.resize(kept);
     if (others.empty()) return {};
     TRY(filter(stage, others));
-    std::vector<query::Row> passing(kept + others.size());
-    std::ranges::merge(std::span(rows).first(kept), others, passing.begin());
-    rows = std::move(passing);
+    query::insert_rows(others, rows);
     return {};
   }
 

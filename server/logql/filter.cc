@@ -262,7 +262,7 @@ Pushdown number_pushdown(const LabelFilter& filter) {
   const auto field = field_of_label(filter.label);
   if (!field) return {};
   const std::string name = query::quoted(*field);
-  std::vector<Pushdown> parts = {{.condition = name + ":*"}};
+  std::vector<Pushdown> parts;
   const auto drop = [&](std::string_view comparison) {
     // With an exponent, the nodes compare doubles and not digits.
     parts.push_back(negated(exactly(fmt::format("{}{}{:.17e}", name, comparison, filter.number))));
@@ -271,6 +271,8 @@ Pushdown number_pushdown(const LabelFilter& filter) {
     if (!filter.comparison.starts_with('<')) drop(filter.comparison == ">" ? "<=" : "<");
     if (!filter.comparison.starts_with('>')) drop(filter.comparison == "<" ? ">=" : ">");
   }
+  // The nodes keep this order, and nearly every record passes this condition.
+  parts.push_back({.condition = name + ":*"});
   return joined(LabelFilter::Kind::kAll, parts);
 }
 
@@ -514,8 +516,10 @@ std::optional<bool> LabelFilter::decide(std::span<const std::string_view>& value
   values = values.subspan(1);
   if (is_matcher()) return names(*this, value) != excludes();
   const auto found = kind == Kind::kNumber ? measure(value, unit) : std::nullopt;
-  return found ? std::optional(compares(*found, comparison, number)) : std::nullopt;
+  return found ? std::optional(passes_number(*found)) : std::nullopt;
 }
+
+bool LabelFilter::passes_number(double value) const { return compares(value, comparison, number); }
 
 Pushdown LabelFilter::pushdown() const {
   if (kind == LabelFilter::Kind::kAddress) return {};

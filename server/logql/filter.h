@@ -100,6 +100,8 @@ struct LabelFilter {
   // A missing label is an empty text, and fails every other comparison. A value that is not a
   // number of the right unit passes a numeric comparison, which then sets __error__.
   [[nodiscard]] bool passes(LokiLabels& labels) const;
+  // For kNumber, given the value of the label.
+  [[nodiscard]] bool passes_number(double value) const;
   // Appends the labels that the filter reads, for LokiStage::labels.
   void add_labels(std::vector<std::string>& labels) const;
   // Implements LokiStage::decide, and removes the values of those labels from `values`.

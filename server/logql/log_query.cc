@@ -224,7 +224,7 @@ Result<void> LogQueryParser::read_unwrap() {
   found_.lines.stages.push_back({.run = run,
                                  .kind = LokiStage::Kind::kUnwrap,
                                  .labels = {*name},
-                                 .unwraps_number = unit == LogqlUnit::kNone,
+                                 .reads_number = unit == LogqlUnit::kNone,
                                  .decide = decide});
   return {};
 }
@@ -244,9 +244,11 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
   LokiStage& stage = found_.lines.stages.emplace_back();
   stage.kind = LokiStage::Kind::kFilter;
   stage.run = [shared](LokiRow& row) { return shared->passes(row.labels); };
-  stage.decide = [shared](std::span<const std::string_view> values, double& /*number*/) {
-    return shared->decide(values);
+  stage.decide = [shared](std::span<const std::string_view> values, double& number) {
+    return values.empty() ? shared->passes_number(number) : shared->decide(values);
   };
+  stage.reads_number =
+      shared->kind == LabelFilter::Kind::kNumber && shared->unit == LogqlUnit::kNone;
   shared->add_labels(stage.labels);
   return {};
 }

@@ -65,8 +65,9 @@ struct LokiStage {
   bool changes_line = false;
   // True for `drop __error__`, which has no effect unless an earlier stage can fail.
   bool only_drops_errors = false;
-  // True for an `unwrap` without a conversion such as duration().
-  bool unwraps_number = false;
+  // True if the stage unwraps or compares one number without a unit. `decide` of a comparison then
+  // also accepts it in `number`, without `values`.
+  bool reads_number = false;
   // For kJson. A dot separates the names in a path, which have none themselves.
   Wanted paths = {};
   // An optional shortcut for `run` of a filter, given a value for each of `labels`, none of which

@@ -314,7 +314,7 @@ TEST(LogqlBlocks, JsonReadsOnlyNamedMembers) {
   EXPECT_LT(5 * named_bytes, file.search.stats().decompressed_bytes);
 }
 
-TEST(LogqlBlocks, UnwrapsStoredNumbersLikeTheirText) {
+TEST(LogqlBlocks, ReadsStoredNumbersLikeTheirText) {
   std::vector<fixture::TestRecord> records;
   for (int i = 0; i < 100; ++i) {
     for (const char* const form :
@@ -333,6 +333,8 @@ TEST(LogqlBlocks, UnwrapsStoredNumbersLikeTheirText) {
   const LokiQuery parsed =
       must(read_logql("max_over_time({} | unwrap n | __error__=`` [10s]) by (n)"));
   EXPECT_EQ(by_blocks(parsed, *columns, rows), by_lines(parsed, lines));
+  const LokiQuery compared = must(read_logql("{} | n >= 7.1"));
+  EXPECT_EQ(passing_rows(compared, *columns, rows), passing_lines(compared, lines));
 }
 
 TEST(LogqlBlocks, ComparingManyNamesCanBeCanceled) {
