@@ -10,7 +10,6 @@
 #include <expected>
 #include <iterator>
 #include <limits>
-#include <numeric>
 #include <optional>
 #include <span>
 #include <string>
@@ -211,6 +210,19 @@ RangeSamples::Points RangeSamples::points_at(TimeMs time) const {
           .end = point_from(line_time(time) + aggregation_.source.range)};
 }
 
+std::pair<WallTime, WallTime> RangeSamples::times_of(Points points) const {
+  WallTime begin = WallTime::min();
+  WallTime end = WallTime::max();
+  if (by_append_time_) return {begin, end};
+  const auto narrow = [&](std::size_t point, Duration shift) {
+    if (point > 0) begin = std::max(begin, steps_.time_of(point - 1) - shift + Duration(1));
+    if (point < steps_.points()) end = std::min(end, steps_.time_of(point) - shift + Duration(1));
+  };
+  narrow(points.begin, aggregation_.source.offset);
+  narrow(points.end, aggregation_.source.offset + aggregation_.source.range);
+  return {begin, end};
+}
+
 std::uint32_t RangeSamples::series_of(const LokiLabels& labels) {
   const auto& by = aggregation_.by;
   retained_.clear();
@@ -248,8 +260,8 @@ Result<void> RangeSamples::check_error(const LokiLabels& labels) const {
 
 std::size_t RangeSamples::bytes() const {
   const std::size_t chosen = chooses_one(aggregation_.function) ? 2 * sizeof(TimedNumber) : 0;
-  return series_.bytes() + slice_keys_.bytes() + slice_keys_.size() * (sizeof(Slice) + chosen) +
-         lines_ * line_bytes();
+  return series_.bytes() + slice_keys_.bytes() +
+         (series_.size() + slice_keys_.size()) * (sizeof(Slice) + chosen) + lines_ * line_bytes();
 }
 
 std::size_t RangeSamples::line_bytes() const {
@@ -265,12 +277,21 @@ Result<void> RangeSamples::charge() {
   return arena_.charge_memory(charged_ - before, series_.size());
 }
 
-RangeSamples::Slice& RangeSamples::slice_at(std::uint32_t number, Points points) {
-  if (number >= slices_.size()) slices_.resize(slice_keys_.size());
-  Slice& slice = slices_[number];
-  slice.begin = points.begin;
-  slice.end = points.end;
-  return slice;
+std::int64_t RangeSamples::slice_key(std::uint32_t series, Points points) {
+  Slice& first = first_slices_[series];
+  if (first.end == 0) first = {points, series};
+  return first == points ? query::KeyTable::kSkip : points.key(series);
+}
+
+RangeSamples::Slice& RangeSamples::slice_at(std::uint32_t series, Points points,
+                                            std::uint32_t number) {
+  if (number == query::KeyTable::kNone) return first_slices_[series];
+  return number < slices_.size() ? slices_[number] : slices_.emplace_back(Slice{points, series});
+}
+
+RangeSamples::Slice& RangeSamples::slice_of(std::uint32_t series, Points points) {
+  first_slices_.resize(series_.size());
+  return slice_at(series, points, slice_keys_.insert({.tag = slice_key(series, points)}));
 }
 
 void RangeSamples::add_number(Slice& slice, double number) const {
@@ -328,7 +349,7 @@ Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record)
   if (!matches) return {};
   if (has_stages) TRY(check_error(row.labels));
   if (measures_bytes(aggregation_.function)) row.number = static_cast<double>(row.line.size());
-  Slice& slice = slice_at(slice_keys_.insert({.tag = points.key(series_of(row.labels))}), points);
+  Slice& slice = slice_of(series_of(row.labels), points);
   ++lines_;
   TRY(charge());
   add_number(slice, row.number);
@@ -342,14 +363,13 @@ Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record)
 }
 
 std::string RangeSamples::state() const {
-  if (slices_.empty()) return {};
+  if (first_slices_.empty()) return {};
   query::StateWriter out;
   out.count(series_.size());
   for (std::size_t i = 0; i < series_.size(); ++i) out.text(series_[i].cells);
-  out.count(slices_.size());
-  for (std::size_t i = 0; i < slices_.size(); ++i) {
-    const Slice& slice = slices_[i];
-    out.count(series_of_slice(i));
+  out.count(first_slices_.size() + slices_.size());
+  const auto write = [&out](const Slice& slice) {
+    out.count(slice.series);
     out.count(slice.begin);
     out.count(slice.end);
     const NumberSummary& all = slice.summary;
@@ -367,7 +387,9 @@ std::string RangeSamples::state() const {
       out.count(number.offset.value());
       out.real(number.value);
     }
-  }
+  };
+  std::ranges::for_each(first_slices_, write);
+  std::ranges::for_each(slices_, write);
   return std::string(out.result());
 }
 
@@ -386,7 +408,7 @@ Result<void> RangeSamples::merge_slice(query::StateReader& in,
   in.require(points.begin < points.end && points.end <= steps_.points() && summary.count >= 1);
   in.require(static_cast<double>(values) == (function == Function::kQuantile ? summary.count : 0));
   TRY(in.check());
-  Slice& slice = slice_at(slice_keys_.insert({.tag = points.key(series[index])}), points);
+  Slice& slice = slice_of(series[index], points);
   slice.summary.merge(summary);
   lines_ += values;
   TRY(charge());
@@ -459,8 +481,8 @@ double RangeSamples::increase_of(std::span<const TimedNumber> window, std::size_
 }
 
 // Slides a window over the slices of one series, whose numbers are given in time order.
-Result<void> RangeSamples::add_points(const SeriesLabels* labels,
-                                      std::span<const std::uint32_t> series, MetricMatrix& matrix) {
+Result<void> RangeSamples::add_points(const SeriesLabels* labels, std::span<Slice* const> series,
+                                      MetricMatrix& matrix) {
   const Function function = aggregation_.function;
   std::vector<Slice> slices;
   // The numbers of all slices, which move here.
@@ -469,8 +491,8 @@ Result<void> RangeSamples::add_points(const SeriesLabels* labels,
   // Before each slice, and after the last one. Sums of lines and bytes are exact.
   std::vector<NumberSummary> before(series.size() + 1);
   slices.reserve(series.size());
-  for (const std::uint32_t number : series) {
-    Slice& slice = slices_[number];
+  for (Slice* const stored : series) {
+    Slice& slice = *stored;
     std::ranges::copy(std::exchange(slice.values, {}), std::back_inserter(values));
     if (function == Function::kRateCounter) {
       std::ranges::sort(slice.numbers, {}, &TimedNumber::order);
@@ -507,15 +529,19 @@ Result<void> RangeSamples::add_points(const SeriesLabels* labels,
 }
 
 Result<MetricMatrix> RangeSamples::finish() {
-  std::vector<std::uint32_t> numbers(slices_.size());
-  std::iota(numbers.begin(), numbers.end(), 0);
-  std::ranges::sort(numbers, {}, [this](std::uint32_t number) { return slice_keys_[number].tag; });
-  std::vector<std::pair<const SeriesLabels*, std::span<const std::uint32_t>>> order;
-  for (auto begin = numbers.begin(); begin != numbers.end();) {
-    const std::uint32_t series = series_of_slice(*begin);
-    const auto end = std::find_if(begin, numbers.end(), [&](std::uint32_t number) {
-      return series_of_slice(number) != series;
-    });
+  std::vector<Slice*> slices;
+  for (Slice& slice : first_slices_) {
+    // A malformed state can list a series without slices.
+    if (slice.end > 0) slices.push_back(&slice);
+  }
+  for (Slice& slice : slices_) slices.push_back(&slice);
+  if (!slices_.empty())
+    std::ranges::sort(slices, {}, [](const Slice* slice) { return slice->key(slice->series); });
+  std::vector<std::pair<const SeriesLabels*, std::span<Slice* const>>> order;
+  for (auto begin = slices.begin(); begin != slices.end();) {
+    const std::uint32_t series = (*begin)->series;
+    const auto end = std::find_if(begin, slices.end(),
+                                  [series](const Slice* slice) { return slice->series != series; });
     TRY_ASSIGN(decoded, decode_series(series_[series].cells));
     TRY_ASSIGN(labels, arena_.intern(std::move(decoded)));
     order.emplace_back(labels, std::span(std::exchange(begin, end), end));
@@ -540,7 +566,8 @@ Result<MetricMatrix> RangeSamples::finish() {
 struct RangeSink::Batch {
   // Indexed by row.
   std::vector<BlockStages::Line> lines;
-  // The rows that are in the range of a point. The other members are parallel to it, or empty.
+  // The rows that are in the range of a point, and later only those that pass the stages. The other
+  // members are parallel to it, or empty.
   std::vector<query::Row> rows;
   std::vector<RangeSamples::Points> points;
   std::span<const std::uint32_t> slices;
@@ -556,19 +583,24 @@ RangeSink::RangeSink(const RangeAggregation& aggregation, const LokiQuery& lines
 
 Result<RangeSink::Batch> RangeSink::select(query::RowBlock& block, query::Selection rows) const {
   TRY_ASSIGN(times, block.times(rows));
-  const auto [earliest, latest] = std::ranges::minmax(times);
-  const RangeSamples::Points first = samples_.points_at(earliest);
-  const bool is_one_slice = samples_.points_at(latest) == first;
   Batch batch;
-  batch.rows.reserve(rows.size());
-  batch.points.reserve(rows.size());
+  batch.rows.resize(rows.size());
+  batch.points.resize(rows.size());
+  // Neighbors are usually in the same slice, and finding a slice requires divisions.
+  RangeSamples::Points points;
+  std::pair<WallTime, WallTime> slice;
+  std::size_t kept = 0;
   for (std::size_t i = 0; i < rows.size(); ++i) {
-    const RangeSamples::Points points = is_one_slice ? first : samples_.points_at(times[i]);
+    if (const WallTime time = line_time(times[i]); time < slice.first || time >= slice.second) {
+      points = samples_.points_at(times[i]);
+      slice = samples_.times_of(points);
+    }
     // An error in such a line must not fail the query, so the stages do not see it.
     if (points.begin == points.end) continue;
-    batch.rows.push_back(rows[i]);
-    batch.points.push_back(points);
+    batch.rows[kept] = rows[i];
+    batch.points[kept++] = points;
   }
+  batch.rows.resize(kept);
   return batch;
 }
 
@@ -606,30 +638,34 @@ Result<RangeSink::Batch> RangeSink::prepare(query::RowBlock& block, query::Selec
   if (batch.rows.empty()) return batch;
   TRY_ASSIGN(lines, stages_.run(block, batch.rows, visit));
   batch.lines = std::move(lines);
-  TRY(read_details(block, batch));
-  std::vector<std::int64_t> keys(batch.rows.size(), query::KeyTable::kSkip);
-  std::size_t passing = 0;
-  for (std::size_t i = 0; i < keys.size(); ++i) {
+  samples_.first_slices_.resize(samples_.series_.size());
+  std::vector<std::int64_t> keys;
+  keys.reserve(batch.rows.size());
+  for (std::size_t i = 0; i < batch.rows.size(); ++i) {
     const std::uint32_t series = batch.lines[batch.rows[i]].series;
     if (series == BlockStages::Line::kRejected) continue;
-    keys[i] = batch.points[i].key(series);
-    ++passing;
+    batch.rows[keys.size()] = batch.rows[i];
+    batch.points[keys.size()] = batch.points[i];
+    keys.push_back(samples_.slice_key(series, batch.points[i]));
   }
+  batch.rows.resize(keys.size());
+  if (keys.empty()) return batch;
+  TRY(read_details(block, batch));
   TRY_ASSIGN(slices, samples_.slice_keys_.insert(block.arena(),
                                                  {.count = keys.size(), .tags = keys}, admit));
   batch.slices = slices;
-  TRY(admit(passing * samples_.line_bytes()));
+  TRY(admit(keys.size() * samples_.line_bytes()));
   TRY(query::check_work(0));
   return batch;
 }
 
 void RangeSink::commit(const Batch& batch) {
   for (std::size_t i = 0; i < batch.rows.size(); ++i) {
-    if (batch.slices[i] == query::KeyTable::kNone) continue;
-    RangeSamples::Slice& slice = samples_.slice_at(batch.slices[i], batch.points[i]);
+    const BlockStages::Line& line = batch.lines[batch.rows[i]];
+    RangeSamples::Slice& slice = samples_.slice_at(line.series, batch.points[i], batch.slices[i]);
     // There are weights only if lines are counted, and that count is the sum of the numbers.
-    samples_.add_number(slice, batch.weights.empty() ? batch.lines[batch.rows[i]].number
-                                                     : static_cast<double>(batch.weights[i]));
+    samples_.add_number(
+        slice, batch.weights.empty() ? line.number : static_cast<double>(batch.weights[i]));
     if (!batch.numbers.empty()) samples_.add_timed(slice, batch.numbers[i]);
     ++samples_.lines_;
   }
@@ -641,6 +677,7 @@ Result<void> RangeSink::add(query::RowBlock& block, query::Selection rows, std::
   const Result<Batch> batch = prepare(block, rows, bytes_max);
   if (!batch) {
     samples_.series_.truncate(series);
+    samples_.first_slices_.resize(series);
     samples_.slice_keys_.truncate(samples_.slices_.size());
     return std::unexpected(batch.error());
   }

@@ -18,6 +18,7 @@
 #include <string_view>
 #include <tuple>
 #include <unordered_set>
+#include <utility>
 #include <vector>
 
 #include "net/client/client.h"
@@ -176,6 +177,7 @@ class RangeSamples {
     friend bool operator==(const Points&, const Points&) = default;
   };
   struct Slice : Points {
+    std::uint32_t series = 0;
     NumberSummary summary = {};
     // All numbers, for quantile_over_time.
     std::vector<double> values = {};
@@ -184,12 +186,15 @@ class RangeSamples {
   };
 
   [[nodiscard]] Points points_at(TimeMs time) const;
+  // Returns the first time that has these points, and the first one after them.
+  [[nodiscard]] std::pair<WallTime, WallTime> times_of(Points points) const;
   // These two find or create their result.
   [[nodiscard]] std::uint32_t series_of(const LokiLabels& labels);
-  [[nodiscard]] Slice& slice_at(std::uint32_t number, Points points);
-  [[nodiscard]] std::uint32_t series_of_slice(std::size_t number) const {
-    return static_cast<std::uint32_t>(static_cast<std::uint64_t>(slice_keys_[number].tag) >> 32U);
-  }
+  [[nodiscard]] Slice& slice_of(std::uint32_t series, Points points);
+  // The steps of slice_of() before and after slice_keys_.insert(). The key is kSkip for the first
+  // slice of a series.
+  [[nodiscard]] std::int64_t slice_key(std::uint32_t series, Points points);
+  [[nodiscard]] Slice& slice_at(std::uint32_t series, Points points, std::uint32_t number);
   [[nodiscard]] Result<void> check_error(const LokiLabels& labels) const;
   // The memory that each line adds to its slice.
   [[nodiscard]] std::size_t line_bytes() const;
@@ -202,8 +207,7 @@ class RangeSamples {
                                   const query::RowPosition& position, double value) const;
   [[nodiscard]] Result<void> merge_slice(query::StateReader& in,
                                          std::span<const std::uint32_t> series);
-  [[nodiscard]] Result<void> add_points(const SeriesLabels* labels,
-                                        std::span<const std::uint32_t> series,
+  [[nodiscard]] Result<void> add_points(const SeriesLabels* labels, std::span<Slice* const> series,
                                         MetricMatrix& matrix);
   [[nodiscard]] double value_of(std::span<const Slice> window) const;
   [[nodiscard]] double increase_of(std::span<const TimedNumber> window, std::size_t point) const;
@@ -218,6 +222,9 @@ class RangeSamples {
   const std::optional<std::vector<std::string>> fields_;
   // The encoded labels of each series. A slice refers to them by number, because they can be long.
   query::KeyTable series_;
+  // Where series are many, most have one slice. So the first slice of each is found by the number
+  // of the series, and only the others have a key.
+  std::deque<Slice> first_slices_;
   query::KeyTable slice_keys_;
   std::deque<Slice> slices_;
   // The number of lines, if line_bytes() is not 0.
