@@ -108,13 +108,19 @@ Result<void> load(std::span<Input> inputs, query::RowBlock& block, query::Select
   return block.arena().reserve(rows.size() * kBytesPerRow);
 }
 
-// Numbers the distinct combinations of values that some rows have, in the order of their first row.
+// Numbers the distinct combinations of values that some rows have.
 class Combinations {
  public:
   // If `compares_text` is false, entries with the same text count as different values. That is
   // cheaper if little is done for each combination.
-  Combinations(std::span<const Input> inputs, std::size_t rows, bool compares_text)
-      : numbers_(rows) {
+  Combinations(std::span<const Input> inputs, std::size_t rows, bool compares_text) {
+    if (inputs.size() == 1 && !compares_text && !inputs.front().values.codes.empty()) {
+      const query::Vector& only = inputs.front().values;
+      numbers_.assign(only.codes.begin(), only.codes.end());
+      count_ = static_cast<std::uint32_t>(only.entries.size());
+      return;
+    }
+    numbers_.resize(rows);
     for (const Input& input : inputs) {
       if (input.values.codes.empty() || count_ == rows) continue;
       split(input.values, compares_text && input.kind != Input::Kind::kLine);
@@ -125,14 +131,14 @@ class Combinations {
   // the result for its combination.
   template <class T>
   Result<void> map(const auto& compute, const auto& use) const {
-    std::vector<T> results;
-    results.reserve(count_);
+    std::vector<std::optional<T>> results(count_);
     for (std::size_t i = 0; i < numbers_.size(); ++i) {
-      if (numbers_[i] == results.size()) {
+      std::optional<T>& known = results[numbers_[i]];
+      if (!known) {
         TRY_ASSIGN(result, compute(i));
-        results.push_back(result);
+        known = result;
       }
-      use(i, results[numbers_[i]]);
+      use(i, *known);
     }
     return {};
   }
@@ -206,6 +212,13 @@ std::optional<std::vector<Input>> wanted_members(const Wanted& paths,
     members.push_back(std::move(member));
   }
   return members;
+}
+
+bool may_collide(std::span<const Input> inputs) {
+  std::vector<std::string_view> names;
+  for (const Input& input : inputs) names.push_back(base_name(input.name));
+  std::ranges::sort(names);
+  return std::ranges::adjacent_find(names) != names.end();
 }
 
 bool has_error(const LokiRow& row) {
@@ -454,12 +467,15 @@ class BlockStages::Pass {
     });
     TRY(load(inputs, block_, rows));
     const bool sets_number = plan_.output_.measures_bytes || next_ < plan_.unwrap_until_;
-    const auto compute = [&](std::size_t position) { return finish(row_of(inputs, position)); };
+    const bool are_labels = next_ == plan_.stages_.size() && !may_collide(inputs);
+    const auto compute = [&](std::size_t position) {
+      return are_labels ? visit(inputs, position) : finish(row_of(inputs, position));
+    };
     const auto use = [&](std::size_t position, const Line& line) {
       lines_[rows[position]].series = line.series;
       if (sets_number) lines_[rows[position]].number = line.number;
     };
-    TRY(Combinations(inputs, rows.size(), true).map<Line>(compute, use));
+    TRY(Combinations(inputs, rows.size(), !are_labels).map<Line>(compute, use));
     if (!plan_.output_.measures_bytes || next_ < plan_.line_until_) return {};
     TRY_ASSIGN(messages, block_.messages(rows));
     for (std::size_t i = 0; i < rows.size(); ++i) {
@@ -468,12 +484,28 @@ class BlockStages::Pass {
     return {};
   }
 
-  Result<Line> finish(LokiRow row) const {
+  // A shortcut for finish() if each input is a final label.
+  Result<Line> visit(std::span<const Input> inputs, std::size_t position) {
+    fields_.clear();
+    std::size_t bytes = 0;
+    for (const Input& input : inputs) {
+      if (input.kind == Input::Kind::kMissingPath) continue;
+      std::string_view value = input.at(position);
+      if (value.empty() && input.name == "detected_level") value = kUnknownLevel;
+      if (!input.is_null(value)) fields_.push_back({.name = input.name, .value = value});
+      bytes += sizeof(FieldView) + input.name.size() + value.size();
+    }
+    TRY(query::check_work(bytes));
+    TRY_ASSIGN(series, visit_(fields_));
+    return Line{.series = series};
+  }
+
+  Result<Line> finish(LokiRow row) {
     row.number = 1;
     const bool passes = run_stages(plan_.stages_.subspan(next_), row);
     TRY(check(row));
     if (!passes) return Line{};
-    TRY_ASSIGN(series, visit_(row.labels));
+    TRY_ASSIGN(series, visit_(row.labels.list(fields_)));
     return Line{
         .series = series,
         .number = plan_.output_.measures_bytes ? static_cast<double>(row.line.size()) : row.number};

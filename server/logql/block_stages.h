@@ -19,6 +19,7 @@
 #include "raft/base/function_ref.h"
 #include "server/logql/labels.h"
 #include "server/logql/stages.h"
+#include "storage/format/decoded_record.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 
@@ -48,7 +49,7 @@ class BlockStages {
     double number = 1;
   };
   // Receives the final labels of one or more lines. Equal labels may be visited repeatedly.
-  using Visitor = FunctionRef<Result<std::uint32_t>(const LokiLabels&)>;
+  using Visitor = FunctionRef<Result<std::uint32_t>(std::span<const FieldView>)>;
 
   // `scratch` is charged for one line at a time. It and `stages` must outlive this object.
   BlockStages(std::span<const LokiStage> stages, Output output, net::MemoryMeter& scratch);

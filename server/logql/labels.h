@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,6 +16,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "storage/format/decoded_record.h"
 
 namespace lignum::server::logql {
 
@@ -79,6 +81,13 @@ class LokiLabels {
   // The size of the line and of all labels that were ever set.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   [[nodiscard]] const std::vector<LokiLabel>& all() const { return labels_; }
+  // Replaces the contents of `views` with all(), and returns them.
+  std::span<const FieldView> list(std::vector<FieldView>& views) const {
+    views.clear();
+    for (const LokiLabel& label : labels_)
+      views.push_back({.name = label.name, .value = label.value});
+    return views;
+  }
   // Null if there is no such label. The results of find() and get() are valid until a label
   // changes.
   [[nodiscard]] const LokiLabel* find(std::string_view name) const;

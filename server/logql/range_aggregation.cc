@@ -28,6 +28,7 @@
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/stages.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/key_table.h"
@@ -223,26 +224,30 @@ std::pair<WallTime, WallTime> RangeSamples::times_of(Points points) const {
   return {begin, end};
 }
 
-std::uint32_t RangeSamples::series_of(const LokiLabels& labels) {
+std::uint32_t RangeSamples::series_of(std::span<const FieldView> labels) {
   const auto& by = aggregation_.by;
   retained_.clear();
-  for (const LokiLabel& label : labels.all()) {
+  for (const FieldView& label : labels) {
     if (label.value.empty() || (by && !by->keeps(label.name))) continue;
     // These differ in most lines, so they distinguish series only if `by` names them.
     const bool varies = label.name == aggregation_.source.unwrap || label.name == kPositionField;
     if (!varies || (by && !by->without)) retained_.push_back(&label);
   }
-  std::ranges::sort(retained_, {}, &LokiLabel::name);
+  std::ranges::sort(retained_, {}, &FieldView::name);
   encoded_.clear();
-  for (const LokiLabel* const label : retained_) {
+  for (const FieldView* const label : retained_) {
     encoded_.text(label->name);
     encoded_.text(label->value);
   }
   return series_.insert({.cells = encoded_.result()});
 }
 
-Result<void> RangeSamples::check_error(const LokiLabels& labels) const {
-  const std::string_view error = labels.get(kErrorLabel);
+Result<void> RangeSamples::check_error(std::span<const FieldView> labels) const {
+  const auto get = [labels](std::string_view name) {
+    const auto found = std::ranges::find(labels, name, &FieldView::name);
+    return found == labels.end() ? std::string_view() : found->value;
+  };
+  const std::string_view error = get(kErrorLabel);
   if (error.empty()) return {};
   const auto& by = aggregation_.by;
   const LogRange& source = aggregation_.source;
@@ -255,7 +260,7 @@ Result<void> RangeSamples::check_error(const LokiLabels& labels) const {
   return fail(Errc::kInvalidArgument,
               fmt::format("pipeline error {} in a line of stream '{}': {}; add | __error__=\"\" at "
                           "the end of the pipeline to skip such lines",
-                          error, labels.get("stream"), labels.get(kErrorDetailsLabel)));
+                          error, get("stream"), get(kErrorDetailsLabel)));
 }
 
 std::size_t RangeSamples::bytes() const {
@@ -347,9 +352,10 @@ Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record)
   const bool matches = lines.run_stages(row);
   TRY(arena_.memory().check());
   if (!matches) return {};
-  if (has_stages) TRY(check_error(row.labels));
+  const std::span<const FieldView> labels = row.labels.list(fields);
+  if (has_stages) TRY(check_error(labels));
   if (measures_bytes(aggregation_.function)) row.number = static_cast<double>(row.line.size());
-  Slice& slice = slice_of(series_of(row.labels), points);
+  Slice& slice = slice_of(series_of(labels), points);
   ++lines_;
   TRY(charge());
   add_number(slice, row.number);
@@ -628,7 +634,7 @@ Result<RangeSink::Batch> RangeSink::prepare(query::RowBlock& block, query::Selec
       return fail(Errc::kTooLarge, "the series do not fit into a reply");
     return block.arena().reserve(rows.size() * kBatchBytesPerRow + bytes() - before + more);
   };
-  const auto visit = [&](const LokiLabels& labels) -> Result<std::uint32_t> {
+  const auto visit = [&](std::span<const FieldView> labels) -> Result<std::uint32_t> {
     if (has_stages_) TRY(samples_.check_error(labels));
     TRY(admit(0));
     return samples_.series_of(labels);

@@ -27,8 +27,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/logql/block_stages.h"
-#include "server/logql/labels.h"
 #include "server/logql/metric_expr.h"
+#include "storage/format/decoded_record.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
@@ -189,13 +189,13 @@ class RangeSamples {
   // Returns the first time that has these points, and the first one after them.
   [[nodiscard]] std::pair<WallTime, WallTime> times_of(Points points) const;
   // These two find or create their result.
-  [[nodiscard]] std::uint32_t series_of(const LokiLabels& labels);
+  [[nodiscard]] std::uint32_t series_of(std::span<const FieldView> labels);
   [[nodiscard]] Slice& slice_of(std::uint32_t series, Points points);
   // The steps of slice_of() before and after slice_keys_.insert(). The key is kSkip for the first
   // slice of a series.
   [[nodiscard]] std::int64_t slice_key(std::uint32_t series, Points points);
   [[nodiscard]] Slice& slice_at(std::uint32_t series, Points points, std::uint32_t number);
-  [[nodiscard]] Result<void> check_error(const LokiLabels& labels) const;
+  [[nodiscard]] Result<void> check_error(std::span<const FieldView> labels) const;
   // The memory that each line adds to its slice.
   [[nodiscard]] std::size_t line_bytes() const;
   // Charges the growth of bytes() to the arena.
@@ -231,7 +231,7 @@ class RangeSamples {
   std::size_t lines_ = 0;
   std::size_t charged_ = 0;
   // Buffers of series_of().
-  std::vector<const LokiLabel*> retained_;
+  std::vector<const FieldView*> retained_;
   query::StateWriter encoded_;
 };
 

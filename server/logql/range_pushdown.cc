@@ -16,7 +16,6 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/logql/block_stages.h"
-#include "server/logql/labels.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
@@ -130,7 +129,7 @@ RowFilter make_line_filter(std::string_view request, net::MemoryMeter& memory) {
   lines->fall_back_to_fields(pushed->named_streams);
   return [lines, stages = BlockStages(rejecting_stages(lines->stages), {}, memory)](
              query::RowBlock& block, query::Selection rows) -> Result<query::Selection> {
-    TRY_ASSIGN(found, stages.run(block, rows, [](const LokiLabels&) { return 0U; }));
+    TRY_ASSIGN(found, stages.run(block, rows, [](auto /*labels*/) { return 0U; }));
     TRY_ASSIGN(passing, block.arena().allocate<query::Row>(rows.size()));
     const auto passes = [&](query::Row row) {
       return found[row].series != BlockStages::Line::kRejected;
