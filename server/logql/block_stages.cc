@@ -20,6 +20,7 @@
 #include "server/logql/stages.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/query/capture_pattern.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
@@ -39,10 +40,12 @@ struct Input {
     kLevel,
     kNamedField,   // one of Output::fields
     kMissingPath,  // a label of `json a="b"` for which the layout has no member
-    // The others are slots of the layout.
+    // These three are slots of the layout.
     kField,
-    kMember,  // extracted by `json`
-    kPath,    // extracted by `json a="b"`
+    kMember,   // extracted by `json`
+    kPath,     // extracted by `json a="b"`
+    kPair,     // extracted by `logfmt`
+    kCapture,  // extracted by `pattern`
   };
 
   Kind kind = Kind::kLine;
@@ -50,14 +53,18 @@ struct Input {
   std::string name = {};
   std::size_t slot = 0;
   Slot::Kind type = Slot::Kind::kField;
+  // For kCapture: the values of all rows that have reached its stage.
+  query::Selection captured_rows = {};
+  query::Vector captures = {};
   // Set by load().
   query::Vector values = {};
 
   [[nodiscard]] std::string_view at(std::size_t position) const {
     return values.entries[values.codes[position]];
   }
-  [[nodiscard]] bool is_null(std::string_view value) const {
-    return type == Slot::Kind::kLiteral && value == "null";
+  [[nodiscard]] bool is_null(std::size_t position) const {
+    if (kind >= Kind::kPair) return values.codes[position] == query::Vector::kAbsent;
+    return type == Slot::Kind::kLiteral && at(position) == "null";
   }
 };
 
@@ -76,6 +83,21 @@ Result<query::Vector> level_vector(query::RowBlock& block, query::Selection rows
   return query::Vector{.codes = codes, .entries = names};
 }
 
+Result<query::Vector> pair_vector(std::string_view label, query::RowBlock& block,
+                                  query::Selection rows) {
+  TRY_ASSIGN(pairs, block.message_pairs(label, logfmt_pairs, rows));
+  std::string buffer;
+  return query::map_entries(block.arena(), pairs,
+                            [&](std::string_view text) -> Result<query::RowText> {
+                              TRY(block.arena().reserve(3 * text.size()));
+                              TRY(query::check_work(text.size()));
+                              const query::RowText value = logfmt_value(text, label, buffer);
+                              if (value && value->data() == buffer.data())
+                                return block.arena().copy(buffer);
+                              return value;
+                            });
+}
+
 Result<query::Vector> read_input(const Input& input, query::RowBlock& block,
                                  query::Selection rows) {
   if (input.kind == Input::Kind::kMissingPath) return query::Vector();
@@ -84,6 +106,14 @@ Result<query::Vector> read_input(const Input& input, query::RowBlock& block,
   if (input.kind == Input::Kind::kLevel) return level_vector(block, rows);
   if (input.kind == Input::Kind::kNamedField) {
     return block.text(std::string(query::kLabelPrefix) + input.name, rows);
+  }
+  if (input.kind == Input::Kind::kPair) return pair_vector(input.name, block, rows);
+  if (input.kind == Input::Kind::kCapture) {
+    TRY_ASSIGN(codes, block.arena().allocate<std::uint32_t>(rows.size()));
+    for (std::size_t i = 0, from = 0; i < rows.size(); ++from) {
+      if (input.captured_rows[from] == rows[i]) codes[i++] = input.captures.codes[from];
+    }
+    return query::Vector{.codes = codes, .entries = input.captures.entries};
   }
   TRY_ASSIGN(stored, block.slot_text(input.slot, rows));
   if (input.type != Slot::Kind::kString) return stored;
@@ -229,9 +259,10 @@ bool has_error(const LokiRow& row) {
 
 // Runs the stages on the rows of one layout.
 //
-// As long as the stages only filter lines, or extract members that are columns already, the labels
-// remain a list of inputs, and each stage loads its own for the rows that are left. From the first
-// other stage on, and for rows that get an error, finish() runs the remaining stages together.
+// As long as the stages only filter lines, or extract labels that can be read one by one, the
+// labels remain a list of inputs, and each stage loads its own for the rows that are left. From the
+// first other stage on, and for rows that get an error, finish() runs the remaining stages
+// together.
 class BlockStages::Pass {
  public:
   Pass(const BlockStages& plan, query::RowBlock& block, std::span<Line> lines, Visitor visit)
@@ -246,9 +277,10 @@ class BlockStages::Pass {
       TRY(check_names(stage.labels.size() + stage.paths.size(), layout));
       if (stage.filters()) {
         TRY(stage.reads_number ? filter_numbers(stage, rows) : filter(stage, rows));
-      } else if (!extract_members(stage, layout)) {
-        break;
+        continue;
       }
+      TRY_ASSIGN(is_extracted, extract(stage, layout, rows));
+      if (!is_extracted) break;
     }
     TRY(check_names(plan_.output_.labels.size(), layout));
     return finish(rows);
@@ -266,10 +298,14 @@ class BlockStages::Pass {
     return query::check_work((names + 1) * (inputs_.size() + layout.slots.size()));
   }
 
+  [[nodiscard]] bool needs_all_labels() const {
+    return plan_.output_.without && next_ >= plan_.keep_until_;
+  }
+
   // True if the remaining stages or the output may depend on the input.
   [[nodiscard]] bool is_needed(const Input& input) const {
     if (input.kind == Input::Kind::kLine) return next_ < plan_.line_until_;
-    if (plan_.output_.without && next_ >= plan_.keep_until_) return true;
+    if (needs_all_labels()) return true;
     const auto use = plan_.uses_.find(base_name(input.name));
     return use != plan_.uses_.end() && use->second >= next_;
   }
@@ -294,19 +330,67 @@ class BlockStages::Pass {
     }
   }
 
-  // Returns false if the stage has to run on the lines.
-  bool extract_members(const LokiStage& stage, const query::RowLayout& layout) {
-    if (stage.kind != LokiStage::Kind::kJson || layout.message != query::RowLayout::Message::kSplit)
-      return false;
+  // These return false if the stage has to run on the lines.
+  Result<bool> extract(const LokiStage& stage, const query::RowLayout& layout,
+                       query::RowSet& rows) {
+    // For more labels, it is faster to parse each line once.
+    constexpr std::size_t kLabelsMax = 8;
     // A query with thousands of these stages must not multiply the inputs.
     if (inputs_.size() > 2 * layout.slots.size() + plan_.uses_.size()) return false;
+    if (stage.kind == LokiStage::Kind::kJson) return extract_members(stage, layout);
+    if (needs_all_labels() || plan_.uses_.size() > kLabelsMax) return false;
+    if (stage.pattern) return extract_captures(*stage.pattern, rows);
+    if (stage.kind != LokiStage::Kind::kLogfmt ||
+        layout.message == query::RowLayout::Message::kSplit)
+      return false;
+    return extract_pairs(rows);
+  }
+
+  Result<bool> extract_pairs(query::RowSet& rows) {
+    // A label depends only on the pairs of its own name, except in lines with these pairs. Lines
+    // without a template are also returned, and are better parsed once than for each label.
+    TRY_ASSIGN(special, block_.message_pairs("", logfmt_pairs, rows));
+    const query::RowSet others =
+        query::rows_where(special, rows, [](std::string_view text) { return !text.empty(); });
+    TRY(finish(others));
+    if (!others.empty()) rows = query::rows_except(rows, others);
+    for (const auto& [name, last_use] : plan_.uses_) {
+      if (!is_error_label(name) && !name.empty())
+        add_input({.kind = Input::Kind::kPair, .name = name});
+    }
+    return true;
+  }
+
+  Result<bool> extract_captures(const query::CapturePattern& pattern, const query::RowSet& rows) {
+    TRY_ASSIGN(lines, block_.messages(rows));
+    TRY_ASSIGN(captured_rows, query::copy_to(block_.arena(), rows));
+    const std::vector<std::string> names = pattern.names();
+    for (std::size_t number = 0; number < names.size(); ++number) {
+      Input input{.kind = Input::Kind::kCapture, .name = names[number]};
+      if (!is_needed(input)) continue;
+      const auto capture = [&](std::string_view line) -> Result<query::RowText> {
+        TRY(query::check_work(line.size()));
+        const auto captures = pattern.match_prefix(line).captures;
+        return line.empty() || number >= captures.size() ? query::RowText()
+                                                         : captures[number].value;
+      };
+      TRY_ASSIGN(values, query::map_entries(block_.arena(), lines, capture));
+      input.captures = values;
+      input.captured_rows = captured_rows;
+      inputs_.push_back(std::move(input));
+    }
+    return true;
+  }
+
+  bool extract_members(const LokiStage& stage, const query::RowLayout& layout) {
+    if (layout.message != query::RowLayout::Message::kSplit) return false;
     auto members = stage.paths.empty() ? all_members(layout) : wanted_members(stage.paths, layout);
     if (!members) return false;
     for (Input& member : *members) add_input(std::move(member));
     return true;
   }
 
-  // Returns the slot that is the value of `label`, or null if other inputs compete for the name.
+  // Returns the input that is the value of `label`, or null if other inputs compete for the name.
   [[nodiscard]] const Input* only_input(std::string_view label) const {
     const Input* found = nullptr;
     for (const Input& input : inputs_) {
@@ -376,8 +460,8 @@ class BlockStages::Pass {
     if (input.kind < Input::Kind::kMember) return;
     const std::string_view value = input.at(position);
     if (input.kind == Input::Kind::kPath) {
-      set_wanted(input.name, std::string(input.is_null(value) ? "" : value), labels);
-    } else if (!input.is_null(value)) {
+      set_wanted(input.name, std::string(input.is_null(position) ? "" : value), labels);
+    } else if (!input.is_null(position)) {
       labels.set_extracted(input.name, value);
     }
   }
@@ -386,7 +470,8 @@ class BlockStages::Pass {
     Outcome outcome;
     values_.clear();
     for (const Input& argument : arguments) {
-      if (argument.is_null(values_.emplace_back(argument.at(position)))) return outcome;
+      if (argument.is_null(position)) return outcome;
+      values_.push_back(argument.at(position));
     }
     outcome.passes = stage.decide(values_, outcome.number);
     return outcome;
@@ -426,7 +511,7 @@ class BlockStages::Pass {
   Result<void> filter_numbers(const LokiStage& stage, std::vector<query::Row>& rows) {
     constexpr std::size_t kProbedRows = 32;
     const Input* const input = only_input(stage.labels.front());
-    if (input == nullptr) return filter(stage, rows);
+    if (input == nullptr || input->kind >= Input::Kind::kPair) return filter(stage, rows);
     // A column with few values stores them as texts, so a pass for its numbers would find none.
     TRY_ASSIGN(probed, block_.slot_numbers(
                            input->slot, std::span(rows).first(std::min(rows.size(), kProbedRows))));
@@ -492,7 +577,7 @@ class BlockStages::Pass {
       if (input.kind == Input::Kind::kMissingPath) continue;
       std::string_view value = input.at(position);
       if (value.empty() && input.name == "detected_level") value = kUnknownLevel;
-      if (!input.is_null(value)) fields_.push_back({.name = input.name, .value = value});
+      if (!input.is_null(position)) fields_.push_back({.name = input.name, .value = value});
       bytes += sizeof(FieldView) + input.name.size() + value.size();
     }
     TRY(query::check_work(bytes));

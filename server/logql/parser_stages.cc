@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <ranges>
 #include <string>
@@ -238,27 +239,38 @@ void add_paths(const Paths& paths, LokiRow& row) {
 
 struct Pair {
   std::string_view name;
-  std::string value = {};
+  // Nothing if the pair is malformed.
+  std::optional<std::string_view> value = "";
 };
 
 bool separates_pairs(char c) { return static_cast<unsigned char>(c) <= ' '; }
 
-std::string_view take_while(std::string_view& text, bool (*belongs)(char)) {
+std::string_view take_while(std::string_view& text, const auto& belongs) {
   return take_front(
       text, static_cast<std::size_t>(std::ranges::find_if_not(text, belongs) - text.begin()));
 }
 
-// The next name=value, name="value" or name. Skips a malformed pair and returns nothing.
-std::optional<Pair> take_pair(std::string_view& text) {
+// Advances to the next pair. Returns false if there is none.
+bool seek_pair(std::string_view& text) {
+  take_while(text, separates_pairs);
+  return !text.empty();
+}
+
+// The next name=value, name="value" or name. A value with escapes is decoded into `buffer`.
+Pair take_pair(std::string_view& text, std::string& buffer) {
   const auto is_bare = [](char c) { return !separates_pairs(c) && c != '=' && c != '"'; };
   Pair pair{.name = take_while(text, is_bare)};
+  const Pair malformed{.name = pair.name, .value = std::nullopt};
   if (!pair.name.empty() && text.starts_with("=\"")) {
     text.remove_prefix(1);
     const std::size_t length = string_length(text);
     const std::string_view quoted = take_front(text, length);
-    auto value = length == kNone ? std::nullopt : unquoted(quoted);
-    if (!value) return std::nullopt;
-    pair.value = *std::move(value);
+    if (length == kNone) return malformed;
+    pair.value = quoted.substr(1, length - 2);
+    if (!quoted.contains('\\')) return pair;
+    auto value = unquoted(quoted);
+    if (!value) return malformed;
+    pair.value = buffer = *std::move(value);
     return pair;
   }
   if (!pair.name.empty() && text.starts_with('=')) {
@@ -266,28 +278,26 @@ std::optional<Pair> take_pair(std::string_view& text) {
     pair.value = take_while(text, is_bare);
   }
   const std::string_view rest = take_while(text, [](char c) { return !separates_pairs(c); });
-  return rest.empty() ? std::optional(std::move(pair)) : std::nullopt;
+  return rest.empty() ? pair : malformed;
 }
 
 void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
   for (const auto& [label, name] : wanted) set_wanted(label, std::nullopt, row.labels);
   std::string_view rest = row.line;
-  while (true) {
-    take_while(rest, separates_pairs);
-    if (rest.empty()) return;
+  for (std::string buffer; seek_pair(rest);) {
     const std::size_t position = row.line.size() - rest.size() + 1;
-    auto pair = take_pair(rest);
-    if (!pair && rules.strict) {
+    const Pair pair = take_pair(rest, buffer);
+    if (!pair.value && rules.strict) {
       return row.labels.set_error("LogfmtParserErr",
                                   fmt::format("malformed logfmt pair at byte {}", position));
     }
-    if (!pair) continue;
-    const std::string name = label_name(pair->name);
+    if (!pair.value) continue;
+    const std::string name = label_name(pair.name);
     for (const auto& [label, source] : wanted) {
-      if (source == name) set_wanted(label, pair->value, row.labels);
+      if (source == name) set_wanted(label, std::string(*pair.value), row.labels);
     }
-    if (wanted.empty() && (rules.keep_empty || !pair->value.empty())) {
-      row.labels.set_extracted(name, pair->value);
+    if (wanted.empty() && (rules.keep_empty || !pair.value->empty())) {
+      row.labels.set_extracted(name, *pair.value);
     }
   }
 }
@@ -349,26 +359,54 @@ Result<LokiStage> json_stage(const Wanted& wanted) {
   return stage;
 }
 
+std::optional<std::string_view> logfmt_value(std::string_view line, std::string_view label,
+                                             std::string& buffer) {
+  while (seek_pair(line)) {
+    const auto [name, value] = take_pair(line, buffer);
+    if (!value.value_or("").empty() && (name == label || label_name(name) == label)) return value;
+  }
+  return std::nullopt;
+}
+
+std::string_view logfmt_pairs(std::string_view text, std::string_view label) {
+  const bool has_digit = label.find_first_of("0123456789") != kNone;
+  std::string_view found;
+  for (std::string buffer; seek_pair(text);) {
+    const char* const begin = found.empty() ? text.data() : found.data();
+    // A malformed pair counts, because its variables may complete an escape.
+    const std::string name = label_name(take_pair(text, buffer).name);
+    if (label.empty() ? is_error_label(name) || name.ends_with(kExtractedSuffix)
+                      : name == label || (has_digit && name.contains('0'))) {
+      found = {begin, text.data()};
+    }
+  }
+  return found;
+}
+
 LokiStage logfmt_stage(Wanted wanted, LogfmtRules rules) {
+  const bool is_plain = wanted.empty() && !rules.strict && !rules.keep_empty;
   for (auto& [label, source] : wanted) source = label_name(source);
   const auto run = [wanted = std::move(wanted), rules](LokiRow& row) {
     add_pairs(wanted, rules, row);
     return true;
   };
-  return {.run = run, .reads_line = true};
+  return {.run = run,
+          .kind = is_plain ? LokiStage::Kind::kLogfmt : LokiStage::Kind::kOther,
+          .reads_line = true};
 }
 
 Result<LokiStage> pattern_stage(std::string_view pattern) {
   TRY_ASSIGN(parsed, query::CapturePattern::parse(pattern));
-  const auto run = [parsed = std::move(parsed)](LokiRow& row) {
+  const auto shared = std::make_shared<const query::CapturePattern>(std::move(parsed));
+  const auto run = [shared](LokiRow& row) {
     if (row.line.empty()) return true;
     // A line that ends early has fewer labels.
-    for (const FieldView& capture : parsed.match_prefix(row.line).captures) {
+    for (const FieldView& capture : shared->match_prefix(row.line).captures) {
       row.labels.set_extracted(capture.name, capture.value);
     }
     return true;
   };
-  return LokiStage{.run = run, .reads_line = true};
+  return LokiStage{.run = run, .reads_line = true, .pattern = shared};
 }
 
 Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory) {

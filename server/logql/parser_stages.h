@@ -49,4 +49,12 @@ void set_wanted(const std::string& label, std::optional<std::string> value, Loki
 // Returns the text of __error_details__ for a label whose value is not a number in `unit`.
 [[nodiscard]] std::string not_measurable(const LokiLabel& label, LogqlUnit unit);
 
+// Returns the value that `| logfmt` finds for a label. It points into `line` or `buffer`.
+[[nodiscard]] std::optional<std::string_view> logfmt_value(std::string_view line,
+                                                           std::string_view label,
+                                                           std::string& buffer);
+// A query::PairFinder for that function. An empty `label` stands for the labels that can affect
+// others: those of errors, and those with kExtractedSuffix.
+[[nodiscard]] std::string_view logfmt_pairs(std::string_view text, std::string_view label);
+
 }  // namespace lignum::server::logql

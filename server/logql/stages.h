@@ -15,6 +15,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -25,6 +26,7 @@
 #include "raft/base/error.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
+#include "storage/query/capture_pattern.h"
 
 namespace lignum::server::logql {
 
@@ -50,6 +52,7 @@ struct LokiStage {
     kFilter,  // may reject the line, and changes only the labels of errors
     kUnwrap,  // the same, and sets LokiRow::number
     kJson,    // extracts `paths`, or all members
+    kLogfmt,  // extracts all pairs with a value, and cannot fail
     kKeep,    // leaves at most `labels`, and those of errors
   };
 
@@ -70,6 +73,8 @@ struct LokiStage {
   bool reads_number = false;
   // For kJson. A dot separates the names in a path, which have none themselves.
   Wanted paths = {};
+  // Set for `pattern`.
+  std::shared_ptr<const query::CapturePattern> pattern = nullptr;
   // An optional shortcut for `run` of a filter, given a value for each of `labels`, none of which
   // is a level. Returns nothing if `run` is needed, for example to set an error.
   std::function<std::optional<bool>(std::span<const std::string_view> values, double& number)>

@@ -18,6 +18,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_fields.h"
+#include "storage/query/exec/row_block.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
@@ -99,6 +100,16 @@ std::optional<std::string_view> compared_literal(std::string_view literal) {
   return literal == "-0" ? std::nullopt : std::optional(literal);
 }
 
+TemplatePiece piece_between(const Template& whole, std::size_t begin, std::size_t end) {
+  const auto variable_at = [&whole](std::size_t position) {
+    return std::ranges::lower_bound(whole.variables, position, {}, &Template::Variable::position);
+  };
+  return {.text = std::string_view(whole.text).substr(begin, end - begin),
+          .variables = std::span(variable_at(begin), variable_at(end)),
+          .begin = static_cast<std::uint32_t>(begin),
+          .skipped = static_cast<std::uint32_t>(variable_at(begin) - whole.variables.begin())};
+}
+
 }  // namespace
 
 ReadRecord as_read_record(const RecordView& record, std::vector<FieldView>& fields) {
@@ -178,10 +189,19 @@ bool any_value(const FieldSource& source, std::string_view stored,
   return false;
 }
 
-TemplatePiece piece_with_pairs(const Template& whole, std::string_view name) {
+TemplatePiece piece_with_pairs(const Template& whole, std::string_view name,
+                               query::PairFinder find) {
   const std::string_view text = whole.text;
   if (text.starts_with(static_cast<char>(VariableKind::kVerbatim)) || text.contains('\x1b'))
     return TemplatePiece::of(whole);
+  if (find != nullptr) {
+    std::string sample(text);
+    for (const Template::Variable& variable : whole.variables) sample[variable.position] = '0';
+    const std::string_view part = find(sample, name);
+    if (part.empty()) return {};
+    const auto begin = static_cast<std::size_t>(part.data() - sample.data());
+    return piece_between(whole, begin, begin + part.size());
+  }
   // Every variable has a digit, so other names are in the template.
   if (std::ranges::none_of(name, is_digit) && !text.contains(name)) return {};
   if (variables_change_pairs(text, name)) return TemplatePiece::of(whole);
@@ -198,13 +218,7 @@ TemplatePiece piece_with_pairs(const Template& whole, std::string_view name) {
     end = pair.quoted && has_escapes ? text.size() : position_of(pair.value) + pair.value.size();
     return false;
   });
-  const auto variable_at = [&whole](std::size_t position) {
-    return std::ranges::lower_bound(whole.variables, position, {}, &Template::Variable::position);
-  };
-  return {.text = text.substr(begin, end - begin),
-          .variables = std::span(variable_at(begin), variable_at(end)),
-          .begin = static_cast<std::uint32_t>(begin),
-          .skipped = static_cast<std::uint32_t>(variable_at(begin) - whole.variables.begin())};
+  return piece_between(whole, begin, end);
 }
 
 }  // namespace lignum::columns

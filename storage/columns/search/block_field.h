@@ -13,6 +13,7 @@
 #include "storage/columns/dictionary.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record.h"
+#include "storage/query/exec/row_block.h"
 
 namespace lignum::columns {
 
@@ -61,6 +62,7 @@ bool any_value(const FieldSource& source, std::string_view stored,
 
 // Returns a piece of a message's template that has the same logfmt pairs of this name as all of it,
 // whatever the variables are. Usually that is only the pair, or nothing.
-[[nodiscard]] TemplatePiece piece_with_pairs(const Template& whole, std::string_view name);
+[[nodiscard]] TemplatePiece piece_with_pairs(const Template& whole, std::string_view name,
+                                             query::PairFinder find = nullptr);
 
 }  // namespace lignum::columns

@@ -29,6 +29,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/exec/arena.h"
+#include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/matching.h"
@@ -378,24 +379,30 @@ class BlockValues::Pieces {
  public:
   // `pairs` is empty unless the source reads logfmt pairs.
   Pieces(const CellGroup& group, std::span<std::optional<TemplatePiece>> pairs)
-      : templates_(group.chunk->column().templates), name_(group.source.path), pairs_(pairs) {}
+      : templates_(group.chunk->column().templates),
+        name_(group.source.path),
+        find_(group.find_pairs),
+        pairs_(pairs) {}
 
   TemplatePiece operator[](std::uint32_t code) {
     if (pairs_.empty()) return TemplatePiece::of(templates_[code]);
     std::optional<TemplatePiece>& known = pairs_[code];
-    return known ? *known : known.emplace(piece_with_pairs(templates_[code], name_));
+    return known ? *known : known.emplace(piece_with_pairs(templates_[code], name_, find_));
   }
 
  private:
   std::span<const Template> templates_;
   std::string_view name_;
+  query::PairFinder find_;
   std::span<std::optional<TemplatePiece>> pairs_;
 };
 
 Result<BlockValues::Pieces> BlockValues::pieces_of(const CellGroup& group) {
   const Reading reading = group.source.reading;
-  if (reading != Reading::kPairs && reading != Reading::kPunctuatedPairs) return Pieces(group, {});
-  auto& pairs = field(group.source.path).pairs[group.chunk->location().column];
+  const bool has_finder = group.find_pairs != nullptr;
+  if (reading != Reading::kPairs && reading != Reading::kPunctuatedPairs && !has_finder)
+    return Pieces(group, {});
+  auto& pairs = field(group.source.path).pairs[{group.chunk->location().column, has_finder}];
   const std::size_t templates = group.chunk->column().templates.size();
   TRY(account(field_bytes_, field_bytes_ + (templates - pairs.size()) * sizeof pairs.front()));
   pairs.resize(templates);

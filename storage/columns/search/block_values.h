@@ -13,6 +13,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -27,6 +28,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/exec/arena.h"
+#include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 
 namespace lignum::columns {
@@ -45,6 +47,8 @@ struct CellGroup {
   // Null for messages that were split.
   ChunkReader* chunk = nullptr;
   std::vector<StoredCell> cells = {};
+  // If set, only the part of a template that it selects for `source.path` is read.
+  query::PairFinder find_pairs = nullptr;
 };
 
 // What a caller accepts in place of a text: nothing else, another text with the same mask
@@ -80,8 +84,8 @@ class BlockValues {
     std::string_view name;
     // By index in Dictionary::shapes.
     boost::unordered_flat_map<std::uint32_t, std::vector<FieldSource>> sources;
-    // piece_with_pairs(), by column and code.
-    std::map<std::uint16_t, std::vector<std::optional<TemplatePiece>>> pairs;
+    // piece_with_pairs(), by column, by whether a PairFinder is used, and by code.
+    std::map<std::pair<std::uint16_t, bool>, std::vector<std::optional<TemplatePiece>>> pairs;
   };
   // The result, and the sources taken from it, are valid until the next call for another name.
   [[nodiscard]] Field& field(std::string_view name);

@@ -147,6 +147,16 @@ Result<Vector> ColumnRows::pattern_samples(std::string_view field, Selection row
 
 Result<Vector> ColumnRows::messages(Selection rows) { return text(query::kLineName, rows); }
 
+Result<Vector> ColumnRows::message_pairs(std::string_view name, query::PairFinder find,
+                                         Selection rows) {
+  const auto add_message = [name](const Shape& shape, std::vector<FieldSource>& out) {
+    out.emplace_back(message_source(shape)).path = name;
+  };
+  TRY_ASSIGN(groups, values_.locate(rows, add_message));
+  for (CellGroup& group : groups) group.find_pairs = find;
+  return values_.first_values(groups, rows.size(), arena());
+}
+
 Result<NumberVector> ColumnRows::numbers(std::string_view field, Selection rows) {
   BlockValues::Field& named = values_.field(field);
   bool is_first_enough = true;

@@ -55,6 +55,8 @@ class ColumnRows final : public query::RowBlock {
   Result<query::NumberVector> numbers(std::string_view field, Selection rows) override;
   Result<query::Vector> pattern_samples(std::string_view field, Selection rows) override;
   Result<query::Vector> messages(Selection rows) override;
+  Result<query::Vector> message_pairs(std::string_view name, query::PairFinder find,
+                                      Selection rows) override;
   Result<std::span<const TimeMs>> times(Selection rows) override;
   Result<std::span<const std::uint32_t>> nanos(Selection rows) override;
   Result<std::span<const std::optional<Level>>> levels(Selection rows) override;

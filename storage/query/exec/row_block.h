@@ -61,6 +61,11 @@ struct RowLayout {
   bool has_dotted_names = true;
 };
 
+// Returns the part of `text` that has all logfmt pairs for `name`, in another dialect than that of
+// queries. Any '0' may stand for a text that has a digit, but no white space, quote, backslash or
+// equals sign.
+using PairFinder = std::string_view (*)(std::string_view text, std::string_view name);
+
 // Up to a few thousand rows, possibly of several shards. Used by one thread at a time.
 //
 // A method decodes only what it needs for the selected `rows`, and its result has one element for
@@ -130,6 +135,13 @@ class RowBlock {
   // Returns a whole record, with its stream and position. It is valid until the next call of any
   // method. This decodes every column, so it is the last resort.
   [[nodiscard]] virtual Result<ReadRecord> record(Row row) = 0;
+
+  // Like messages(), but may return only the part that `find` selects. Its results are cached by
+  // `name`, so a search must always pass the same function.
+  [[nodiscard]] virtual Result<Vector> message_pairs(std::string_view /*name*/, PairFinder /*find*/,
+                                                     Selection rows) {
+    return messages(rows);
+  }
 
  protected:
   using RecordFunction = std::function<std::optional<std::string>(const ReadRecord&)>;

@@ -103,8 +103,8 @@ class RandomLogql {
   std::string production(char symbol) {
     switch (symbol) {
       case 'L':
-        return pick(
-            {"{M}", "{M,M}", "{M, M,M}", R"({"a":%,"b":"#",M})", "{M,M", "K=# K=%", "# %", ""});
+        return pick({"{M}", "{M,M}", "{M, M,M}", R"({"a":%,"b":"#",M})", "{M,M", "K=# K=%",
+                     R"(K="# K=%" a%=# K=%"x K=#)", "# %", ""});
       case 'M':
         return pick({R"("K":%)", R"("K":%)", R"("K":"#")", R"("K":"#")", R"("a":{M})", R"("K":[%])",
                      R"("K":{})"});
@@ -114,7 +114,7 @@ class RandomLogql {
         return pick({"a", "a", "b", "b", "a_b", "O", "O"});
       case 'O':
         return pick({"a_extracted", "level", "level", "level_", "detected_level", "stream",
-                     "stream_extracted", "__error__", "__error_details__"});
+                     "stream_extracted", "a2", "__error__", "__error_details__"});
       case 'F':
         return pick({"N >= 2", "N < 3s", "N=`2`", "N!=`error`", "N=~`[12x]|`", "N=``",
                      "N=ip(`10.0.0.0/8`)", "(F or F)", "(F and F)"});
@@ -141,7 +141,8 @@ class RandomLogql {
                      "| keep N, N=`2`",
                      "| decolorize"});
       case 'J':
-        return pick({"", "", "| json", "| json", "| json", "| json N, N=`a.b`", "| json b=`a[0]`"});
+        return pick({"", "", "| json", "| json", "| json", "| json N, N=`a.b`", "| json b=`a[0]`",
+                     "| logfmt", "| logfmt"});
       case 'P':
         return pick({"{}", "{} J S", "{} J S", "{} J S S", "{} S J S S", "{stream!=`x`} J S"});
       case 'E':
@@ -312,6 +313,24 @@ TEST(LogqlBlocks, JsonReadsOnlyNamedMembers) {
   const std::uint64_t named_bytes = file.search.stats().decompressed_bytes;
   ASSERT_TRUE(found.block->messages(found.rows));
   EXPECT_LT(5 * named_bytes, file.search.stats().decompressed_bytes);
+}
+
+TEST(LogqlBlocks, LogfmtReadsOnlyNamedPairs) {
+  std::vector<fixture::TestRecord> records(1000);
+  Random random(1);
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    records[i] = {.time = 5000,
+                  .value = fmt::format("id={:016x}{:016x} reply.bytes={} p{}=x", random.next(),
+                                       random.next(), i, i % 100)};
+  }
+  StoredLines file(records, 0);
+  const auto found = must(file.search.select(file.runs));
+  const LokiQuery parsed =
+      must(read_logql("max_over_time({} | logfmt | p95=`x` | unwrap reply_bytes [10s]) by ()"));
+  EXPECT_EQ(by_blocks(parsed, *found.block, found.rows), "995@10000 \n");
+  const std::uint64_t named_bytes = file.search.stats().decoded_bytes;
+  ASSERT_TRUE(found.block->messages(found.rows));
+  EXPECT_LT(named_bytes, file.search.stats().decoded_bytes);
 }
 
 TEST(LogqlBlocks, ReadsStoredNumbersLikeTheirText) {
