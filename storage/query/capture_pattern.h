@@ -48,6 +48,7 @@ class CapturePattern {
 
   // The names of the captures, from left to right.
   [[nodiscard]] std::vector<std::string> names() const;
+  [[nodiscard]] const std::vector<PatternPart>& parts() const { return parts_; }
 
  private:
   explicit CapturePattern(std::vector<PatternPart> parts) : parts_(std::move(parts)) {}

@@ -76,6 +76,12 @@ class Condition {
   // metacharacters becomes a Phrase. Fails with kInvalidArgument and the reason if the pattern is
   // invalid.
   [[nodiscard]] static Result<Condition> pattern(std::string_view pattern);
+  // The same for a valid pattern with its own options. It is not a substring search.
+  [[nodiscard]] static Condition compiled(const std::shared_ptr<const re2::RE2>& pattern) {
+    Condition condition;
+    condition.what_ = pattern;
+    return condition;
+  }
   // Matches if the value contains the name-value pair `pair` in its text, such as id=7.
   [[nodiscard]] static Condition contains(InlinePair pair);
 

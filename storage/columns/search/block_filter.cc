@@ -140,7 +140,7 @@ class JoinedRegex {
 // Evaluates a kText or kField node on some rows. A row matches if one of its cells does.
 class BlockFilter::Leaf {
  public:
-  Leaf(BlockFilter& filter, const Node& node, LeafTerms& terms, Selection rows)
+  Leaf(BlockFilter& filter, const Node& node, LeafTerms& terms, Selection rows, Depth depth)
       : filter_(filter),
         values_(filter.values_),
         block_(values_.block()),
@@ -148,6 +148,7 @@ class BlockFilter::Leaf {
         terms_(terms),
         matcher_(terms.matcher),
         rows_(rows),
+        depth_(depth),
         extents_(rows.size(), MatchExtent::kNone),
         possible_(block_.header().chunks.size()) {}
 
@@ -289,6 +290,10 @@ class BlockFilter::Leaf {
   }
 
   Result<void> decide_by_text(const CellGroup& group) {
+    if (depth_ == Depth::kTerms) {
+      for (const StoredCell cell : group.cells) note(cell.position, MatchExtent::kAll);
+      return {};
+    }
     values_.scratch().reset();
     TRY_ASSIGN(texts, values_.stored(group, values_.scratch()));
     std::vector<MatchExtent> by_entry(texts.entries.size(), MatchExtent::kNone);
@@ -466,6 +471,7 @@ class BlockFilter::Leaf {
   LeafTerms& terms_;
   TermMatcher& matcher_;
   const Selection rows_;
+  const Depth depth_;
   // Set while texts are searched for Node::written instead of the condition.
   const query::InlinePair* written_ = nullptr;
   std::vector<MatchExtent> extents_;
@@ -486,7 +492,7 @@ Result<void> BlockFilter::admit(std::string_view text) {
   return {};
 }
 
-Result<BlockFilter::Rows> BlockFilter::match_leaf(const Node& node, Rows rows) {
+Result<BlockFilter::Rows> BlockFilter::match_leaf(const Node& node, Rows rows, Depth depth) {
   // Further conditions examine the templates again in each block.
   constexpr std::size_t kTermsBytesMax = std::size_t{6} << 20;
   // Thousands of conditions take long even if none of them examines a text.
@@ -497,7 +503,7 @@ Result<BlockFilter::Rows> BlockFilter::match_leaf(const Node& node, Rows rows) {
   terms_bytes_ -= terms.bytes;
   // The matcher for a regular expression has a compiled copy of it.
   if (is_new) terms.bytes = node.condition.regex() == nullptr ? 4U << 10U : 64U << 10U;
-  auto evaluated = Leaf(*this, node, terms, rows).evaluate();
+  auto evaluated = Leaf(*this, node, terms, rows, depth).evaluate();
   values_.scratch().reset();
   const std::size_t total = terms_bytes_ + terms.bytes;
   if (total <= kTermsBytesMax) {
@@ -553,7 +559,7 @@ Result<BlockFilter::Rows> BlockFilter::matches(const Node& node, const Run& boun
       return match_times(node, std::move(rows));
     case Node::Kind::kText:
     case Node::Kind::kField:
-      return match_leaf(node, std::move(rows));
+      return match_leaf(node, std::move(rows), Depth::kText);
     case Node::Kind::kNot:
     case Node::Kind::kAll:
     case Node::Kind::kAny:

@@ -45,9 +45,15 @@ class BlockFilter {
   // Returns the matches among rows of the open block. `bounds` is a run with the number of that
   // block, whose times and levels cover the rows. Fails as BlockValues does.
   [[nodiscard]] Result<Rows> matches(const query::Node& node, const Run& bounds, Rows rows);
+  // Returns at least the rows that have the terms of a kField node.
+  [[nodiscard]] Result<Rows> candidates(const query::Node& leaf, Rows rows) {
+    return match_leaf(leaf, std::move(rows), Depth::kTerms);
+  }
 
  private:
   class Leaf;
+  // The last step of a condition. What the terms leave undecided counts as a match with kTerms.
+  enum class Depth : std::uint8_t { kTerms, kText };
 
   // A condition's terms in the dictionary, each computed on first use.
   struct LeafTerms {
@@ -71,7 +77,7 @@ class BlockFilter {
                                             const Rows& rows);
   [[nodiscard]] Result<Rows> match_levels(const query::Node& node, Rows rows);
   [[nodiscard]] Result<Rows> match_times(const query::Node& node, Rows rows);
-  [[nodiscard]] Result<Rows> match_leaf(const query::Node& node, Rows rows);
+  [[nodiscard]] Result<Rows> match_leaf(const query::Node& node, Rows rows, Depth depth);
   // Call it before examining a text. Checks the time, the cancellation and the memory.
   [[nodiscard]] Result<void> admit(std::string_view text);
 

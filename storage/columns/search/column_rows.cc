@@ -135,6 +135,11 @@ Result<Selection> ColumnRows::filter(const query::Node& node, Selection rows) {
   return query::copy_to(arena(), found);
 }
 
+Result<Selection> ColumnRows::candidates(const query::Node& node, Selection rows) {
+  TRY_ASSIGN(found, filter_.candidates(node, {rows.begin(), rows.end()}));
+  return query::copy_to(arena(), found);
+}
+
 // ---------------------------------------------------------------- fields
 
 Result<Vector> ColumnRows::text(std::string_view field, Selection rows) {

@@ -51,6 +51,7 @@ class ColumnRows final : public query::RowBlock {
 
   query::Arena& arena() override { return values_.arena(); }
   Result<Selection> filter(const query::Node& node, Selection rows) override;
+  Result<Selection> candidates(const query::Node& node, Selection rows) override;
   Result<query::Vector> text(std::string_view field, Selection rows) override;
   Result<query::NumberVector> numbers(std::string_view field, Selection rows) override;
   Result<query::Vector> pattern_samples(std::string_view field, Selection rows) override;

@@ -142,6 +142,11 @@ class RowBlock {
                                                      Selection rows) {
     return messages(rows);
   }
+  // Like filter() for a condition on _line, but rules rows out only where that needs no text. Rows
+  // that would match without their color codes are returned too.
+  [[nodiscard]] virtual Result<Selection> candidates(const Node& /*node*/, Selection rows) {
+    return rows;
+  }
 
  protected:
   using RecordFunction = std::function<std::optional<std::string>(const ReadRecord&)>;

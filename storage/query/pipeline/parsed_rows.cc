@@ -49,7 +49,7 @@ struct Parsed {
   // Not empty if the message is split. The output then has the names of the last slots, and no
   // values.
   std::span<const LayoutSlot> slots = {};
-  // The source text, if that is the message.
+  // The source text, if that is the message. It may be absent if the output is empty.
   RowText old_message = std::nullopt;
 
   // These return an element of the output, or null.
@@ -145,9 +145,7 @@ class ParsedRows final : public MappedRows {
   // Ensures that the rows have a Parsed, and that it lists the fields of this name.
   Result<void> prepare(std::string_view name, Selection rows) {
     const auto is_pending = [this](const Parsed& parsed) { return &parsed == &parsed_[kPending]; };
-    if (reads_message_ && std::holds_alternative<ParseSpec::Json>(parser_.spec().format)) {
-      TRY(use_layouts(select(rows, is_pending)));
-    }
+    if (uses_layouts_) TRY(use_layouts(select(rows, is_pending)));
     const auto is_array = [name](const LayoutSlot& slot) {
       return slot.kind == LayoutSlot::Kind::kComposite && is_inside(name, slot.name);
     };
@@ -226,8 +224,9 @@ class ParsedRows final : public MappedRows {
     return {};
   }
 
-  Result<void> parse(Selection rows) {
-    if (rows.empty()) return {};
+  Result<void> parse(Selection all) {
+    if (all.empty()) return {};
+    TRY_ASSIGN(rows, parser_.candidates(input(), all));
     TRY_ASSIGN(texts, parser_.sources(input(), rows));
     const auto first = static_cast<std::uint32_t>(parsed_.size());
     TRY(arena().reserve((first + texts.entries.size()) * sizeof(Parsed)));
@@ -237,6 +236,7 @@ class ParsedRows final : public MappedRows {
       parsed_[first + code].output = output;
       if (reads_message_) parsed_[first + code].old_message = texts.entries[code];
     }
+    for (const Row row : all) codes_[row] = first + Vector::kAbsent;
     for (std::size_t i = 0; i < rows.size(); ++i) {
       codes_[rows[i]] = first + texts.codes[i];
       if (texts[i]) parser_.count(rows[i], parsed_[codes_[rows[i]]].output);
@@ -247,19 +247,25 @@ class ParsedRows final : public MappedRows {
   // Returns the rows for which `holds` is true. Calls it once for each Parsed.
   template <class Holds>
   [[nodiscard]] RowSet select(Selection rows, Holds holds) const {
-    std::vector<std::optional<bool>> answers(parsed_.size());
-    RowSet found;
+    constexpr std::uint32_t kUnknown = 2;
+    std::vector<std::uint32_t> answers(parsed_.size(), kUnknown);
+    RowSet found(rows.size());
+    std::size_t count = 0;
     for (const Row row : rows) {
-      std::optional<bool>& answer = answers[codes_[row]];
-      if (!answer) answer = holds(parsed_[codes_[row]]);
-      if (*answer) found.push_back(row);
+      std::uint32_t& answer = answers[codes_[row]];
+      if (answer == kUnknown) answer = holds(parsed_[codes_[row]]) ? 1 : 0;
+      // A branch on the answer would be hard to predict.
+      found[count] = row;
+      count += answer;
     }
+    found.resize(count);
     return found;
   }
 
   // Groups the rows with a split message by their Parsed.
   [[nodiscard]] std::map<const Parsed*, RowSet> split_rows(Selection rows) const {
     std::map<const Parsed*, RowSet> groups;
+    if (!uses_layouts_) return groups;
     for (const Row row : rows) {
       if (const Parsed& parsed = parsed_[codes_[row]]; parsed.is_split())
         groups[&parsed].push_back(row);
@@ -509,6 +515,8 @@ class ParsedRows final : public MappedRows {
 
   ParserMap& parser_;
   const bool reads_message_ = names_message(parser_.spec().source);
+  const bool uses_layouts_ =
+      reads_message_ && std::holds_alternative<ParseSpec::Json>(parser_.spec().format);
   std::vector<Parsed> parsed_ = {Parsed()};
   // An index into parsed_ for each row of the block.
   std::vector<std::uint32_t> codes_;

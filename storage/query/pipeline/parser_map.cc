@@ -18,6 +18,7 @@
 #include "storage/format/level.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/capture_pattern.h"
+#include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
@@ -39,11 +40,37 @@
 namespace lignum::query {
 
 ParserMap::ParserMap(const StageSpec& stage, const ParseSpec& spec)
-    : RecordMap(stage, {spec.source}), spec_(spec) {
-  if (const auto* pattern = std::get_if<CapturePattern>(&spec.format)) names_ = pattern->names();
+    : RecordMap(stage, {spec.source}),
+      spec_(spec),
+      required_{.kind = Node::Kind::kField, .name = std::string(kLineName)} {
+  if (const auto* pattern = std::get_if<CapturePattern>(&spec.format)) {
+    names_ = pattern->names();
+    std::string glob = "*";
+    for (const PatternPart& part : pattern->parts()) glob.append(part.text) += '*';
+    required_.condition = Condition::equals(glob);
+  }
   if (const auto* regexp = std::get_if<ParseSpec::Regexp>(&spec.format)) {
     for (const auto& [number, name] : (*regexp)->CapturingGroupNames()) names_.push_back(name);
+    required_.condition = Condition::compiled(*regexp);
   }
+  // Another source may be absent, and the report counts only the rows that have it.
+  constexpr std::size_t kTrialRows = 16'384;
+  if (!names_.empty() && names_message(spec.source)) credit_ = kTrialRows;
+}
+
+Result<Selection> ParserMap::candidates(RowBlock& block, Selection rows) {
+  // Parsing a row costs about as much as examining this many. The credit runs out if the pattern
+  // describes nearly every line, as in an access log.
+  constexpr std::size_t kParseCost = 8;
+  if (credit_ == 0) return rows;
+  TRY_ASSIGN(found, block.candidates(required_, rows));
+  credit_ += kParseCost * (rows.size() - found.size());
+  credit_ -= std::min(credit_, rows.size());
+  // The report needs the number of rows only if none has matched.
+  if (total_.matched == 0) {
+    for (const Row row : rows_except(rows, found)) count(row, {});
+  }
+  return found;
 }
 
 bool ParserMap::affects(std::string_view name) const {

@@ -12,6 +12,7 @@
 #include <vector>
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
+#include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/state_codec.h"
@@ -49,6 +50,8 @@ class ParserMap final : public RecordMap {
 
   // The steps of change(), for a block of columns.
   [[nodiscard]] const ParseSpec& spec() const { return spec_; }
+  // Returns at least the rows in which the parser finds something, and counts the others.
+  [[nodiscard]] Result<Selection> candidates(RowBlock& block, Selection rows);
   [[nodiscard]] Result<Vector> sources(RowBlock& block, Selection rows) {
     return reader().text(block, 0, rows);
   }
@@ -84,6 +87,10 @@ class ParserMap final : public RecordMap {
   const ParseSpec& spec_;
   // The names that the parser can find. Empty if they depend on the text.
   std::vector<std::string> names_;
+  // A condition that a message meets if the parser finds something in it.
+  Node required_;
+  // The number of rows that candidates() may still examine without ruling one out.
+  std::size_t credit_ = 0;
   Tally total_;
   // These describe the rows since apply().
   Tally pending_;

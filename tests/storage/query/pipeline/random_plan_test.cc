@@ -181,8 +181,26 @@ TEST(PlanOnColumns, ReadsOnlyTheColumnsThatItNames) {
         "| json | stats sum(status) by level, error",
         "| json | where error=late msg:took | top pod",
         R"(| json | extract "took <ms> ms" | where ms>100 | stats max(ms))",
-        "| json | patterns | fields count", "| fields -pod | fields status | sort status"}) {
+        R"(| extract " after <ms> tries " | top pod)", "| json | patterns | fields count",
+        "| fields -pod | fields status | sort status"}) {
     EXPECT_LT(work_of(text), noise_bytes / 4) << text;
+  }
+}
+
+TEST(PlanOnColumns, FindsLiteralsInVariablesAndBetweenColors) {
+  std::vector<TestRecord> records;
+  for (const char* message : {"took 1 ms", "to\x1b[1mok 2 ms", "x9took 3 ms7",
+                              R"({"a":"\took 4 ms"})", "Took 5 ms", "none 6"})
+    records.push_back({.message = message});
+  columns::ColumnWriterOptions options = columns::fixture::default_options();
+  options.dictionary.listed_values_max = 0;
+  PlanInput input(records, options);
+  Random random(1);
+  for (const char* text :
+       {R"(| extract "took <n> ms" | top n)", R"(| regexp "took (?P<n>.) ms" | top n)"}) {
+    const Pipeline pipeline = must(Pipeline::parse(text));
+    expect_same_result(input.run_on_columns(pipeline, random),
+                       ReferencePipeline::run(pipeline, input.records()), text);
   }
 }
 

@@ -137,8 +137,8 @@ class RandomPlans {
   std::string map() {
     return fill({"json", "json", "json", "json", "logfmt", "logfmt", "json from N", "logfmt from N",
                  "extract \"took <S> ms\"", "extract \"<S>_<S>\" from N", "extract \":<S>}\"",
-                 "regexp \"(?P<S>[0-9]*)(?P<S>_x)?\" from N", "fields -S", "fields -a*",
-                 "fields a, b, N"});
+                 "regexp \"(?P<S>[0-9]*)(?P<S>_x)?\" from N", R"(regexp "(?P<S>took|warn).[17y]")",
+                 R"(extract "=x <S>")", "fields -S", "fields -a*", "fields a, b, N"});
   }
 
   std::string collector() {
