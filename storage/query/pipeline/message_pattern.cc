@@ -35,17 +35,23 @@ constexpr char kRest = '\xfd';
 // RE2's \s.
 constexpr std::string_view kRegexSpace = " \t\n\f\r";
 
-bool continues_word(char c) {
-  // This runs for every byte of every distinct message.
-  static constexpr auto kInWord = [] {
-    std::array<bool, 256> table{};
+// The classes of a byte, as bits. They are looked up for every byte of every distinct message.
+constexpr unsigned kWordByte = 1;
+constexpr unsigned kDigitByte = 2;
+constexpr unsigned kSpaceByte = 4;
+
+unsigned classes_of_byte(char c) {
+  static constexpr auto kClasses = [] {
+    std::array<unsigned char, 256> table{};
     for (std::size_t letter = 0; letter < 26; ++letter)
-      table['a' + letter] = table['A' + letter] = true;
-    for (const char other : std::string_view("0123456789_-.+%@"))
-      table[static_cast<unsigned char>(other)] = true;
+      table['a' + letter] = table['A' + letter] = kWordByte;
+    for (std::size_t digit = 0; digit < 10; ++digit) table['0' + digit] = kWordByte | kDigitByte;
+    for (const char other : std::string_view("_-.+%@"))
+      table[static_cast<unsigned char>(other)] = kWordByte;
+    for (const char space : kRegexSpace) table[static_cast<unsigned char>(space)] = kSpaceByte;
     return table;
   }();
-  return kInWord[static_cast<unsigned char>(c)];
+  return kClasses[static_cast<unsigned char>(c)];
 }
 
 bool is_punctuation(char c) { return c > ' ' && c < '\x7f' && !is_word_character(c); }
@@ -67,36 +73,47 @@ bool begins_with_date(std::string_view text) {
       std::to_array<std::string_view>({"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"});
   static constexpr auto kMonths = std::to_array<std::string_view>(
       {"Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"});
+  if (text.size() <= 3 || text[3] != ' ' || text[0] > 'Z') return false;
   take_name(text, kDays);
   return take_name(text, kMonths) && text.front() >= '0' && text.front() <= '9';
 }
 
-// Moves a word, or else one character, from `text` to `out`.
-void move_word(std::string_view& text, std::string& out) {
-  const std::string_view word(text.begin(), std::ranges::find_if_not(text, continues_word));
-  if (std::ranges::any_of(word, [](char c) { return c >= '0' && c <= '9'; })) {
+// Moves a word, or else one character, from `text` to the template from `begin` to `out`. Returns
+// the template's new end.
+char* move_word(std::string_view& text, const char* begin, char* out) {
+  std::size_t bytes = 0;
+  unsigned classes = 0;
+  for (; bytes < text.size() && (classes_of_byte(text[bytes]) & kWordByte) != 0; ++bytes)
+    classes |= classes_of_byte(text[bytes]);
+  if (bytes == 0 && static_cast<unsigned char>(text.front()) < 0x80) {
+    *out++ = text[bytes++];
+  } else if ((classes & kDigitByte) != 0) {
     // 10:15:00 and 10.0.0.1:80 are one variable.
-    if (out.ends_with("\xff:") || out.ends_with("\xff/")) out.resize(out.size() - 2);
-    out += kVariable;
-    text.remove_prefix(word.size());
-    return;
+    const std::string_view before(begin, out);
+    if (before.ends_with("\xff:") || before.ends_with("\xff/")) out -= 2;
+    *out++ = kVariable;
+  } else if (bytes == 3 && begins_with_date(text)) {
+    *out++ = kWildcard;
+  } else {
+    bytes =
+        std::clamp<std::size_t>(bytes == 0 ? character_bytes(text) : bytes, 1, kTemplateBytesMax);
+    out += text.copy(out, bytes);
   }
-  if (word.size() == 3 && begins_with_date(text)) {
-    out += kWildcard;
-    text.remove_prefix(word.size());
-    return;
-  }
-  const std::size_t bytes = word.empty() ? std::max<std::size_t>(character_bytes(text), 1)
-                                         : std::min(word.size(), kTemplateBytesMax);
-  out += text.substr(0, bytes);
   text.remove_prefix(bytes);
+  return out;
 }
 
-void move_token(std::string_view& text, std::string& out) {
-  do {
-    move_word(text, out);
-  } while (!text.empty() && !kRegexSpace.contains(text.front()) && out.size() < kTemplateBytesMax &&
-           !out.ends_with('=') && !out.ends_with(',') && !out.ends_with("\":"));
+// The same for a token.
+char* move_token(std::string_view& text, const char* begin, char* out) {
+  while (true) {
+    out = move_word(text, begin, out);
+    const std::string_view all(begin, out);
+    if (text.empty() || classes_of_byte(text.front()) == kSpaceByte ||
+        all.size() >= kTemplateBytesMax || all.ends_with('=') || all.ends_with(',') ||
+        (all.ends_with(':') && all.ends_with("\":"))) {
+      return out;
+    }
+  }
 }
 
 // Removes the next token of an encoded template, and returns it with its terminator.
@@ -131,8 +148,19 @@ Shape shape_of(std::string_view encoded) {
 std::size_t count_differences(std::string_view left, std::string_view right,
                               std::size_t differences_max) {
   std::size_t differences = 0;
-  while (!left.empty() && differences <= differences_max) {
-    if (take_encoded_token(left) != take_encoded_token(right)) ++differences;
+  for (; differences <= differences_max; ++differences) {
+    // Most tokens are equal, and their ends need not be found.
+    constexpr std::size_t kStep = 8;
+    while (left.size() >= kStep && right.starts_with({left.data(), kStep})) {
+      left.remove_prefix(kStep);
+      right.remove_prefix(kStep);
+    }
+    const auto [in_left, in_right] = std::ranges::mismatch(left, right);
+    if (in_left == left.end()) break;
+    left = {in_left, left.end()};
+    right = {in_right, right.end()};
+    take_encoded_token(left);
+    take_encoded_token(right);
   }
   return differences;
 }
@@ -161,7 +189,7 @@ std::string generalized(std::string_view pattern, std::string_view encoded) {
   while (!pattern.empty()) {
     const std::string_view left = take_encoded_token(pattern);
     const std::string_view right = take_encoded_token(encoded);
-    result += left == right ? std::string(left) : common_token(left, right);
+    left == right ? result.append(left) : result.append(common_token(left, right));
   }
   return result;
 }
@@ -171,18 +199,22 @@ std::string generalized(std::string_view pattern, std::string_view encoded) {
 std::string message_template(std::string_view message) {
   std::string buffer;
   std::string_view text = strip(with_valid_utf8(message, buffer), kRegexSpace);
-  std::string out;
+  // A word of kTemplateBytesMax may begin at that limit, and a terminator follows it.
+  std::array<char, 2 * kTemplateBytesMax + 1> room;
+  char* out = room.data();
   for (std::size_t tokens = 1; !text.empty(); ++tokens) {
-    move_token(text, out);
-    const std::string_view space = text.substr(0, text.find_first_not_of(kRegexSpace));
-    text.remove_prefix(space.size());
-    const bool is_full = tokens == kTemplateTokensMax || out.size() >= kTemplateBytesMax;
-    if (!text.empty() && (is_full || space.contains('\n'))) {
-      return out + kAdjacent + kRest + kAdjacent;
+    out = move_token(text, room.data(), out);
+    bool is_last = tokens == kTemplateTokensMax || out >= &room[kTemplateBytesMax];
+    char terminator = kAdjacent;
+    for (; !text.empty() && classes_of_byte(text.front()) == kSpaceByte; text.remove_prefix(1)) {
+      terminator = kSpaced;
+      is_last = is_last || text.front() == '\n';
     }
-    out += space.empty() ? kAdjacent : kSpaced;
+    if (!text.empty() && is_last)
+      return std::string(room.data(), out) + kAdjacent + kRest + kAdjacent;
+    *out++ = terminator;
   }
-  return out;
+  return {room.data(), out};
 }
 
 bool is_template(std::string_view encoded) {
