@@ -30,10 +30,11 @@ def top_of(field, lignum=None):
                     f"SELECT {field}, count() n GROUP BY 1 ORDER BY n DESC LIMIT 10")
 
 
-def common_questions(word, regex, end):
+def common_questions(word, regex, end, parser=""):
     """Each system treats case as it does by default, because ignoring it costs VictoriaLogs up to ten times as much.
 
     For the answers to agree, `word` and `regex` must have a capital letter, or the messages must have none.
+    The peers parse JSON lines while they ingest them. `parser` gives Lignum's patterns the same messages.
     """
     has_word = f"hasToken(msg, '{word}')"
     return {
@@ -58,7 +59,7 @@ def common_questions(word, regex, end):
         "histogram": Question(counts(by="10m"), "* | stats by (_time:10m) count() n",
                               "SELECT toStartOfTenMinutes(time), count() n GROUP BY 1"),
         "patterns": Question(
-            records("| patterns | limit 20"), "* | collapse_nums | top 20 by (_msg)",
+            records(f"{parser}| patterns | limit 20"), "* | collapse_nums | top 20 by (_msg)",
             "SELECT replaceRegexpAll(msg, '[0-9]+', '_'), count() n GROUP BY 1 ORDER BY n DESC LIMIT 20", None, False),
     }
 
@@ -94,7 +95,7 @@ def service_questions(sample, begin, end, as_lines):
                         "SELECT toStartOfFiveMinutes(time), method, sum(bytes) n GROUP BY 1, 2")
 
     trace = sample["trace_id"]
-    return common_questions("timeout", "connection (refused|closed)", end) | {
+    return common_questions("timeout", "connection (refused|closed)", end, "| json " if as_lines else "") | {
         "find a trace ID": Question(records(f"trace_id:{trace}"), f"trace_id:{trace}",
                                     f"SELECT * WHERE trace_id = '{trace}'", None),
         "count by level": top_of("level"),
