@@ -164,6 +164,12 @@ Result<std::unique_ptr<Tail>> open_records(Client& client, const ReadPlan& plan,
   } else if (plan.pipeline && !plan.to_offset) {
     tail.count = query::pushdown_request(*plan.pipeline, source.zone);
   }
+  if (plan.pipeline && !tail.count && !plan.follow && !plan.to_offset &&
+      !source.needs_all_records) {
+    tail.logql = query::stage_filter_request(*plan.pipeline);
+    // Only a search can omit records. This query matches all of them.
+    if (!tail.logql.empty() && tail.query.empty()) tail.query = "_line:*";
+  }
   const bool by_pattern = has_pattern(plan.streams);
   // A pattern may match other streams than when the cursor was saved.
   if (by_pattern && plan.start.kind == TailStart::Kind::kCursor) {

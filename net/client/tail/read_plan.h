@@ -94,6 +94,8 @@ struct ReadSource {
   TimeZone zone = TimeZone::utc();
   // The wall clock. It affects only the cost of ordering by event time.
   WallTime now{};
+  // The caller counts the records before the first stage, so the nodes must not omit any.
+  bool needs_all_records = false;
 };
 
 // Expands the plan's patterns. kNotFound if no stream matches, unless the plan follows.

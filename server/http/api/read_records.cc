@@ -498,6 +498,7 @@ HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
   const SelectedStreams matched =
       pipeline.collects() && source.tail.skip_deleted ? source.matched : SelectedStreams();
   source.zone = zone;
+  source.needs_all_records = summary;
   TRY_ASSIGN(records, open_records(backend.client, selection, std::move(source)));
   PipelineReader reader(std::move(records), std::move(pipeline), std::move(zone), backend.memory,
                         backend.client.watchdog());

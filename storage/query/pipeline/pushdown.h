@@ -3,10 +3,15 @@
 // Decides which part of a pipeline (pipeline.h) the nodes run, so that they send groups instead of
 // records. See docs/design/0038-pipelines.md.
 
+#include <functional>
 #include <optional>
+#include <string>
 #include <string_view>
 
+#include "raft/base/error.h"
 #include "storage/query/count_types.h"
+#include "storage/query/exec/row_block.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/text/time_zone.h"
 
@@ -24,5 +29,14 @@ namespace lignum::query {
 // Parses CountBy::stages on a node. Returns nothing if the node cannot or should not run them; the
 // client then does.
 [[nodiscard]] std::optional<Pipeline> parse_pushed_stages(std::string_view stages);
+
+// Returns a request to omit the records that the first `where` after a parser rejects. It is empty
+// if there is no such stage.
+[[nodiscard]] std::string stage_filter_request(const Pipeline& pipeline);
+
+// Returns a function that selects the rows of a block which the client needs, or null if `request`
+// is not one of stage_filter_request(). It fails like the block, and must outlive the search.
+[[nodiscard]] std::function<Result<Selection>(RowBlock&, Selection)> make_stage_filter(
+    std::string_view request);
 
 }  // namespace lignum::query

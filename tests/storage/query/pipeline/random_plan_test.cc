@@ -31,6 +31,7 @@
 #include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/pushdown.h"
 #include "storage/query/pipeline/stage.h"
 #include "tests/storage/columns/segment_builder.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
@@ -98,6 +99,21 @@ class PlanInput {
     for (const PipelineExecutor& job : jobs) TRY(client.add_counts(job.state()));
     EXPECT_EQ(client.records(), records_.size());
     return finish_pipeline(client);
+  }
+
+  // Returns the number of records that a node sends for a pipeline without a collector.
+  [[nodiscard]] std::size_t sent_records(std::string_view text) const {
+    const Pipeline pipeline = must(Pipeline::parse(text));
+    const auto filter = make_stage_filter(stage_filter_request(pipeline));
+    if (!filter) return records_.size();
+    columns::ColumnSearch search(file_, pipeline.filter());
+    std::size_t sent = 0;
+    for (const auto& run : file_->head().runs) {
+      const columns::ScopedRun part{.run = &run, .stream = name_of(run.shard)};
+      const auto found = must(search.select(std::span(&part, 1)));
+      sent += must(filter(*found.block, found.rows)).size();
+    }
+    return sent;
   }
 
   Result<PipelineResult> run_on_records(const Pipeline& pipeline, Random& random) const {
@@ -202,6 +218,18 @@ TEST(PlanOnColumns, FindsLiteralsInVariablesAndBetweenColors) {
     expect_same_result(input.run_on_columns(pipeline, random),
                        ReferencePipeline::run(pipeline, input.records()), text);
   }
+}
+
+TEST(PlanOnColumns, NodeOmitsRejectedRecordsUnlessHintsNeedThem) {
+  std::vector<TestRecord> records(100);
+  for (std::size_t i = 0; i < records.size(); ++i)
+    records[i].message = fmt::format(R"(at noon {{"n":{}}})", i);
+  const PlanInput input(records, columns::fixture::default_options());
+  // The first record shows the client that the field exists.
+  EXPECT_EQ(input.sent_records("| json | where n>=90 | limit 3"), 11U);
+  EXPECT_EQ(input.sent_records("| json | where typo>=90"), 100U);
+  EXPECT_EQ(input.sent_records("| logfmt | where absent"), 100U);
+  EXPECT_EQ(input.sent_records("| json | limit 3 | where n>=90"), 100U);
 }
 
 TEST(PlanOnColumns, FindsTextUnderBackslashesInAnySpelling) {
