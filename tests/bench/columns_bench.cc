@@ -186,7 +186,10 @@ void compare(const PlainSegment& segment, const Files& files, const query::Query
     const auto reader = must(ColumnReader::open(std::make_unique<MemoryFile>(files.columns)));
     ColumnSearch search(reader, query);
     std::uint64_t found = 0;
-    for (const Run& run : reader->head().runs) found += must(search.find(run)).size();
+    for (const Run& run : reader->head().runs) {
+      const ScopedRun part{.run = &run};
+      found += must(search.select({&part, 1})).rows.size();
+    }
     CHECK(found == expected);
     stats = search.stats();
   };

@@ -219,15 +219,6 @@ Result<ColumnSearch::Matches> ColumnSearch::select(std::span<const ScopedRun> pa
   return Matches{.block = rows_.get(), .rows = matching};
 }
 
-Result<std::vector<Offset>> ColumnSearch::find(const Run& run, const SearchScope& scope) {
-  const ScopedRun part{.run = &run, .scope = scope};
-  TRY_ASSIGN(found, select({&part, 1}));
-  TRY_ASSIGN(positions, rows_->positions(found.rows));
-  std::vector<Offset> offsets(positions.size());
-  std::ranges::transform(positions, offsets.begin(), &query::RowPosition::offset);
-  return offsets;
-}
-
 Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
                                                     std::span<const Offset> offsets) {
   const Offset first = offsets.front();

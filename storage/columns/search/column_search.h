@@ -18,7 +18,6 @@
 #include <optional>
 #include <span>
 #include <string_view>
-#include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -106,7 +105,7 @@ class ColumnSearch {
   [[nodiscard]] Result<bool> add_counted(const ScopedRun& part, query::Sink& sink,
                                          std::size_t bytes_max);
 
-  // Valid until the next call of add_counted(), select(), find() or excerpt().
+  // Valid until the next call of add_counted(), select() or excerpt().
   struct Matches {
     // May be null if there are no rows.
     query::RowBlock* block = nullptr;
@@ -115,8 +114,6 @@ class ColumnSearch {
   // Returns the matching records of distinct runs of one block, which are in the order of
   // Head::runs (CHECKed). Opens the block only if extent_of() leaves a match possible.
   [[nodiscard]] Result<Matches> select(std::span<const ScopedRun> parts);
-  // Like select() for one run, but returns the ascending offsets of the matching records.
-  [[nodiscard]] Result<std::vector<Offset>> find(const Run& run, const SearchScope& scope = {});
 
   // Returns an excerpt of the batch that has offsets.front(): those of its records that have one of
   // the ascending `offsets`, with placeholders (storage/format/record_erasure.h) between them. Its

@@ -41,6 +41,7 @@
 #include "storage/query/query.h"
 #include "tests/storage/columns/forged_file.h"
 #include "tests/storage/columns/random_records.h"
+#include "tests/storage/columns/search_oracle.h"
 #include "tests/storage/columns/segment_builder.h"
 #include "tests/support/stress.h"
 
@@ -202,7 +203,7 @@ TEST(ColumnFile, KeepsABatchWithAPaddedVarintPlainAndSearchable) {
   const auto reader = round_trip(segment_of(resealed(batch)));
   EXPECT_EQ(plain_batches(*reader), 1U);
   ColumnSearch search(reader, must(query::Query::parse("took")));
-  EXPECT_EQ(must(search.find(reader->head().runs.at(0))).size(), 1U);
+  EXPECT_EQ(must(fixture::find_offsets(search, reader->head().runs.at(0))).size(), 1U);
 }
 
 TEST(ColumnFile, RebuildsABatchWithoutAMaxTimestamp) {
@@ -415,7 +416,8 @@ TEST_F(CorruptColumnFile, EveryFlippedByteIsReportedAndNeverServed) {
   const auto intact = must(open_bytes(stored_));
   std::vector<std::vector<Offset>> expected;
   for (const columns::Run& run : intact->head().runs) {
-    expected.push_back(must(ColumnSearch(intact, query).find(run)));
+    ColumnSearch search(intact, query);
+    expected.push_back(must(fixture::find_offsets(search, run)));
   }
   for (std::size_t at = 0; at < stored_.size(); at += full_stress() ? 1 : 23) {
     std::vector<std::byte> bytes = stored_;
@@ -428,7 +430,7 @@ TEST_F(CorruptColumnFile, EveryFlippedByteIsReportedAndNeverServed) {
     ASSERT_TRUE(in_body ? is_right_or_zero(contents) : is_intact(contents)) << at;
     ColumnSearch search(reader, query);
     for (std::size_t run = 0; run < expected.size(); ++run) {
-      const auto found = search.find(reader->head().runs[run]);
+      const auto found = fixture::find_offsets(search, reader->head().runs[run]);
       ASSERT_TRUE(found ? *found == expected[run]
                         : in_body && found.error().code() == Errc::kCorrupt)
           << at;

@@ -246,12 +246,14 @@ TEST_F(SearchOfRequests, StopsAFilterThatIsOverdueOrCancelled) {
   const auto reader = must(open_bytes(convert(segment_, fixture::default_options())));
   const Query slow = must(Query::parse(R"(~"\d\d$")"));
   const columns::Run& run = reader->head().runs.front();
-  const auto late = ColumnSearch(reader, slow, {}, [] { return true; }).find(run);
+  ColumnSearch overdue(reader, slow, {}, [] { return true; });
+  const auto late = fixture::find_offsets(overdue, run);
   ASSERT_FALSE(late);
   EXPECT_EQ(late.error().code(), Errc::kTimeout);
   query::MatchGuard guard([]() -> Result<void> { return fail(Errc::kCancelled, "gone"); });
   ASSERT_FALSE(guard.poll());
-  const auto cancelled = ColumnSearch(reader, slow).find(run);
+  ColumnSearch search(reader, slow);
+  const auto cancelled = fixture::find_offsets(search, run);
   ASSERT_FALSE(cancelled);
   EXPECT_EQ(cancelled.error().code(), Errc::kCancelled);
 }
@@ -261,7 +263,7 @@ TEST_F(SearchOfRequests, StopsAnOverdueFilterThatExaminesNoText) {
   std::string words;
   for (int i = 0; i < 200; ++i) words += fmt::format("-status>{} ", 1000 + i);
   ColumnSearch search(reader, must(Query::parse(words)), {}, [] { return true; });
-  const auto late = search.find(reader->head().runs.front());
+  const auto late = fixture::find_offsets(search, reader->head().runs.front());
   ASSERT_FALSE(late);
   EXPECT_EQ(late.error().code(), Errc::kTimeout);
 }
@@ -269,7 +271,7 @@ TEST_F(SearchOfRequests, StopsAnOverdueFilterThatExaminesNoText) {
 TEST_F(SearchOfRequests, ReturnsTheErrorOfTheMemoryCheck) {
   ColumnSearch search(reader_, must(Query::parse("refused")),
                       [](std::size_t) -> Result<void> { return fail(Errc::kOverloaded, "full"); });
-  const auto found = search.find(reader_->head().runs.front());
+  const auto found = fixture::find_offsets(search, reader_->head().runs.front());
   ASSERT_FALSE(found);
   EXPECT_EQ(found.error().code(), Errc::kOverloaded);
 }

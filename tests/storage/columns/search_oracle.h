@@ -78,6 +78,17 @@ inline std::map<std::uint32_t, std::vector<ScopedRun>> runs_by_block(
   return blocks;
 }
 
+// Returns the offsets of the matches in one run.
+inline Result<std::vector<Offset>> find_offsets(ColumnSearch& search, const Run& run) {
+  const ScopedRun part{.run = &run};
+  TRY_ASSIGN(found, search.select({&part, 1}));
+  std::vector<Offset> offsets(found.rows.size());
+  if (offsets.empty()) return offsets;
+  TRY_ASSIGN(positions, found.block->positions(found.rows));
+  std::ranges::transform(positions, offsets.begin(), &query::RowPosition::offset);
+  return offsets;
+}
+
 // Adds the matches of one block to the sink, as a node does.
 inline Result<void> scan_block(ColumnSearch& search, std::span<const ScopedRun> parts,
                                query::Sink& sink) {
