@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <boost/json/object.hpp>
+#include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
 #include <cstddef>
@@ -290,10 +291,11 @@ std::string print_template(const ReadRecord& record, std::string_view text) {
 }
 
 std::string print_json(const ReadRecord& record, OutputFormat format) {
-  const json::object object = ingest::json_record(record);
-  if (format == OutputFormat::kJson) return json::serialize(object);
+  std::string line;
+  ingest::append_json_record(record, line);
+  if (format == OutputFormat::kJson) return line;
   std::string out;
-  pretty(object, out, 0);
+  pretty(json::parse(line).as_object(), out, 0);
   return out;
 }
 

@@ -9,14 +9,19 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
 #include <boost/json/value.hpp>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <forward_list>
+#include <functional>
 #include <limits>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
@@ -39,12 +44,70 @@ std::string_view text_of(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-// Returns a string for valid UTF-8, and {"base64": "..."} otherwise.
-json::value json_text(std::string_view bytes) {
-  if (is_utf8(bytes)) return json::string(bytes.data(), bytes.size());
-  json::object wrapped;
-  wrapped["base64"] = encode_base64(bytes);
-  return wrapped;
+// True for ASCII text that needs no escapes.
+bool is_plain_json(std::string_view text) {
+  static constexpr auto kIsPlain = [] {
+    std::array<bool, 256> table{};
+    for (std::size_t c = ' '; c < 0x80; ++c) table[c] = c != '"' && c != '\\';
+    return table;
+  }();
+  return std::ranges::all_of(text, [](char c) { return kIsPlain[static_cast<unsigned char>(c)]; });
+}
+
+// Appends a string for valid UTF-8, and {"base64": "..."} otherwise. append_json() would spell some
+// control characters differently from earlier releases.
+void append_json_text(std::optional<std::string_view> bytes, std::string& out) {
+  if (!bytes) {
+    out += "null";
+  } else if (is_plain_json(*bytes)) {
+    out += '"';
+    out += *bytes;
+    out += '"';
+  } else if (is_utf8(*bytes)) {
+    out += json::serialize(json::string_view(*bytes));
+  } else {
+    out.append(R"({"base64":")").append(encode_base64(*bytes)).append(R"("})");
+  }
+}
+
+// A repeated field becomes an array, in the place of its first value.
+void append_json_fields(std::span<const FieldView> fields, std::string& out) {
+  struct Member {
+    std::string_view name;
+    bool is_first = false;
+    // The next field with this name, or 0.
+    std::size_t next = 0;
+  };
+  std::vector<Member> members(fields.size());
+  boost::unordered_flat_map<std::string_view, std::size_t, std::hash<std::string_view>> last(
+      fields.size());
+  // JSON member names must be valid UTF-8.
+  std::forward_list<std::string> repaired;
+  for (std::size_t i = 0; i < fields.size(); ++i) {
+    std::string_view name = fields[i].name;
+    if (!is_utf8(name)) name = repaired.emplace_front(visible(name));
+    const auto [known, is_first] = last.try_emplace(name, i);
+    members[i] = {.name = name, .is_first = is_first};
+    if (!is_first) members[std::exchange(known->second, i)].next = i;
+  }
+  const auto append_value = [&](char before, const FieldView& field) {
+    out += before;
+    append_json_text(field.null_value ? std::nullopt : std::optional(field.value), out);
+  };
+  for (std::size_t i = 0; i < fields.size(); ++i) {
+    if (!members[i].is_first) continue;
+    if (i != 0) out += ',';
+    append_json_text(members[i].name, out);
+    if (members[i].next == 0) {
+      append_value(':', fields[i]);
+      continue;
+    }
+    out += ':';
+    append_value('[', fields[i]);
+    for (std::size_t next = members[i].next; next != 0; next = members[next].next)
+      append_value(',', fields[next]);
+    out += ']';
+  }
 }
 
 std::unexpected<Error> wrong(std::string_view member, const json::value& value,
@@ -69,7 +132,7 @@ std::optional<std::uint32_t> number_up_to(std::uint32_t most, const json::value&
   return static_cast<std::uint32_t>(*number);
 }
 
-// The inverse of json_text(). Null yields an empty string.
+// The inverse of append_json_text(). Null yields an empty string.
 Result<std::string> bytes_of(std::string_view member, const json::value& value) {
   if (value.is_string() || value.is_null()) return std::string(string_in(value));
   const json::object* wrapped = value.if_object();
@@ -127,41 +190,30 @@ Result<void> take_member(std::string_view name, const json::value& value, Record
 
 }  // namespace
 
-json::object json_record(const ReadRecord& record) {
-  json::object out;
-  out["stream"] = json::string(record.stream.data(), record.stream.size());
-  out["shard"] = record.shard.value();
-  out["offset"] = record.offset.value();
-  out["append_time"] = rfc3339(record.append_time, Zone::kUtc);
-  out["event_time"] = record.event_time;
+// Building a json::object and serializing it would cost more than finding the record.
+void append_json_record(const ReadRecord& record, std::string& out) {
+  const auto text = [&out](std::string_view before, std::optional<std::string_view> value) {
+    append_json_text(value, out.append(before));
+  };
+  const auto number = [&out](std::string_view before, auto value) {
+    out.append(before).append(fmt::format_int(value).c_str());
+  };
+  text(R"({"stream":)", record.stream);
+  number(R"(,"shard":)", record.shard.value());
+  number(R"(,"offset":)", record.offset.value());
+  text(R"(,"append_time":)", rfc3339(record.append_time, Zone::kUtc));
   if (has_rfc3339(record.event_time)) {
-    out["event_time"] = rfc3339(WallTime(record.event_time * kMillisecond), Zone::kUtc);
+    text(R"(,"event_time":)", rfc3339(WallTime(record.event_time * kMillisecond), Zone::kUtc));
+  } else {
+    number(R"(,"event_time":)", record.event_time);
   }
-  if (record.event_nanos) out["event_nanos"] = *record.event_nanos;
-  out["level"] = nullptr;
-  if (record.level) {
-    const auto name = level_name(*record.level);
-    out["level"] = json::string(name.data(), name.size());
-  }
-  out["msg"] = record.null_value ? json::value() : json_text(text_of(record.value));
-  out["key"] = nullptr;
-  if (record.key) out["key"] = json_text(text_of(*record.key));
-  json::object fields;
-  for (const FieldView& field : record.fields) {
-    // JSON member names must be valid UTF-8.
-    const std::string shown = is_utf8(field.name) ? std::string(field.name) : visible(field.name);
-    const json::string_view name(shown.data(), shown.size());
-    json::value value = field.null_value ? json::value() : json_text(field.value);
-    if (json::value* present = fields.if_contains(name)) {
-      // A repeated field becomes an array.
-      if (!present->is_array()) *present = json::array(1, *present);
-      present->as_array().push_back(std::move(value));
-    } else {
-      fields.emplace(name, std::move(value));
-    }
-  }
-  out["fields"] = std::move(fields);
-  return out;
+  if (record.event_nanos) number(R"(,"event_nanos":)", *record.event_nanos);
+  text(R"(,"level":)", record.level.transform(level_name));
+  text(R"(,"msg":)", record.null_value ? std::nullopt : std::optional(text_of(record.value)));
+  text(R"(,"key":)", record.key ? std::optional(text_of(*record.key)) : std::nullopt);
+  out += R"(,"fields":{)";
+  append_json_fields(record.fields, out);
+  out += "}}";
 }
 
 Result<void> take_json_record(const json::object& object, Record& record) {

@@ -4,6 +4,7 @@
 // --records`. The schema is in docs/cli.md.
 
 #include <boost/json/object.hpp>
+#include <string>
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
@@ -11,7 +12,8 @@
 
 namespace lignum::ingest {
 
-[[nodiscard]] boost::json::object json_record(const ReadRecord& record);
+// Appends the record as one object, without white space.
+void append_json_record(const ReadRecord& record, std::string& out);
 
 // Sets value, event time, key, level and fields of `record` from an object. If the object has no
 // key or level, `record` keeps its own; fields are added after existing ones. Stream, shard, offset

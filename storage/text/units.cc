@@ -1,5 +1,6 @@
 #include "storage/text/units.h"
 
+#include <fmt/compile.h>
 #include <fmt/format.h>
 #include <time.h>
 
@@ -345,10 +346,11 @@ Result<WallTime> parse_time(std::string_view text, WallTime now, const TimeZone&
 std::string rfc3339(WallTime time, Zone zone) {
   const std::time_t seconds = whole_seconds(time);
   const std::tm broken = broken_down(seconds, zone);
-  std::string text = fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}", broken.tm_year + 1900,
-                                 broken.tm_mon + 1, broken.tm_mday, broken.tm_hour, broken.tm_min,
-                                 broken.tm_sec, to_micros(time - WallTime(seconds * kSecond)));
-  if (zone == Zone::kUtc) return text + "Z";
+  std::string text =
+      fmt::format(FMT_COMPILE("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}"), broken.tm_year + 1900,
+                  broken.tm_mon + 1, broken.tm_mday, broken.tm_hour, broken.tm_min, broken.tm_sec,
+                  to_micros(time - WallTime(seconds * kSecond)));
+  if (zone == Zone::kUtc) return std::move(text) + "Z";
   const long offset = broken.tm_gmtoff / 60;
   return text + fmt::format("{}{:02}:{:02}", offset < 0 ? '-' : '+', std::labs(offset) / 60,
                             std::labs(offset) % 60);

@@ -192,7 +192,7 @@ constexpr std::chrono::milliseconds kIdleWait{250};
 // How often an idle client is sent a keepalive with the latest cursor.
 constexpr std::chrono::seconds kSignEvery{10};
 
-// The memory for the record as a JSON object, as growing serialized text, and in a chunk.
+// The memory for the record as growing serialized text, and in a chunk.
 std::size_t json_memory(const ReadRecord& record) {
   const auto bytes_of = [](std::string_view text) {
     constexpr std::size_t kMemberBytes = 64;
@@ -292,7 +292,7 @@ Result<void> RecordSender::take(const ReadRecord& record) {
     const auto members = query::json_members(options_.pipeline->columns(), record);
     chunk_ += fmt::format("{{{}}}", fmt::join(members, ","));
   } else {
-    chunk_ += json::serialize(ingest::json_record(record));
+    ingest::append_json_record(record, chunk_);
   }
   chunk_ += '\n';
   ++sent_;

@@ -167,6 +167,15 @@ TEST_F(Printer, JsonKeepsEveryValueOfARepeatedField) {
               HasSubstr(R"("fields":{"a":["1","2","3"]})"));
 }
 
+TEST_F(Printer, JsonJoinsFieldsWhoseShownNamesAreEqual) {
+  fields_ = {{.name = "\xff", .value = "\r"},
+             {.name = "b", .value = "2"},
+             {.name = "\\xff", .value = "", .null_value = true},
+             {.name = "b", .value = "\xff"}};
+  EXPECT_THAT(print_record(record("x"), as(OutputFormat::kJson)),
+              HasSubstr(R"("fields":{"\\xff":["\r",null],"b":["2",{"base64":"/w=="}]}})"));
+}
+
 TEST_F(Printer, EscapesControlCharactersOnlyForTerminal) {
   const ReadRecord hostile = record("a\x1b]0;title\x07z");
   for (const auto format : {OutputFormat::kShort, OutputFormat::kShortIso, OutputFormat::kCat,
