@@ -233,7 +233,8 @@ void RecordSender::run() {
   // before the first record.
   if (options_.events)
     exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
-  while (!enough() && exchange_.is_open()) {
+  // is_open() is a system call, so it runs once for each chunk instead of each record.
+  while (!enough() && (!chunk_.empty() || exchange_.is_open())) {
     send_stream_warnings();
     const auto item = tail_.next(chunk_.empty() ? kIdleWait : std::chrono::milliseconds(0));
     if (!item) return fail_with(item.error());
@@ -296,7 +297,7 @@ Result<void> RecordSender::take(const ReadRecord& record) {
   }
   chunk_ += '\n';
   ++sent_;
-  if (chunk_.size() >= kChunkBytes) flush(tail_.short_cursor());
+  if (chunk_.size() >= kChunkBytes) flush(options_.events ? tail_.short_cursor() : "");
   return {};
 }
 
