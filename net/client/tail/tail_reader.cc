@@ -34,6 +34,10 @@ namespace lignum::net {
 namespace {
 
 constexpr std::uint32_t kAllLevels = 0xFFFFFFFFU;
+// A search returns batches of a few records, and waking the client's thread costs more than reading
+// one. Such batches share a turn, unless their shard runs empty or the reader has to wait.
+constexpr std::size_t kSmallBatchBytes = std::size_t{8} << 10;
+constexpr std::uint32_t kSmallBatchesPerTurn = 64;
 
 }  // namespace
 
@@ -152,6 +156,7 @@ MergeStep TailReader::next_step() const {
 void TailReader::turn(MonotonicTime now) {
   next_wakeup_ = MonotonicTime::max();
   wants_turn_ = false;
+  finished_batches_ = 0;
   if (error_ || !report_memory()) {
     return;
   }
@@ -269,6 +274,7 @@ Result<std::optional<Tail::Item>> TailReader::next() {
       return Tail::Item(Tail::End{});
     }
     if (step.kind == MergeStep::Kind::kBlocked) {
+      if (finished_batches_ != 0) wants_turn_ = true;
       return std::optional<Tail::Item>();
     }
     if (step.kind == MergeStep::Kind::kGap) {
@@ -321,7 +327,7 @@ std::optional<Tail::Item> TailReader::take_record(Current& current) {
   }
   current_.reset();
   returned_bytes_ = 0;
-  wants_turn_ = true;
+  if (++finished_batches_ >= kSmallBatchesPerTurn || options_.tail.follow) wants_turn_ = true;
   return std::nullopt;
 }
 
@@ -359,7 +365,9 @@ Result<void> TailReader::open(TailShard& shard) {
   }
   TailShard::Batch batch = shard.take();
   refresh(shard);
-  wants_turn_ = true;
+  if (!reader || shard.head() == nullptr || batch.bytes.size() > kSmallBatchBytes ||
+      phase_ != Phase::kReading)
+    wants_turn_ = true;
   if (!cursor_ranges_.empty()) {
     std::erase_if(ahead_, [&](const auto& each) { return each.second < batch.append_time; });
     WallTime& ahead = ahead_[shard.index()];

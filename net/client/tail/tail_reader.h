@@ -320,6 +320,8 @@ class TailReader {
   std::optional<WallTime> close_target_;
   std::vector<TailRequest> requests_;
   bool wants_turn_ = false;
+  // The batches that next() has finished since the last turn.
+  std::uint32_t finished_batches_ = 0;
   MonotonicTime next_wakeup_ = MonotonicTime::max();
   std::optional<Error> error_;
 };
