@@ -65,6 +65,7 @@ std::vector<BlockBatch> decode_batches(PartDecoder& in) {
   IntegerTable table(kBatchFields);
   table.decode(in, kBlockBatchesMax);
   std::vector<BlockBatch> batches;
+  batches.reserve(table.size(kBatchStream));
   BlockBatch previous;
   for (std::size_t left = table.size(kBatchStream); left > 0 && in.ok(); --left) {
     const BlockBatch batch{
@@ -119,7 +120,9 @@ Result<BlockHeader> decode_block_header(Bytes bytes) {
   header.batches = decode_batches(in);
   header.shapes.resize(in.count(kBlockRowsMax));
   for (std::uint32_t& shape : header.shapes) shape = in.bounded<std::uint32_t>();
-  for (std::size_t left = in.count(kColumnsMax); left > 0; --left) {
+  const std::size_t chunks = in.count(kColumnsMax);
+  header.chunks.reserve(chunks);
+  for (std::size_t left = chunks; left > 0; --left) {
     const ChunkLocation chunk{.column = in.bounded<std::uint16_t>(),
                               .variable_kinds = in.bounded<std::uint8_t>(),
                               .codes = in.location(),

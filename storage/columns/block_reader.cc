@@ -109,11 +109,13 @@ Result<std::span<const std::uint32_t>> BlockReader::row_shapes() {
     total_bytes += uses[number] * (shape(number).text_bytes() + shape(number).slots.size());
   }
   TRY(context_.budget.reserve(total_bytes));
+  std::vector<std::size_t> sizes(chunks_.size());
   for (std::size_t number = 0; number < uses.size(); ++number) {
     for (const Slot& slot : shape(number).slots) {
-      if (slot.has_column()) chunks_[chunk_of(slot)].count_values(uses[number]);
+      if (slot.has_column()) sizes[chunk_of(slot)] += uses[number];
     }
   }
+  for (std::size_t i = 0; i < sizes.size(); ++i) chunks_[i].set_size(sizes[i]);
   row_shapes_ = std::move(numbers);
   return row_shapes_;
 }
@@ -165,6 +167,10 @@ void BlockReader::append(std::string_view text) {
 
 Result<void> BlockReader::append_value(ChunkReader& chunk, std::size_t value) {
   TRY_ASSIGN(codes, chunk.load_codes());
+  if (const auto* const listed = chunk.listed_text(value)) {
+    append(*listed);
+    return {};
+  }
   const auto whole = TemplatePiece::of(chunk.column().templates[codes[value]]);
   TRY(chunk.prepare(whole));
   char* const out = room_for(chunk.bytes_max(value, whole));

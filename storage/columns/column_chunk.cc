@@ -169,6 +169,15 @@ Result<void> ChunkReader::load_values() {
   TRY(load_codes());
   TRY(load_variables_part());
   const std::span<const Template> templates = column_.templates;
+  // Most fields with variables are one number or ID in every row, and need no index.
+  if (size_ != 0 && templates[codes_[0]].variables.size() == 1 &&
+      std::equal(codes_.begin() + 1, codes_.end(), codes_.begin())) {
+    const Template& only = templates[codes_[0]];
+    TRY(context_.budget.reserve(size_ * only.text.size()));
+    lists_[only.variables[0].list].needed = static_cast<std::uint32_t>(size_);
+    values_loaded_ = true;
+    return {};
+  }
   std::uint64_t text_bytes = 0;
   std::uint64_t variables = 0;
   for (const std::uint32_t code : codes_) {
@@ -215,10 +224,10 @@ char* ChunkReader::write(std::size_t value, const TemplatePiece& piece, char* ou
   for (std::size_t i = 0; i < piece.variables.size(); ++i) {
     const auto placeholder = piece.text.begin() + (piece.variables[i].position - piece.begin);
     const auto [list, entry] = variable(value, piece, i);
-    out = list.write(entry, std::copy(copied, placeholder, out));
+    out = list.write(entry, copy_short({copied, placeholder}, out));
     copied = placeholder + 1;
   }
-  return std::copy(copied, piece.text.end(), out);
+  return copy_short({copied, piece.text.end()}, out);
 }
 
 }  // namespace lignum::columns

@@ -75,9 +75,9 @@ class ChunkReader {
   [[nodiscard]] const ChunkLocation& location() const { return location_; }
   [[nodiscard]] const Column& column() const { return column_; }
 
-  // The number of values follows from the shapes of the block's rows. BlockReader::row_shapes()
-  // counts them, and must precede the methods below.
-  void count_values(std::size_t more) { size_ += more; }
+  // The number of values follows from the shapes of the block's rows, and must be set before the
+  // methods below are called. BlockReader::row_shapes() sets it for all chunks.
+  void set_size(std::size_t values) { size_ = values; }
   [[nodiscard]] std::size_t size() const { return size_; }
 
   // Returns the template code of each value.
@@ -100,12 +100,15 @@ class ChunkReader {
     return {};
   }
 
-  // Returns the text of a value without variables. Returns null for other values, and before
-  // load_values().
+  // Returns the text of a value without variables. Returns null for other values, before
+  // load_codes(), and for a long text before load_values() has charged it to the budget. A short
+  // one is covered by the charge for its code, as the text of a number is.
   [[nodiscard]] const std::string* listed_text(std::size_t value) const {
-    if (!values_loaded_) return nullptr;
+    constexpr std::size_t kShortBytes = 64;
+    if (codes_.empty()) return nullptr;
     const Template& whole = column_.templates[codes_[value]];
-    return whole.variables.empty() ? &whole.text : nullptr;
+    const bool is_charged = values_loaded_ || whole.text.size() <= kShortBytes;
+    return whole.variables.empty() && is_charged ? &whole.text : nullptr;
   }
 
   // These take a prepared piece of the value's template. Values can be read in any order.
@@ -116,8 +119,10 @@ class ChunkReader {
   [[nodiscard]] Variable variable(std::size_t value, const TemplatePiece& piece,
                                   std::size_t number) const {
     const VariableList& list = *lists_[piece.variables[number].list].decoded;
-    return {.list = list,
-            .entry = list.entry_of(variables_[first_variables_[value] + piece.skipped + number])};
+    const std::uint32_t position =
+        variables_.empty() ? static_cast<std::uint32_t>(value)
+                           : variables_[first_variables_[value] + piece.skipped + number];
+    return {.list = list, .entry = list.entry_of(position)};
   }
   // The space that write() requires.
   [[nodiscard]] std::size_t bytes_max(std::size_t value, const TemplatePiece& piece) const;
@@ -147,6 +152,7 @@ class ChunkReader {
   std::vector<List> lists_;
   bool values_loaded_ = false;
   // The position of each variable in its list, value after value, and where each value begins.
+  // Both are empty if the number of a value is also the position of its variable.
   std::vector<std::uint32_t> variables_;
   std::vector<std::uint32_t> first_variables_;
 };

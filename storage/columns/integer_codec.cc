@@ -117,10 +117,11 @@ std::vector<std::uint64_t> decode_integers(PartDecoder& in, std::size_t count) {
 }
 
 std::vector<std::uint32_t> decode_codes(PartDecoder& in, std::size_t count, std::size_t limit) {
+  const bool are_equal = count != 0 && PartDecoder(in).number() == 0;
   std::vector<std::uint32_t> codes = decode_sequence<std::uint32_t>(in, count);
   // Unlike a maximum, this can be vectorized with the baseline instructions of x86-64.
   std::uint32_t invalid = 0;
-  for (const std::uint32_t code : codes)
+  for (const std::uint32_t code : std::span(codes).first(are_equal ? 1 : count))
     invalid |= code >= static_cast<std::uint32_t>(limit) ? 1U : 0U;
   in.require(invalid == 0);
   return codes;

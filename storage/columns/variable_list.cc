@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <numeric>
 #include <span>
 #include <string>
 #include <string_view>
@@ -221,8 +222,11 @@ Result<VariableList> VariableList::decode(VariableKind kind, Bytes bytes, Decode
   TRY(in.finish("variable list"));
   if (is_numeric(kind)) return list;
   // A long entry can be repeated at no cost, so this bounds the size of what can be rebuilt.
-  std::uint64_t text_bytes = 0;
-  for (std::uint32_t i = 0; i < variables; ++i) text_bytes += list.forms_[list.entry_of(i)];
+  std::uint64_t text_bytes =
+      list.codes_.empty()
+          ? std::accumulate(list.forms_.begin(), list.forms_.end(), std::uint64_t{0})
+          : 0;
+  for (const std::uint32_t entry : list.codes_) text_bytes += list.forms_[entry];
   TRY(budget.reserve(text_bytes));
   return list;
 }
@@ -258,7 +262,7 @@ char* VariableList::write(std::size_t entry, char* out) const {
     if (format.text == "*") return std::to_chars(out, out + kNumberTextBytesMax, integer).ptr;
     std::array<char, kNumberTextBytesMax> buffer;
     char* const end = buffer.data() + buffer.size();
-    return std::copy(format_number(format.text, integer, end), end, out);
+    return copy_short({format_number(format.text, integer, end), end}, out);
   }
   Bytes stored = stored_.subspan(integer);
   const std::size_t length = forms_[entry];
