@@ -10,6 +10,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -45,7 +46,10 @@ namespace {
 // Collects the entries of a vector.
 class EntryList {
  public:
-  explicit EntryList(Arena& arena) : arena_(arena) {}
+  explicit EntryList(Arena& arena, std::size_t expected = 60) : arena_(arena) {
+    entries_.reserve(expected + 1);
+    entries_.emplace_back();
+  }
 
   // These return the code of the new entry. The first one keeps only the view.
   std::uint32_t add(std::string_view text) {
@@ -89,7 +93,7 @@ class EntryList {
 
  private:
   Arena& arena_;
-  std::vector<std::string_view> entries_ = {std::string_view()};
+  std::vector<std::string_view> entries_;
   std::span<char> room_;
 };
 
@@ -131,6 +135,35 @@ std::optional<std::uint64_t> variant_of(const ChunkReader& chunk, std::size_t va
     if (all.count > count_max) return std::nullopt;
   }
   return all.number;
+}
+
+// Returns the code that all cells have, if they are not just a few of their chunk.
+std::optional<std::uint32_t> only_template(const CellGroup& group,
+                                           std::span<const std::uint32_t> codes) {
+  constexpr std::size_t kFewDivisor = 64;
+  if (group.cells.size() <= codes.size() / kFewDivisor) return std::nullopt;
+  const std::uint32_t first = codes[group.cells[0].value];
+  const auto is_same = [&](StoredCell cell) { return codes[cell.value] == first; };
+  return std::ranges::all_of(group.cells, is_same) ? std::optional(first) : std::nullopt;
+}
+
+// Values that differ in only one variable are numbered by its list, so they need no hash table.
+Result<Vector> values_by_variable(const CellGroup& group, const TemplatePiece& piece,
+                                  std::span<std::uint32_t> codes, Arena& arena) {
+  ChunkReader& chunk = *group.chunk;
+  TRY(chunk.prepare(piece));
+  std::vector<std::uint32_t> known(
+      chunk.variable(group.cells[0].value, piece, 0).list.entry_count());
+  EntryList entries(arena, std::min(known.size(), codes.size()));
+  for (std::size_t i = 0; i < codes.size(); ++i) {
+    std::uint32_t& code = known[chunk.variable(group.cells[i].value, piece, 0).entry];
+    if (code == Vector::kAbsent) {
+      TRY_ASSIGN(added, entries.add_value(chunk, group.cells[i].value, piece));
+      code = added;
+    }
+    codes[i] = code;
+  }
+  return entries.finish(codes);
 }
 
 // Returns 1 or -1 if the piece's value is one numeric variable with that sign, and otherwise 0.
@@ -272,13 +305,22 @@ std::span<const FieldSource> BlockValues::sources(Field& field, const Shape& sha
   return known->second;
 }
 
+bool BlockValues::has_value_per_row(const Slot& slot) const {
+  std::size_t shapes = 0;
+  for (auto use = last_uses_[block_->chunk_of(slot)]; use != 0; use = slot_uses_[use].previous) {
+    if (slot_uses_[use].earlier != 0) return false;
+    ++shapes;
+  }
+  return shapes == block_->header().shapes.size();
+}
+
 Result<std::span<const std::uint32_t>> BlockValues::value_starts(const Slot& slot) {
   std::optional<std::vector<std::uint32_t>>& known = value_starts_[block_->chunk_of(slot)];
   if (known) return *known;
+  if (has_value_per_row(slot)) return known.emplace();
   std::vector<std::uint32_t> by_shape(block_->header().shapes.size());
   for (auto use = last_uses_[block_->chunk_of(slot)]; use != 0; use = slot_uses_[use].previous)
     ++by_shape[slot_uses_[use].shape];
-  if (std::ranges::count(by_shape, 1U) == std::ssize(by_shape)) return known.emplace();
   TRY_ASSIGN(shapes, block_->row_shapes());
   TRY(query::check_work(shapes.size_bytes()));
   TRY(block_->budget().reserve(shapes.size_bytes()));
@@ -327,9 +369,53 @@ Result<BlockValues::CellTarget> BlockValues::target_of(const FieldSource& source
                     .earlier = slot_uses_[first_slots_[shape] + number].earlier};
 }
 
-Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources add_sources) {
+Result<void> BlockValues::admit_cells(std::size_t cells, std::size_t rows) {
   // The memory for a row's terms, its entry and its place in a hash table.
   constexpr std::size_t kRowBytes = 64;
+  TRY(query::check_work(rows + cells));
+  if (cells == 0) return {};
+  return account(cell_bytes_, std::max(cell_bytes_, cells * sizeof(StoredCell) + rows * kRowBytes));
+}
+
+std::optional<std::vector<CellGroup>> BlockValues::common_group(AddSources add_sources) {
+  const auto key_of = [](const FieldSource& source) {
+    return std::tuple(source.slot == nullptr ? -1 : source.slot->column, source.reading,
+                      source.path);
+  };
+  std::vector<FieldSource> first;
+  std::vector<FieldSource> other;
+  add_sources(block_->shape(0), first);
+  const Slot* const slot = first.empty() ? nullptr : first[0].slot;
+  if (first.size() > 1 || (slot != nullptr && !has_value_per_row(*slot))) return std::nullopt;
+  for (std::size_t shape = 1; shape < block_->header().shapes.size(); ++shape) {
+    other.clear();
+    add_sources(block_->shape(shape), other);
+    if (!std::ranges::equal(first, other, {}, key_of, key_of)) return std::nullopt;
+  }
+  if (first.empty()) return std::vector<CellGroup>();
+  ChunkReader* const chunk = slot == nullptr ? nullptr : &block_->chunk(block_->chunk_of(*slot));
+  if (chunk != nullptr) chunk->set_size(block_->header().rows());
+  return std::vector<CellGroup>{{.source = first[0], .chunk = chunk}};
+}
+
+Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources add_sources) {
+  // A field that every record has is found without reading the shapes of the rows. Trying that does
+  // not pay for a few rows among many shapes.
+  const std::size_t shapes = block_->header().shapes.size();
+  auto groups = shapes != 0 && shapes <= rows.size() ? common_group(add_sources) : std::nullopt;
+  if (!groups) return locate_by_shape(rows, add_sources);
+  TRY(admit_cells(groups->size() * rows.size(), rows.size()));
+  for (CellGroup& group : *groups) {
+    group.cells.resize(rows.size());
+    std::ranges::transform(rows, group.cells.begin(), [position = 0U](query::Row row) mutable {
+      return StoredCell{.position = position++, .value = row};
+    });
+  }
+  return *std::move(groups);
+}
+
+Result<std::vector<CellGroup>> BlockValues::locate_by_shape(Selection rows,
+                                                            AddSources add_sources) {
   TRY_ASSIGN(shapes, block_->row_shapes());
   std::vector<std::uint32_t> uses(block_->header().shapes.size());
   for (const query::Row row : rows) ++uses[shapes[row]];
@@ -353,10 +439,8 @@ Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources ad
     }
     first_targets[shape + 1] = static_cast<std::uint32_t>(targets.size());
   }
-  TRY(query::check_work(rows.size() + cells));
+  TRY(admit_cells(cells, rows.size()));
   if (cells == 0) return groups;
-  TRY(account(cell_bytes_,
-              std::max(cell_bytes_, cells * sizeof(StoredCell) + rows.size() * kRowBytes)));
   std::vector<StoredCell*> next(groups.size());
   for (std::size_t i = 0; i < groups.size(); ++i) {
     groups[i].cells.resize(sizes[i]);
@@ -427,6 +511,10 @@ Result<Vector> BlockValues::stored(const CellGroup& group, Arena& arena, Samplin
   TRY_ASSIGN(templates, chunk.load_codes());
   TRY_ASSIGN(pieces, pieces_of(group));
   TRY_ASSIGN(codes, arena.allocate<std::uint32_t>(group.cells.size()));
+  if (const auto code = only_template(group, templates); code && sampling == Sampling::kNone) {
+    const TemplatePiece piece = pieces[*code];
+    if (piece.variables.size() == 1) return values_by_variable(group, piece, codes, arena);
+  }
   EntryList entries(arena);
   // The entries so far: of templates without variables, and by template and variant_of().
   std::vector<std::uint32_t> listed(chunk.column().templates.size());

@@ -93,7 +93,8 @@ class BlockValues {
   [[nodiscard]] std::span<const FieldSource> sources(Field& field, const Shape& shape);
   [[nodiscard]] Result<const Dictionary*> load_dictionary();
 
-  // Returns a cell for each source of each row. `add_sources` is called once for each shape.
+  // Returns a cell for each source of each row. `add_sources` is called once or twice for
+  // each shape of the rows, and possibly for other shapes of the block.
   using AddSources = FunctionRef<void(const Shape&, std::vector<FieldSource>&)>;
   [[nodiscard]] Result<std::vector<CellGroup>> locate(query::Selection rows,
                                                       AddSources add_sources);
@@ -129,6 +130,13 @@ class BlockValues {
   };
 
   void index_slots(const BlockReader& block);
+  // Returns the result of locate() without its cells if that does not depend on the rows' shapes:
+  // all shapes have no source, or the same one, whose chunk has one value for each row.
+  [[nodiscard]] std::optional<std::vector<CellGroup>> common_group(AddSources add_sources);
+  [[nodiscard]] bool has_value_per_row(const Slot& slot) const;
+  [[nodiscard]] Result<std::vector<CellGroup>> locate_by_shape(query::Selection rows,
+                                                               AddSources add_sources);
+  [[nodiscard]] Result<void> admit_cells(std::size_t cells, std::size_t rows);
   // Adds a group if none fits the source. `first_groups` has the first group of each chunk, or a
   // number beyond all groups.
   [[nodiscard]] Result<CellTarget> target_of(const FieldSource& source, std::size_t shape,

@@ -125,6 +125,7 @@ Result<std::vector<Row>> ColumnRows::open(std::span<const ScopedRun> parts) {
     }
     const query::Node levels{.kind = query::Node::Kind::kLevels, .levels = scope.level_mask};
     TRY_ASSIGN(in_scope, filter_.matches(levels, *run, std::move(of_run)));
+    if (parts.size() == 1) return in_scope;
     rows.insert(rows.end(), in_scope.begin(), in_scope.end());
   }
   return rows;
