@@ -133,6 +133,20 @@ Result<std::span<const TimeMs>> BlockReader::row_times() {
 
 // ---------------------------------------------------------------- records
 
+Result<void> BlockReader::prefetch() {
+  constexpr std::uint64_t kWindowBytesMax = std::uint64_t{512} << 10;
+  if (std::exchange(is_prefetched_, true) || header_.chunks.empty()) return {};
+  // This is the writer's order. In any other, the parts outside of the window are read one by one.
+  const ChunkLocation& chunk = header_.chunks.back();
+  const PartLocation& last = chunk.variables.bytes == 0 ? chunk.codes : chunk.variables;
+  const std::uint64_t begin = header_.row_shapes.position;
+  const std::uint64_t bytes = last.position + last.stored_bytes + kPartChecksumBytes - begin;
+  if (bytes > kWindowBytesMax) return {};
+  TRY(context_.budget.reserve(bytes));
+  context_.window = context_.source.read_window(begin, bytes);
+  return {};
+}
+
 void BlockReader::seek(std::size_t row) {
   const bool forwards = row > next_row_;
   const auto passed =

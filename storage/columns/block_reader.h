@@ -61,6 +61,9 @@ class BlockReader {
   [[nodiscard]] std::size_t chunk_of(const Slot& slot) const { return chunk_numbers_[slot.column]; }
   [[nodiscard]] ChunkReader& chunk(std::size_t number) { return chunks_[number]; }
 
+  // Reads all columns with one call instead of two for each, unless they are large. It pays before
+  // record(). Further calls do nothing.
+  [[nodiscard]] Result<void> prefetch();
   // Rebuilds a record, except for its offset. The result is valid until the next call. The cost
   // grows with the distance from the row of the previous call.
   [[nodiscard]] Result<const RecordView*> record(std::size_t row);
@@ -105,6 +108,7 @@ class BlockReader {
   std::vector<std::size_t> slot_ends_;
   std::vector<HeaderView> headers_;
   RecordView record_;
+  bool is_prefetched_ = false;
 };
 
 }  // namespace lignum::columns

@@ -60,10 +60,11 @@ class ChunkReader {
     const Dictionary& dictionary;
     DecodeBudget budget;
     std::uint64_t decompressed_bytes = 0;
+    PartSource::Window window = {};
 
     [[nodiscard]] Result<std::vector<std::byte>> read(const PartLocation& part) {
       decompressed_bytes += part.bytes;
-      return source.read(part);
+      return source.read(part, window);
     }
   };
   // The dictionary must have the column.

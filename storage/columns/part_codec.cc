@@ -143,14 +143,28 @@ std::uint32_t PartSource::checksum(std::uint64_t position, Bytes stored) const {
   return std::rotr(crc32c(stored, crc32c(identity)), 15) + kMaskDelta;
 }
 
+PartSource::Window PartSource::read_window(std::uint64_t position, std::size_t bytes) const {
+  if (position > size() || bytes > size() - position) return {};
+  return {.position = position, .bytes = read_stored(position, bytes).value_or(Payload())};
+}
+
 Result<std::vector<std::byte>> PartSource::read(const PartLocation& part) const {
+  return read(part, {});
+}
+
+Result<std::vector<std::byte>> PartSource::read(const PartLocation& part,
+                                                const Window& window) const {
   if (part.bytes == 0) return std::vector<std::byte>();
   const std::size_t length = std::size_t{part.stored_bytes} + kPartChecksumBytes;
   if (part.bytes > kPartBytesMax || part.stored_bytes > part.bytes || part.position > size() ||
       length > size() - part.position) {
     return corrupt("part location");
   }
-  TRY_ASSIGN(payload, read_stored(part.position, length));
+  const bool is_in_window = part.position >= window.position &&
+                            part.position - window.position + length <= window.bytes.size();
+  TRY_ASSIGN(payload, is_in_window ? Payload(nullptr, window.bytes.bytes().subspan(
+                                                          part.position - window.position, length))
+                                   : read_stored(part.position, length));
   const Bytes stored = payload.bytes().first(part.stored_bytes);
   if (checksum(part.position, stored) != load_le<std::uint32_t>(payload.bytes(), stored.size())) {
     return corrupt(fmt::format("checksum of the part at byte {} of its region", part.position));

@@ -118,9 +118,20 @@ class PartSource {
   explicit PartSource(const Hash128& key) : key_(key) {}
   virtual ~PartSource() = default;
 
+  // Stored bytes of the region that are in memory.
+  struct Window {
+    std::uint64_t position = 0;
+    Payload bytes;
+  };
+  // Returns an empty window if the range cannot be read, because read() reports that for each part.
+  [[nodiscard]] Window read_window(std::uint64_t position, std::size_t bytes) const;
+
   // Returns the uncompressed part. Fails with kCorrupt if it lies outside of the region or fails
   // its checksum, and with the errors of File::read_at().
   [[nodiscard]] Result<std::vector<std::byte>> read(const PartLocation& part) const;
+  // The same, but without I/O if the part lies within the window.
+  [[nodiscard]] Result<std::vector<std::byte>> read(const PartLocation& part,
+                                                    const Window& window) const;
   // The size of the region in bytes.
   [[nodiscard]] virtual std::uint64_t size() const = 0;
 

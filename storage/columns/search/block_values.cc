@@ -273,6 +273,7 @@ SearchStats BlockValues::stats() const {
 }
 
 Result<ReadRecord> BlockValues::record(query::Row row) {
+  TRY(block_->prefetch());
   TRY_ASSIGN(rebuilt, block_->record(row));
   ++stats_.records_rebuilt;
   const ReadRecord record = as_read_record(*rebuilt, record_fields_);

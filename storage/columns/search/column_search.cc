@@ -232,6 +232,7 @@ Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
                      .append_time = batch.append_time,
                      .event_time_min = std::numeric_limits<TimeMs>::max(),
                      .event_time_max = std::numeric_limits<TimeMs>::min()};
+  TRY(rows_->values().block().prefetch());
   BatchBuilder builder({.record_bytes_max = kBatchBytesMax});
   for (const Offset offset : offsets) {
     if (offset >= batch.base + batch.rows) break;
