@@ -472,17 +472,39 @@ class UnreadableFile final : public ReadOnlyFile {
       : content_(Payload::copy_of(content)), unreadable_(unreadable) {}
 
   Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
+    ++reads_;
     if (position < unreadable_.end() && position + out.size() > unreadable_.position) {
       return fail(Errc::kIo, "unreadable");
     }
     return content_.read_at(position, out);
   }
   Result<std::uint64_t> size() const override { return content_.size(); }
+  [[nodiscard]] std::size_t reads() const { return reads_; }
 
  private:
   const MemoryFile content_;
   const FileRange unreadable_;
+  mutable std::size_t reads_ = 0;
 };
+
+TEST(ReadsOfABlock, CommonFieldAndWholeRecordTakeOneEach) {
+  std::vector<fixture::TestRecord> records(100);
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    records[i].value = fmt::format(R"({{"app":"web","n{}":{}}})", i % 2, i);
+  }
+  fixture::SegmentBuilder builder;
+  builder.add_records(fixture::shard_number(0), records);
+  auto owned =
+      std::make_unique<UnreadableFile>(convert(builder.seal(), default_options()), FileRange());
+  const UnreadableFile& file = *owned;
+  ColumnSearch search(must(ColumnReader::open(std::move(owned))), must(query::Query::parse("*")));
+  const auto all = must(search.select(fixture::runs_by_block(search.reader()).at(0)));
+  const std::size_t before = file.reads();
+  EXPECT_EQ(must(all.block->text("app", all.rows))[7], "web");
+  EXPECT_EQ(file.reads(), before + 1);
+  EXPECT_EQ(text_of(must(all.block->record(7)).value), R"({"app":"web","n1":7})");
+  EXPECT_EQ(file.reads(), before + 2);
+}
 
 TEST_F(CorruptColumnFile, UnreadableFirstCopyIsReplacedByTheSecond) {
   const FileRange front{.position = 0, .bytes = header_.body().position};
