@@ -281,6 +281,16 @@ Pair take_pair(std::string_view& text, std::string& buffer) {
   return rest.empty() ? pair : malformed;
 }
 
+// Returns a text, possibly empty, that is in each name that logfmt_pairs() looks for.
+std::string_view word_in_names(std::string_view text, std::string_view label) {
+  // label_name() drops some of the bytes beyond ASCII, which could join two words.
+  unsigned char bits = 0;
+  for (const char c : text) bits |= static_cast<unsigned char>(c);
+  if (bits >= 0x80) return {};
+  if (label.empty()) return text.contains(kExtractedSuffix.substr(1)) ? "" : "error";
+  return label.substr(label.rfind('_') + 1);
+}
+
 void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
   for (const auto& [label, name] : wanted) set_wanted(label, std::nullopt, row.labels);
   std::string_view rest = row.line;
@@ -371,7 +381,15 @@ std::optional<std::string_view> logfmt_value(std::string_view line, std::string_
 std::string_view logfmt_pairs(std::string_view text, std::string_view label) {
   const bool has_digit = label.find_first_of("0123456789") != kNone;
   std::string_view found;
-  for (std::string buffer; seek_pair(text);) {
+  // Lines with many pairs can have nearly as many templates as rows, so most pairs are skipped.
+  const std::string_view word = has_digit ? "" : word_in_names(text, label);
+  std::string buffer;
+  for (std::size_t next = text.find(word); next != kNone;) {
+    const std::size_t size = text.size();
+    // Before the first quote, each space ends a pair.
+    const std::string_view before = text.substr(0, next);
+    text.remove_prefix(before.rfind(' ', before.find('"')) + 1);
+    if (!seek_pair(text)) break;
     const char* const begin = found.empty() ? text.data() : found.data();
     // A malformed pair counts, because its variables may complete an escape.
     const std::string name = label_name(take_pair(text, buffer).name);
@@ -379,6 +397,8 @@ std::string_view logfmt_pairs(std::string_view text, std::string_view label) {
                       : name == label || (has_digit && name.contains('0'))) {
       found = {begin, text.data()};
     }
+    const std::size_t taken = size - text.size();
+    next = taken <= next ? next - taken : text.find(word);
   }
   return found;
 }
