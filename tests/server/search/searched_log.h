@@ -268,7 +268,7 @@ class SearchedLog : public ::testing::Test {
   Offset end;
   std::size_t looked = 0;
   MemoryCheck memory;
-  // Of the last job.
+  // The statistics of the last job.
   ScanStats stats;
 };
 

@@ -210,7 +210,7 @@ TEST(SortStage, RebuildsOnlyTheRowsThatItKeeps) {
   };
   EXPECT_EQ(rebuilt_of(100, 200), 5);
   EXPECT_EQ(rebuilt_of(0, 100), 0);
-  // Of 199, 199, 198, 198 and 197, two are new.
+  // The best rows are then 199, 199, 198, 198 and 197, and two of them are new.
   EXPECT_EQ(rebuilt_of(150, 200), 2);
 
   const std::string before = written_state(*stage);
