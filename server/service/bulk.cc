@@ -149,7 +149,24 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         .stored = stored, .state = state, .compacted = state->compaction || is_compacted(*stream)};
   }
 
+  // Gives the shards of a scan the form of a bulk read. Most of them are idle, and are left out,
+  // because their messages would cost more than the search of the others.
+  void list_scanned_shards(const DataGroup& group) {
+    const wire::BulkScan& scan = request_.scan();
+    wire::BulkShard shard;
+    wire::BulkResult unused;
+    for (int i = 0; i < scan.shards_size(); ++i) {
+      shard.set_stream(scan.streams(i));
+      shard.set_shard(scan.shards(i));
+      const auto section = find(group, shard, unused);
+      if (section && can_locate(*section) && is_idle(*section->state)) continue;
+      *call_.request.mutable_bulk()->add_shards() = shard;
+      reply_.add_results()->set_scan_index(static_cast<std::uint32_t>(i));
+    }
+  }
+
   void find_offsets(DataGroup& group) {
+    list_scanned_shards(group);
     group.footer_loader().for_each(
         static_cast<std::size_t>(request_.shards_size()),
         [this, &group](std::size_t index, storage::FooterSet& footers) {
@@ -162,29 +179,31 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         call_.account.name);
   }
 
-  // Returns false if a scan declines the shard, or has settled it. Most shards are empty, or have
-  // been idle since before a short time range, and then need no lookup in the log.
-  bool needs_offsets(const Shard& state, wire::BulkResult& result) const {
+  // The start of a shard that has moved may lie in another group, and a shard whose timestamps were
+  // far ahead must start earlier than a scan says.
+  [[nodiscard]] bool can_locate(const OpenSection& section) const {
     const wire::BulkScan& scan = request_.scan();
-    if (scan.has_event_lead_max_us() && to_micros(state.event_time_lead) > scan.event_lead_max_us())
-      return false;
-    const bool is_idle =
+    return net::section_of(section.stored) == 0 &&
+           (!scan.has_event_lead_max_us() ||
+            to_micros(section.state->event_time_lead) <= scan.event_lead_max_us());
+  }
+
+  // True if the shard has no record in the range of the scan, and nothing else to report.
+  [[nodiscard]] bool is_idle(const Shard& state) const {
+    const wire::BulkScan& scan = request_.scan();
+    const bool is_older =
         scan.has_at_us() && state.start < state.next && state.last_append < wall_time(scan.at_us());
-    if ((state.next > Offset() && !is_idle) || !state.announced.groups.empty()) return true;
-    result.set_unchanged(true);
-    return false;
+    return (state.next == Offset() || is_older) && state.announced.groups.empty();
   }
 
   void add_offsets(const DataGroup& group, int index, storage::FooterSet& footers) {
     const wire::OffsetsRequest& wanted = request_.offsets();
     wire::BulkResult& result = *reply_.mutable_results(index);
     const auto section = find(group, request_.shards(index), result);
-    // The start of a shard that has moved may lie in another group.
-    if (!section || net::section_of(section->stored) > 0) return;
+    if (!section || !can_locate(*section)) return;
     OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
     if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
     if (request_.scan().has_at_us()) request.at = wall_time(request_.scan().at_us());
-    if (request_.has_scan() && !needs_offsets(*section->state, result)) return;
     // The offsets of a compacted shard do not tell its number of records.
     if (section->state->compaction &&
         (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
@@ -422,7 +441,6 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       wire::BulkResult& result = results[i];
       if (is_settled(request_.shards(i), result)) continue;
       if (result.outcome_case() == wire::BulkResult::OUTCOME_NOT_SET) result.clear_scan_offsets();
-      result.set_scan_index(static_cast<std::uint32_t>(i));
       results.SwapElements(i, kept++);
     }
     results.DeleteSubrange(kept, results.size() - kept);
@@ -487,7 +505,7 @@ ServiceReply encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
 }  // namespace
 
 void serve_bulk(const ServiceContext& context, Call call, Respond respond) {
-  wire::BulkRequest& request = *call.request.mutable_bulk();
+  const wire::BulkRequest& request = call.request.bulk();
   const wire::BulkScan& scan = request.scan();
   if (request.what_case() == wire::BulkRequest::WHAT_NOT_SET ||
       std::cmp_greater(request.shards_size() + scan.shards_size(), net::kBulkShardsMax)) {
@@ -501,11 +519,6 @@ void serve_bulk(const ServiceContext& context, Call call, Respond respond) {
     return respond(failure(Error(
         Errc::kInvalidArgument,
         "a scan needs a query or a count, a number for each of its streams, and no other shards")));
-  }
-  for (int i = 0; i < scan.shards_size(); ++i) {
-    wire::BulkShard& shard = *request.add_shards();
-    shard.set_stream(scan.streams(i));
-    shard.set_shard(scan.shards(i));
   }
   std::make_shared<Bulk>(context, std::move(call), std::move(respond))->begin();
 }
