@@ -160,14 +160,12 @@ class TailReader {
   void on_own_reply(std::uint64_t token, const CallResult& result, MonotonicTime now);
   void on_resolve(const CallResult& result, MonotonicTime now);
   void on_all_resolved(MonotonicTime now);
-  [[nodiscard]] Result<void> add_streams();
-  // Takes the streams from Options::metadata. Returns false if they must be looked up.
-  [[nodiscard]] Result<bool> add_known_streams();
-  // `groups` has the group of each shard.
-  [[nodiscard]] Result<void> add_shards(StreamId id, const std::string& name,
-                                        std::span<const GroupId> groups);
-  // Sends the first requests for the shards, once all have been added.
-  void on_streams_added(MonotonicTime now);
+  [[nodiscard]] Result<std::vector<TailStream>> resolved_streams() const;
+  // Takes the streams from Options::metadata. Returns none if they must be looked up.
+  [[nodiscard]] std::vector<TailStream> known_streams();
+  // Sends the first requests for the streams.
+  void begin_streams(std::vector<TailStream> streams, MonotonicTime now);
+  void add_shards(std::span<const TailStream> streams);
   // Adds shards to the stream of `first`, its shard 0, until it has `count`. They get the group of
   // `first`, until a lookup or a reply corrects that.
   [[nodiscard]] Result<void> extend_stream(const TailShard& first, std::uint32_t count);
@@ -178,6 +176,7 @@ class TailReader {
                            MonotonicTime now);
   // Adapts the memory of each shard, and the kind of requests, to the number of shards.
   void fit_to_shard_count();
+  void become_wide();
   // Fills cursor_times_ for the shards that are not in it yet.
   void extend_cursor_times();
   // Finds the streams that were deleted, or replaced by one with the same name. Fails with
@@ -188,11 +187,13 @@ class TailReader {
   void resolve_soon(MonotonicTime now);
   // True if the tail begins with scans.
   [[nodiscard]] bool wants_scan() const;
-  void begin_scan(MonotonicTime now);
+  void begin_scan(std::vector<TailStream> streams, MonotonicTime now);
   void on_scan(std::uint64_t token, const CallResult& result, MonotonicTime now);
   // Passes what the scans have read to the shards, which have begun.
   void resume_scanned(MonotonicTime now);
-  [[nodiscard]] bool is_scanned(std::size_t shard) const { return scan_ && scan_->covers(shard); }
+  [[nodiscard]] bool is_scanned(std::size_t shard) const {
+    return scan_ && scan_->covers(shards_[shard].key());
+  }
   // Requests the bounds of the shards, and their offsets at the start of the tail or of the window.
   void locate(MonotonicTime now);
   // The append time of the first record that the tail wants of a shard, if it starts by time.

@@ -6,6 +6,7 @@
 #include <expected>
 #include <optional>
 #include <span>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -14,30 +15,45 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
 
-TailScan::TailScan(const TailShards& shards, TailGroups& groups, Options options, MonotonicTime now,
-                   std::vector<TailRequest>& requests)
-    : shards_(shards),
-      groups_(groups),
+TailScan::TailScan(std::vector<TailStream> streams, TailGroups& groups, Options options,
+                   MonotonicTime now, std::vector<TailRequest>& requests)
+    : groups_(groups),
       options_(std::move(options)),
-      covered_(shards.size()),
+      streams_(std::move(streams)),
       last_success_(now) {
-  for (const TailShard& shard : shards) pending_[shard.group()].shards.push_back(shard.index());
-  group_count_ = pending_.size();
-  for (auto& [id, group] : pending_) {
-    // Column blocks are sorted in this way, so consecutive requests share few of them.
-    std::ranges::sort(group.shards, {}, [&](std::uint32_t index) { return shards[index].key(); });
-    requests.push_back(next_request(id, group, now));
+  for (const TailStream& stream : streams_) {
+    shard_count_ += stream.groups.size();
+    for (std::uint32_t i = 0; i < stream.groups.size(); ++i) {
+      pending_[stream.groups[i]].shards.push_back({.stream = stream.id, .shard = ShardNumber(i)});
+    }
   }
+  group_count_ = pending_.size();
+  for (auto& [id, group] : pending_) requests.push_back(next_request(id, group, now));
+}
+
+bool TailScan::covers(ShardKey shard) const {
+  const auto stream = std::ranges::lower_bound(streams_, shard.stream, {}, &TailStream::id);
+  CHECK(stream != streams_.end() && stream->id == shard.stream);
+  // The stream may have grown since the scan began.
+  return shard.shard.value() < stream->groups.size() && !uncovered_.contains(shard);
+}
+
+void TailScan::drop_finished_streams() {
+  std::unordered_set<std::uint64_t> kept;
+  for (const ShardKey shard : uncovered_) kept.insert(shard.stream.value());
+  for (const Named& each : named_) kept.insert(each.shard.stream.value());
+  std::erase_if(streams_, [&](const TailStream& each) { return !kept.contains(each.id.value()); });
 }
 
 TailRequest TailScan::next_request(GroupId id, Group& group, MonotonicTime now) const {
-  group.begin = std::exchange(group.end, std::min(group.end + kBulkShardsMax, group.shards.size()));
+  group.end = std::min(group.begin + kBulkShardsMax, group.shards.size());
   TailRequest request{.token = (std::uint64_t{kTokenBase} << 32U) | id.value(),
                       .request = {},
                       .shard = std::nullopt,
@@ -45,12 +61,12 @@ TailRequest TailScan::next_request(GroupId id, Group& group, MonotonicTime now) 
                       .deadline = now + options_.request_timeout};
   wire::BulkRequest& body = *request.request.mutable_bulk();
   body.set_group(id.value());
-  shards_[group.shards.front()].describe_read(*body.mutable_read());
-  groups_.set_reply_options({.groups = group_count_, .shards = shards_.size()}, body);
+  *body.mutable_read() = options_.read;
+  groups_.set_reply_options({.groups = group_count_, .shards = shard_count_}, body);
   wire::BulkScan& scan = *body.mutable_scan();
   scan = options_.range;
   for (std::size_t i = group.begin; i < group.end; ++i) {
-    const ShardKey key = shards_[group.shards[i]].key();
+    const ShardKey key = group.shards[i];
     scan.add_streams(key.stream.value());
     scan.add_shards(key.shard.value());
   }
@@ -70,6 +86,7 @@ Result<void> TailScan::on_reply(std::uint64_t token, const CallResult& result, M
   if (!result.error && result.response.bulk().scanned()) {
     last_success_ = now;
     TRY_ASSIGN(kept_up, take_results(group, result));
+    group.begin = group.end;
     // The caller takes no results until the tail is open. A search that needs much time or memory
     // therefore stops scanning; compared with its other costs, a request for offsets is cheap.
     const bool has_room = bytes_ + groups_.state_bytes() < options_.buffer_bytes_max / 2;
@@ -78,7 +95,10 @@ Result<void> TailScan::on_reply(std::uint64_t token, const CallResult& result, M
       return {};
     }
   }
+  for (const ShardKey shard : std::span(group.shards).subspan(group.begin))
+    uncovered_.insert(shard);
   pending_.erase(found);
+  if (done()) drop_finished_streams();
   return {};
 }
 
@@ -87,7 +107,6 @@ Result<bool> TailScan::take_results(const Group& group, const CallResult& result
       sizeof(Named) + sizeof(wire::OffsetsReply) + sizeof(wire::ReadReply);
   const auto requested = std::span(group.shards).subspan(group.begin, group.end - group.begin);
   const wire::BulkReply& reply = result.response.bulk();
-  for (const std::uint32_t shard : requested) covered_[shard] = true;
   BulkPayload parts(result.payload);
   bool kept_up = true;
   std::size_t least = 0;
@@ -98,9 +117,9 @@ Result<bool> TailScan::take_results(const Group& group, const CallResult& result
       return fail(Errc::kProtocol, "the reply to a scan has an inconsistent list of shards");
     }
     least = std::size_t{each.scan_index()} + 1;
-    const std::uint32_t shard = requested[each.scan_index()];
+    const ShardKey shard = requested[each.scan_index()];
     if (declined) {
-      covered_[shard] = false;
+      uncovered_.insert(shard);
       continue;
     }
     TRY_ASSIGN(payload, parts.take(each.read()));

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -35,33 +36,35 @@ class TailScan {
   struct Options {
     // The times of every request, without shards.
     wire::BulkScan range;
+    wire::ReadRequest read;
     std::size_t buffer_bytes_max = 0;
     Duration request_timeout{};
   };
 
   // A covered shard that a reply has named. The others have nothing left to read.
   struct Named {
-    std::uint32_t shard = 0;
+    ShardKey shard;
     wire::BulkResult result;
     Payload payload;
     WallTime closed{};
   };
 
   // Appends the first request of each group to `requests`. `groups` receives the states of the
-  // replies. It and `shards` must outlive this object.
-  TailScan(const TailShards& shards, TailGroups& groups, Options options, MonotonicTime now,
+  // replies. It must outlive this object. `streams` ascend by ID as column blocks do, so that
+  // consecutive requests share few blocks.
+  TailScan(std::vector<TailStream> streams, TailGroups& groups, Options options, MonotonicTime now,
            std::vector<TailRequest>& requests);
 
   // May append the group's next request. An error must end the tail.
   [[nodiscard]] Result<void> on_reply(std::uint64_t token, const CallResult& result,
                                       MonotonicTime now, std::vector<TailRequest>& requests);
   [[nodiscard]] bool done() const { return pending_.empty(); }
+  // Once done(), returns the streams that have a named shard, or one that is not covered.
+  [[nodiscard]] const std::vector<TailStream>& unfinished() const { return streams_; }
 
-  // True if a node has chosen the offsets of the shard with this index. They must not be requested
-  // again, because a state may already count the records at the start.
-  [[nodiscard]] bool covers(std::size_t shard) const {
-    return shard < covered_.size() && covered_[shard];
-  }
+  // True if a node has chosen the offsets of this shard of an unfinished() stream. They must not be
+  // requested again, because a state may already count the records at the start.
+  [[nodiscard]] bool covers(ShardKey shard) const;
   [[nodiscard]] const std::deque<Named>& named() const { return named_; }
   [[nodiscard]] std::deque<Named> take_named() {
     bytes_ = 0;
@@ -72,23 +75,25 @@ class TailScan {
 
  private:
   struct Group {
-    std::vector<std::uint32_t> shards;
+    std::vector<ShardKey> shards;
     // The request in flight has the shards [begin, end).
     std::size_t begin = 0;
     std::size_t end = 0;
   };
 
   [[nodiscard]] TailRequest next_request(GroupId id, Group& group, MonotonicTime now) const;
+  void drop_finished_streams();
   // Returns false if the node has postponed a shard.
   [[nodiscard]] Result<bool> take_results(const Group& group, const CallResult& result);
 
-  const TailShards& shards_;
   TailGroups& groups_;
   const Options options_;
   // The groups with a request in flight, and how many there were at first.
   std::map<GroupId, Group> pending_;
   std::size_t group_count_ = 0;
-  std::vector<bool> covered_;
+  std::size_t shard_count_ = 0;
+  std::vector<TailStream> streams_;
+  std::unordered_set<ShardKey> uncovered_;
   std::deque<Named> named_;
   std::size_t bytes_ = 0;
   MonotonicTime last_success_;

@@ -169,15 +169,14 @@ TailRequest TailShard::read(const TailPosition& from, MonotonicTime now, std::ui
   return request;
 }
 
-void TailShard::describe_read(wire::ReadRequest& request) const {
-  if (settings_.level_mask != 0xFFFFFFFFU) request.set_level_mask(settings_.level_mask);
-  if (!settings_.query.empty()) request.set_query(settings_.query);
-  if (settings_.count) set_count_options(*settings_.count, request);
-  if (!settings_.count && !settings_.logql.empty()) request.set_logql(settings_.logql);
-  request.set_with_stats(settings_.with_stats);
-}
-
-void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request) const {
+void TailShard::Settings::describe_read(wire::ReadRequest& request,
+                                        std::optional<Offset> end) const {
+  if (level_mask != 0xFFFFFFFFU) request.set_level_mask(level_mask);
+  if (!query.empty()) request.set_query(query);
+  if (!count && !logql.empty()) request.set_logql(logql);
+  request.set_with_stats(with_stats);
+  if (!count) return;
+  const CountBy& by = *count;
   wire::CountSpec& spec =
       by.stages.empty() ? *request.mutable_count() : *request.mutable_aggregate();
   spec.set_stages(by.stages);
@@ -189,9 +188,9 @@ void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request)
   spec.set_level(by.level);
   spec.set_stream(by.stream);
   spec.set_field(by.field);
-  if (end_) spec.set_below_offset(end_->value());
-  if (settings_.since) spec.set_since_us(to_micros(*settings_.since));
-  if (settings_.until) spec.set_until_us(to_micros(*settings_.until));
+  if (end) spec.set_below_offset(end->value());
+  if (since) spec.set_since_us(to_micros(*since));
+  if (until) spec.set_until_us(to_micros(*until));
 }
 
 bool TailShard::wants_read() const {

@@ -15,6 +15,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -43,6 +44,14 @@ struct TailRequest {
   MonotonicTime deadline;
   // With `shard`: its group as far as the tail knows, in case the owner has not seen a lookup.
   GroupId group = {};
+};
+
+// A stream of a tail, with the group of each of its shards. The name is one of
+// TailOptions::streams.
+struct TailStream {
+  StreamId id;
+  std::string_view name;
+  std::vector<GroupId> groups = {};
 };
 
 // Estimates the memory that decoded counts need in addition to the size of their encoding.
@@ -80,6 +89,9 @@ class TailShard {
     // As in ReadRequest.
     bool with_stats = false;
     std::string logql = {};
+
+    // Sets the parts of a read that all shards of the tail share. A count ends before `end`.
+    void describe_read(wire::ReadRequest& request, std::optional<Offset> end = {}) const;
   };
 
   // A fetched record batch, still encoded. `base` is the offset of its first record.
@@ -160,7 +172,7 @@ class TailShard {
   // Set if the next poll must wait until this time.
   [[nodiscard]] std::optional<MonotonicTime> pause_end() const { return poll_at_; }
   // Sets the parts of a read that all shards of the tail share.
-  void describe_read(wire::ReadRequest& request) const;
+  void describe_read(wire::ReadRequest& request) const { settings_.describe_read(request, end_); }
   // Adds this shard to the bulk read with this token, which then counts as the shard's poll.
   // Precondition: wants_read().
   void begin_bulk_read(std::uint64_t token, MonotonicTime now, wire::BulkShard& request);
@@ -279,7 +291,6 @@ class TailShard {
   void on_gap(Offset to, const Error& error);
   [[nodiscard]] Result<void> take_batches(const wire::ReadReply& reply, const Payload& payload);
   void check_end();
-  void set_count_options(const CountBy& by, wire::ReadRequest& request) const;
   // True if the reply may omit batches, which is right only with a filter or if they are counted.
   [[nodiscard]] bool skips_allowed() const {
     return settings_.level_mask != 0xFFFFFFFFU || !settings_.query.empty() || settings_.count;

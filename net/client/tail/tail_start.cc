@@ -99,9 +99,7 @@ void TailReader::send_resolve(MonotonicTime now) {
       return;
     }
     phase_ = Phase::kResolving;
-    const auto known = add_known_streams();
-    if (!known) return fail(known.error());
-    if (*known) return on_streams_added(now);
+    if (auto known = known_streams(); !known.empty()) return begin_streams(std::move(known), now);
   }
   resolving_ = true;
   resolved_.clear();
@@ -190,11 +188,18 @@ void TailReader::on_all_resolved(MonotonicTime now) {
     }
     return;
   }
-  if (const auto added = add_streams(); !added) return fail(added.error());
-  on_streams_added(now);
+  auto streams = resolved_streams();
+  streams ? begin_streams(*std::move(streams), now) : fail(streams.error());
 }
 
-void TailReader::on_streams_added(MonotonicTime now) {
+void TailReader::begin_streams(std::vector<TailStream> streams, MonotonicTime now) {
+  if (!report_memory()) return;
+  std::ranges::sort(streams, {}, &TailStream::id);
+  if (const auto twice = std::ranges::adjacent_find(streams, {}, &TailStream::id);
+      twice != streams.end()) {
+    return fail(
+        Error(Errc::kInvalidArgument, "stream '" + std::string(twice->name) + "' is named twice"));
+  }
   const TailOptions& tail = options_.tail;
   settings_ = {.level_mask = tail.level_mask,
                .query = tail.query,
@@ -209,49 +214,55 @@ void TailReader::on_streams_added(MonotonicTime now) {
     if (tail.start.by_event_time) event_since_ = tail.start.time;
     allow_event_lead(kUsualEventLead);
   }
-  fit_to_shard_count();
-  extend_cursor_times();
   // A following tail eventually sees records that a new leader does not yet know to be committed.
   // Other tails would end before them.
   ends_confirmed_ = !tail.follow;
-  wants_scan() ? begin_scan(now) : locate(now);
+  if (!streams.empty() && wants_scan()) return begin_scan(std::move(streams), now);
+  add_shards(streams);
+  locate(now);
 }
 
 bool TailReader::wants_scan() const {
   const TailOptions& tail = options_.tail;
   const TailStart::Kind start = tail.start.kind;
-  return groups_ && tail.results_only && !tail.follow && (tail.count || !tail.query.empty()) &&
+  return resolved_shards_ > options_.narrow_shards_max && !tail.shard && tail.results_only &&
+         !tail.follow && (tail.count || !tail.query.empty()) &&
          (start == TailStart::Kind::kEarliest || start == TailStart::Kind::kTime);
 }
 
-void TailReader::begin_scan(MonotonicTime now) {
+void TailReader::begin_scan(std::vector<TailStream> streams, MonotonicTime now) {
+  become_wide();
   CHECK(groups_.has_value());
   phase_ = Phase::kLocating;
   TailScan::Options scan{.range = {},
+                         .read = {},
                          .buffer_bytes_max = options_.tail.buffer_bytes_max,
                          .request_timeout = options_.request_timeout};
-  if (const auto at = start_time(shards_[0])) scan.range.set_at_us(to_micros(*at));
+  settings_.describe_read(scan.read);
+  if (settings_.since) scan.range.set_at_us(to_micros(*settings_.since));
   if (event_since_) scan.range.set_event_lead_max_us(to_micros(kUsualEventLead));
   if (settings_.until) scan.range.set_until_us(to_micros(*settings_.until));
-  scan_ = std::make_unique<TailScan>(shards_, *groups_, std::move(scan), now, requests_);
+  scan_ = std::make_unique<TailScan>(std::move(streams), *groups_, std::move(scan), now, requests_);
 }
 
 void TailReader::on_scan(std::uint64_t token, const CallResult& result, MonotonicTime now) {
+  if (scan_->done()) return;
   const auto taken = scan_->on_reply(token, result, now, requests_);
   if (!taken) return fail(taken.error());
   if (!scan_->done()) return;
+  add_shards(scan_->unfinished());
   // The covered shards that no reply has named keep empty bounds, so nothing is read from them.
   bounds_.resize(shards_.size());
   for (const TailScan::Named& each : scan_->named()) {
-    take_offsets(each.shard, each.result.scan_offsets());
+    take_offsets(shards_.find(each.shard)->index(), each.result.scan_offsets());
   }
   locate(now);
 }
 
 void TailReader::resume_scanned(MonotonicTime now) {
   for (const TailScan::Named& each : scan_->take_named()) {
-    if (deleted_.contains(each.shard)) continue;
-    TailShard& shard = shards_[each.shard];
+    TailShard& shard = *shards_.find(each.shard);
+    if (deleted_.contains(shard.index())) continue;
     const auto effect = shard.on_bulk_result(each.result, each.payload, each.closed, now);
     if (effect == TailShard::Effect::kFailed) return fail(shard.error());
   }
@@ -260,7 +271,11 @@ void TailReader::resume_scanned(MonotonicTime now) {
 void TailReader::fit_to_shard_count() {
   const TailOptions& tail = options_.tail;
   settings_.buffer_bytes = tail.buffer_bytes_max / std::max<std::size_t>(1, shards_.size());
-  if (groups_ || shards_.size() <= options_.narrow_shards_max) return;
+  if (!groups_ && shards_.size() > options_.narrow_shards_max) become_wide();
+}
+
+void TailReader::become_wide() {
+  const TailOptions& tail = options_.tail;
   groups_.emplace(shards_, merge_,
                   TailGroups::Options{.buffer_bytes_max = tail.buffer_bytes_max,
                                       .until = tail.until,
@@ -309,7 +324,7 @@ Result<bool> TailReader::add_announced_shards() {
   return shards_.size() > bounds_.size();
 }
 
-Result<void> TailReader::add_streams() {
+Result<std::vector<TailStream>> TailReader::resolved_streams() const {
   std::size_t shards = 0;
   for (const auto& [name, stream] : resolved_) {
     shards += static_cast<std::size_t>(stream.shards_size());
@@ -320,50 +335,49 @@ Result<void> TailReader::add_streams() {
                             std::to_string(shards) + " shards match, but one read covers at most " +
                             std::to_string(kShardsMax) + " shards; use a narrower pattern");
   }
-  for (const std::string& name : options_.tail.streams) {
+  const TailOptions& tail = options_.tail;
+  std::vector<TailStream> streams;
+  for (const std::string& name : tail.streams) {
     const auto found = resolved_.find(name);
-    if (found != resolved_.end()) {
-      std::vector<GroupId> groups;
-      for (const auto& placement : found->second.shards()) groups.emplace_back(placement.group());
-      TRY(add_shards(StreamId(found->second.id()), name, groups));
-    } else if (!options_.tail.skip_deleted) {
+    if (found == resolved_.end()) {
+      if (tail.skip_deleted) continue;
       return lignum::fail(Errc::kNotFound, "stream '" + name + "' does not exist");
     }
+    TailStream stream{.id = StreamId(found->second.id()), .name = name};
+    for (const auto& each : found->second.shards()) stream.groups.emplace_back(each.group());
+    if (tail.shard.value_or(ShardNumber(0)).value() >= stream.groups.size()) {
+      return lignum::fail(Errc::kNotFound, "stream '" + name + "' has no such shard");
+    }
+    streams.push_back(std::move(stream));
   }
-  return {};
+  return streams;
 }
 
-Result<bool> TailReader::add_known_streams() {
+std::vector<TailStream> TailReader::known_streams() {
   const std::shared_ptr<const RoutingTable> table = std::exchange(options_.metadata, nullptr);
-  if (!table || options_.tail.shard) return false;
-  std::vector<const StreamRoute*> streams;
+  if (!table || options_.tail.shard) return {};
+  std::vector<TailStream> streams;
   for (const std::string& name : options_.tail.streams) {
-    if (streams.emplace_back(table->find(name)) == nullptr) return false;
-    resolved_shards_ += streams.back()->shards.size();
+    const StreamRoute* const route = table->find(name);
+    if (route == nullptr) return {};
+    resolved_shards_ += route->shards.size();
+    if (resolved_shards_ > kShardsMax) return {};
+    streams.push_back({.id = route->id, .name = name, .groups = route->shards});
   }
-  if (resolved_shards_ > kShardsMax) return false;
-  TRY(report_memory());
-  for (const StreamRoute* const stream : streams) {
-    TRY(add_shards(stream->id, stream->name, stream->shards));
-  }
-  return true;
+  return streams;
 }
 
-Result<void> TailReader::add_shards(StreamId id, const std::string& name,
-                                    std::span<const GroupId> groups) {
-  if (shards_.contains(id)) {
-    return lignum::fail(Errc::kInvalidArgument, "stream '" + name + "' is named twice");
+void TailReader::add_shards(std::span<const TailStream> streams) {
+  for (const TailStream& stream : streams) {
+    for (std::uint32_t i = 0; i < stream.groups.size(); ++i) {
+      const ShardKey key{.stream = stream.id, .shard = ShardNumber(i)};
+      if (options_.tail.shard && *options_.tail.shard != key.shard) continue;
+      shards_.add(settings_, key, std::string(stream.name), options_.seed)
+          .set_group(stream.groups[i]);
+    }
   }
-  for (std::size_t i = 0; i < groups.size(); ++i) {
-    const ShardNumber number(static_cast<std::uint32_t>(i));
-    if (options_.tail.shard && *options_.tail.shard != number) continue;
-    shards_.add(settings_, {.stream = id, .shard = number}, name, options_.seed)
-        .set_group(groups[i]);
-  }
-  if (!shards_.contains(id)) {
-    return lignum::fail(Errc::kNotFound, "stream '" + name + "' has no such shard");
-  }
-  return {};
+  fit_to_shard_count();
+  extend_cursor_times();
 }
 
 Result<void> TailReader::drop_deleted() {
