@@ -119,6 +119,8 @@ constexpr Duration kFinest = kMillisecond;
 // A window is scanned if it holds at most kExcess times the target number of records, plus kAFew.
 constexpr std::uint64_t kExcess = 4;
 constexpr std::uint64_t kAFew = 16;
+// Matches often come in bursts, so their share of one window is trusted only up to this factor.
+constexpr std::uint64_t kEstimatedGrowthMax = 16;
 // A scan costs about as much for each shard as for this many records.
 constexpr std::uint64_t kRecordsPerShard = 8;
 constexpr std::uint64_t kRecordsMax = std::uint64_t{1} << 60U;
@@ -133,6 +135,8 @@ LastRecordsSearch::LastRecordsSearch(std::uint64_t count, std::vector<TailBounds
     if (end.last_append && end.start < end.watermark) last_appends_.push_back(*end.last_append);
   }
   std::ranges::sort(last_appends_, std::greater());
+  // If the streams are idle, windows that end now would overshoot and need a long bisection.
+  if (!last_appends_.empty()) newest_ = std::min(newest_, last_appends_.front());
 }
 
 bool LastRecordsSearch::may_be_in_window(std::size_t shard) const {
@@ -180,7 +184,9 @@ LastRecordsSearch::Verdict LastRecordsSearch::next_window() {
     return Verdict::kRequestAgain;
   }
   const Duration uncertainty = enough_->span - too_short_;
-  if (enough_->records <= target_ * kExcess + kAFew || uncertainty <= kFinest) {
+  // After a scan with matches, the target is an estimate that already has a margin.
+  const std::uint64_t records_max = ring_.empty() ? target_ * kExcess : target_ + target_ / 2;
+  if (enough_->records <= records_max + kAFew || uncertainty <= kFinest) {
     ring_.clear();
     unreadable_.clear();
     return Verdict::kScan;
@@ -215,7 +221,10 @@ std::optional<WallTime> LastRecordsSearch::first_time() const {
 std::optional<std::vector<Offset>> LastRecordsSearch::on_scanned() {
   CHECK(enough_.has_value());
   if (ring_.size() < count_ && !enough_->everything) {
-    target_ = std::min(enough_->records, kRecordsMax / kExcess) * kExcess;
+    // Each scan reads the earlier matches again, so the next one aims to be the last.
+    const std::uint64_t growth =
+        ring_.empty() ? kExcess : std::min(count_ * 5 / 4 / ring_.size() + 1, kEstimatedGrowthMax);
+    target_ = std::min(enough_->records, kRecordsMax / kEstimatedGrowthMax) * growth;
     target_ = std::max(target_, kRecordsPerShard * std::uint64_t{last_appends_.size()});
     too_short_ = enough_->span;
     span_ = grown_span();

@@ -140,8 +140,8 @@ struct TailBounds {
 // Growth and bisection only request offsets, which is cheap, and take at most about 50 rounds. Then
 // the owner scans the window: it reads the records and applies the tail's filter. A scan reads
 // little more than 4 N records, or one millisecond's worth. If too few pass the filter, the next
-// window has four times as many, and at least eight per shard. The search stores the shard, offset
-// and append time of at most N records.
+// window is sized by their share, or has four times as many if none passed, and at least eight per
+// shard. The search stores the shard, offset and append time of at most N records.
 //
 // The owner, TailReader, sends the requests and forwards the replies.
 class LastRecordsSearch {

@@ -121,21 +121,20 @@ TEST(LastRecordsSearch, IdleStreamIsNotScannedInFull) {
     for (const std::uint64_t count : {1U, 10U, 1000U}) {
       const Found found = search(logs, count);
       EXPECT_EQ(found.starts, by_looking_at_all(logs, count, everything));
-      EXPECT_LE(found.questions, 60U);
+      EXPECT_LE(found.questions, 10U);
       // At most four times the count plus a margin, or the records of one millisecond.
       EXPECT_LE(found.scanned, 4 * count + 200U);
     }
   }
 }
 
-TEST(LastRecordsSearch, SelectiveFilterQuadruplesWindow) {
+TEST(LastRecordsSearch, SelectiveFilterSizesWindowByItsMatches) {
   const Logs logs = {filled(kHour), filled(kHour)};
   const Passes one_of_twenty = [](std::size_t, std::uint64_t offset) { return offset % 20 == 0; };
   const Found found = search(logs, 10, one_of_twenty);
   EXPECT_EQ(found.starts, by_looking_at_all(logs, 10, one_of_twenty));
-  // The last scan covers at most 16 times the required records, and all earlier scans a third of
-  // that.
-  EXPECT_LE(found.scanned, 16 * 200 * 4 / 3);
+  // The ten matches are among the last 200 records.
+  EXPECT_LE(found.scanned, 3 * 200U);
   EXPECT_GE(found.scanned, 190U);
 }
 
