@@ -630,6 +630,7 @@ class Reader {
     TRY_ASSIGN(filter, plan.filter());
     query_ = std::move(filter);
     plan.query.clear();
+    plan.count_max.reset();
     plan.event_since = plan.event_until = std::nullopt;
     return plan;
   }

@@ -4,12 +4,15 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/client/client.h"
@@ -126,6 +129,27 @@ Result<ReadSource> find_streams(Client& client, const ReadPlan& plan) {
 
 namespace {
 
+// The nodes stop searching soon after a match if the reply is small. A reader that takes few
+// records therefore reduces its buffer, or the nodes would fill it with matches that are never
+// used.
+void fit_buffer_to_limit(const ReadPlan& plan, TailOptions& tail) {
+  constexpr std::size_t kRecordBytes = std::size_t{16} << 10;
+  // With less, a search for a rare word could not read several ranges at once.
+  constexpr std::uint64_t kRecordsMin = 64;
+  if (plan.follow || plan.start.kind == TailStart::Kind::kLast) return;
+  std::uint64_t records = plan.count_max.value_or(UINT64_MAX);
+  if (plan.pipeline) {
+    if (plan.pipeline->collects() || plan.pipeline->filters_rows()) return;
+    for (const query::StageSpec& stage : plan.pipeline->stages()) {
+      const auto* const limit = std::get_if<query::LimitSpec>(&stage.operation);
+      if (limit != nullptr) records = std::min(records, limit->rows);
+    }
+  }
+  records = std::max(records, kRecordsMin);
+  if (records < tail.buffer_bytes_max / kRecordBytes)
+    tail.buffer_bytes_max = records * kRecordBytes;
+}
+
 Result<std::unique_ptr<Tail>> open_in_order(Client& client, const ReadPlan& plan,
                                             ReadSource source) {
   if (plan.by_event_time) {
@@ -137,7 +161,10 @@ Result<std::unique_ptr<Tail>> open_in_order(Client& client, const ReadPlan& plan
                                 .memory = source.memory},
                                source.now);
   }
-  if (!plan.reverse) return client.tail(std::move(source.tail));
+  if (!plan.reverse) {
+    fit_buffer_to_limit(plan, source.tail);
+    return client.tail(std::move(source.tail));
+  }
   TRY_ASSIGN(oldest, first_creation(client, source.tail.streams));
   ReverseTail::Range range;
   if (plan.start.kind == TailStart::Kind::kTime) range.since = plan.start.time;
