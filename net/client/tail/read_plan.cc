@@ -170,6 +170,7 @@ Result<std::unique_ptr<Tail>> open_in_order(Client& client, const ReadPlan& plan
   if (plan.start.kind == TailStart::Kind::kTime) range.since = plan.start.time;
   if (plan.start.kind == TailStart::Kind::kOffset) range.from = plan.start.offset;
   if (plan.to_offset) range.to = Offset(*plan.to_offset);
+  if (!plan.pipeline) range.limit = plan.count_max;
   return std::make_unique<ReverseTail>(client, std::move(source.tail), range, oldest,
                                        *source.memory);
 }

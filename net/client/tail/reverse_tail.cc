@@ -21,6 +21,8 @@ namespace {
 constexpr Duration kFirstSpan = kSecond;
 constexpr int kGrowth = 4;
 constexpr int kFastGrowth = 16;
+// More records would often exceed the memory of a window.
+constexpr std::uint64_t kLastRecordsMax = 2000;
 constexpr Duration kSpanMax{std::int64_t{1} << 55U};
 
 }  // namespace
@@ -39,6 +41,13 @@ ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range
   options_.follow = false;
   options_.results_only = true;
   must_probe_ = options_.start.by_event_time;
+  // TailStart::kLast finds a number of records from offsets alone, whereas each window costs
+  // requests for all shards. But it has no lower bound, runs a filter twice, and would fail at a
+  // gap before it has returned the newer records.
+  if (range.from || range.to || range.since > WallTime() || must_probe_ || options_.filter ||
+      !options_.skip_gaps || range.limit > kLastRecordsMax) {
+    range_.limit.reset();
+  }
 }
 
 Result<Tail::Item> ReverseTail::extend_range(std::chrono::milliseconds wait) {
@@ -82,7 +91,7 @@ Result<void> ReverseTail::open_window() {
                 .skip_gaps = window.skip_gaps,
                 .skip_deleted = window.skip_deleted};
     }
-    window.start = {.kind = TailStart::Kind::kLast, .count = 1};
+    window.start = {.kind = TailStart::Kind::kLast, .count = range_.limit.value_or(1)};
   }
   window.until = end_;
   TRY_ASSIGN(opened, client_.tail(std::move(window)));
@@ -122,6 +131,16 @@ bool ReverseTail::take(const ReadRecord& record) {
   return bytes_ <= window_bytes_max_ || end_.value_or(start_) - start_ <= Duration(1);
 }
 
+void ReverseTail::take_newest(const ReadRecord& record) {
+  newest_ = record.append_time;
+  if (!range_.limit) return;
+  bytes_ += records_.emplace_back(record).bytes();
+  if (bytes_ <= bytes_max_) return;
+  range_.limit.reset();
+  records_.clear();
+  bytes_ = 0;
+}
+
 bool ReverseTail::take(const Gap& gap) {
   if ((range_.from && gap.to <= *range_.from) || (range_.to && gap.from >= *range_.to))
     return false;
@@ -158,11 +177,13 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
 Result<std::optional<Tail::Item>> ReverseTail::consume(Item item) {
   if (const auto* gap = std::get_if<Gap>(&item); gap != nullptr && !take(*gap)) return std::nullopt;
   const auto* record = std::get_if<ReadRecord>(&item);
-  if (record != nullptr && !end_) {
-    // Unreadable records may follow it, so this window is read to its end, too.
-    newest_ = record->append_time;
-  } else if (record != nullptr) {
-    if (!take(*record)) close_window(true);
+  if (record != nullptr) {
+    if (!end_) {
+      // Unreadable records may follow it, so this window is read to its end, too.
+      take_newest(*record);
+    } else if (!take(*record)) {
+      close_window(true);
+    }
     TRY(charge_.set(bytes_ + records_.capacity() * sizeof(OwnedRecord)));
   } else if (!std::holds_alternative<End>(item)) {
     return item;
@@ -171,6 +192,7 @@ Result<std::optional<Tail::Item>> ReverseTail::consume(Item item) {
   } else if (newest_ || range_.from) {
     // Without records, the last window still finds out whether `from` was trimmed.
     end_ = newest_.value_or(WallTime()) + Duration(1);
+    everything_read_ = range_.limit.has_value();
     window_.reset();
   } else {
     return End{};

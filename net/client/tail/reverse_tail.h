@@ -43,6 +43,8 @@ class ReverseTail final : public Tail {
     // When a single shard is read, returns only the offsets [from, to).
     std::optional<Offset> from;
     std::optional<Offset> to;
+    // The caller takes at most this many records, so the tail may end after them.
+    std::optional<std::uint64_t> limit = std::nullopt;
   };
   // `options` selects the records; `follow` is ignored, and so is `start` unless it is by event
   // time. `oldest` is the creation time of the oldest stream, although older records are also
@@ -70,11 +72,14 @@ class ReverseTail final : public Tail {
   void close_window(bool too_large);
   // Keeps a record of the window. False if the window has too many.
   [[nodiscard]] bool take(const ReadRecord& record);
+  // Receives a record of the first tail, which finds the newest ones.
+  void take_newest(const ReadRecord& record);
   // True if the gap lies in the range, and was not reported before.
   [[nodiscard]] bool take(const Gap& gap);
 
   Client& client_;
   TailOptions options_;
+  // Its limit is set only as long as the first tail can supply all records.
   Range range_;
   // The start is by event time, and extend_range() has not run yet.
   bool must_probe_ = false;
