@@ -214,6 +214,7 @@ Result<AppendAck> FakeClient::append_expecting(std::string_view stream, ShardNum
 }
 
 Result<std::unique_ptr<Tail>> FakeClient::tail(TailOptions options) {
+  tail_buffers.push_back(options.buffer_bytes_max);
   for (const SearchWork& work : search_work) {
     if (options.on_search) options.on_search(work);
   }

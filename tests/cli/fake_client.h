@@ -59,6 +59,8 @@ class FakeClient final : public Client {
   std::map<std::string, Stream, std::less<>> streams;
   // What each tail reports to TailOptions::on_search.
   std::vector<SearchWork> search_work;
+  // The buffer_bytes_max of each tail that was opened.
+  std::vector<std::size_t> tail_buffers;
   std::map<std::string, ConsumerGroup, std::less<>> consumers;
   std::vector<std::string> calls;
   // The arguments of the latest create_stream() and seek_consumers() calls.

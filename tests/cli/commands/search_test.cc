@@ -160,6 +160,17 @@ TEST_F(SearchTest, ReverseShowsNewestFirst) {
   EXPECT_EQ(print({"read", "empty", "-r"}), "");
 }
 
+TEST_F(SearchTest, SmallLimitReducesTheWorkOfTails) {
+  for (const std::string_view value : {"a", "b", "c", "d"}) add(value);
+  EXPECT_EQ(print({"read", "app", "-r", "-n", "2", "--skip-gaps"}), "d\nc\n");
+  EXPECT_EQ(client_.tail_buffers.size(), 1U);
+  EXPECT_EQ(print({"read", "app", "-n", "1", "-g", "b"}), "b\n");
+  EXPECT_EQ(client_.tail_buffers.back(), std::size_t{1} << 20);
+  // With context, the limit applies to the matches, and the tail returns all records.
+  EXPECT_EQ(print({"read", "app", "-r", "-n", "1", "-C", "1", "-g", "b", "--skip-gaps"}),
+            "c\nb\na\n");
+}
+
 // Each record fills half of a window.
 TEST_F(SearchTest, ReverseSplitsOversizedWindow) {
   const std::string large(ReverseTail::kWindowBytesMax / 2, 'x');
@@ -169,6 +180,7 @@ TEST_F(SearchTest, ReverseSplitsOversizedWindow) {
   ASSERT_EQ(out.size(), 4 * (large.size() + 2));
   EXPECT_EQ(out[large.size()], 'd');
   EXPECT_EQ(out[out.size() - 2], 'a');
+  EXPECT_TRUE(print({"read", "app", "-r", "-n", "4", "--skip-gaps"}) == out);
 }
 
 TEST_F(SearchTest, InternalStreamCanBeNamedBesideAPattern) {
