@@ -61,6 +61,13 @@ Result<std::uint64_t> write_columns(const SegmentedLogOptions& options, const Pl
                                     const CancellationCheck& check_cancelled, Attempt attempt,
                                     File& out) {
   columns::ColumnWriterOptions writer = columns::options_within(options.search_index_memory_bytes);
+  // A small segment with many shards would have blocks of a few dozen records, and a search would
+  // mostly open blocks. But a read rebuilds the shards of a block together, which is only cheap in
+  // the order of the log if the whole segment fits into its window (columns::ColumnFile).
+  constexpr std::size_t kSmallSegmentBytes = std::size_t{8} << 20;
+  if (source.record.frames_end <=
+      std::min(kSmallSegmentBytes, options.search_index_memory_bytes / 3))
+    writer.shared_block_bytes = std::size_t{128} << 10;
   writer.caller_verifies = attempt == Attempt::kFirst;
   writer.key = source.key;
   writer.extractor = options.search_keys;
