@@ -386,9 +386,10 @@ std::string_view logfmt_pairs(std::string_view text, std::string_view label) {
   std::string buffer;
   for (std::size_t next = text.find(word); next != kNone;) {
     const std::size_t size = text.size();
-    // Before the first quote, each space ends a pair.
-    const std::string_view before = text.substr(0, next);
-    text.remove_prefix(before.rfind(' ', before.find('"')) + 1);
+    // Before the first quote, each separator ends a pair.
+    std::size_t skipped = std::min(next, text.substr(0, next).find('"'));
+    while (skipped > 0 && !separates_pairs(text[skipped - 1])) --skipped;
+    text.remove_prefix(skipped);
     if (!seek_pair(text)) break;
     const char* const begin = found.empty() ? text.data() : found.data();
     // A malformed pair counts, because its variables may complete an escape.

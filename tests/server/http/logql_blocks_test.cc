@@ -25,6 +25,7 @@
 #include "server/logql/logql.h"
 #include "server/logql/metric_evaluation.h"
 #include "server/logql/metric_expr.h"
+#include "server/logql/parser_stages.h"
 #include "server/logql/range_aggregation.h"
 #include "server/logql/range_pushdown.h"
 #include "server/logql/stages.h"
@@ -331,6 +332,18 @@ TEST(LogqlBlocks, LogfmtReadsOnlyNamedPairs) {
   const std::uint64_t named_bytes = file.search.stats().decoded_bytes;
   ASSERT_TRUE(found.block->messages(found.rows));
   EXPECT_LT(named_bytes, file.search.stats().decoded_bytes);
+}
+
+TEST(LogqlBlocks, LogfmtSkipsOnlyOtherPairs) {
+  EXPECT_EQ(logfmt_pairs(R"(ba=0 m="x a=y"a=0 b=a a=z c=0)", "a"), "a=0 b=a a=z");
+  EXPECT_EQ(logfmt_pairs(R"(m=0"x a.b=y c=")", "a_b"), "a.b=y");
+  EXPECT_EQ(logfmt_pairs("a=0 x\x80y=0", "xy"), "x\x80y=0");
+  EXPECT_EQ(logfmt_pairs("a=error __error__=x b=0", ""), "__error__=x");
+  // Quadratic time would exceed the test's timeout.
+  std::string tabs;
+  for (int i = 0; i < 2'000'000; ++i) tabs += "b\t";
+  tabs += "a=0\tb";
+  EXPECT_EQ(logfmt_pairs(tabs, "a"), "a=0");
 }
 
 TEST(LogqlBlocks, ReadsStoredNumbersLikeTheirText) {
