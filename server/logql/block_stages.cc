@@ -4,7 +4,6 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <optional>
 #include <span>
@@ -21,6 +20,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/capture_pattern.h"
+#include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
@@ -175,7 +175,8 @@ class Combinations {
 
  private:
   void split(const query::Vector& values, bool compares_text) {
-    boost::unordered_flat_map<std::string_view, std::uint32_t, std::hash<std::string_view>> texts;
+    using Hash = decltype([](std::string_view text) { return query::KeyTable::hash_of(text); });
+    boost::unordered_flat_map<std::string_view, std::uint32_t, Hash> texts;
     if (compares_text) texts.reserve(values.entries.size());
     std::vector<std::uint32_t> codes(values.entries.size());
     std::uint32_t width = 1;
