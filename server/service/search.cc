@@ -174,7 +174,8 @@ ScanOptions Search::scan_options(net::MemoryMeter& memory) const {
   if (count_spec(read_).has_since_us())
     options.scope.since = wall_time(count_spec(read_).since_us());
   if (!net::is_count(read_) && !read_.logql().empty()) {
-    options.row_filter = query::make_stage_filter(read_.logql());
+    options.row_filter = query::make_stage_filter(
+        read_.logql(), [&memory](std::size_t bytes) { return memory.add(bytes); });
     if (!options.row_filter) options.row_filter = logql::make_line_filter(read_.logql(), memory);
   }
   // Jobs that were queued before their user ran out of CPU time do as little as they can.

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "storage/format/compression.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
@@ -31,10 +32,11 @@ namespace lignum::query {
 
 namespace {
 
-std::optional<Pipeline> parse_on_node(std::string_view stages) {
+std::optional<Pipeline> parse_on_node(std::string_view stages, const MemoryCheck& charge = {}) {
   // Half of what the regular expressions of one query may take.
   constexpr std::size_t kParsedBytesMax = std::size_t{16} << 20;
-  if (Pipeline::memory_bound(stages) > kParsedBytesMax) return std::nullopt;
+  const std::size_t bytes = Pipeline::memory_bound(stages);
+  if (bytes > kParsedBytesMax || (charge && !charge(bytes))) return std::nullopt;
   auto pipeline = Pipeline::parse(stages);
   if (!pipeline || pipeline->has_filter()) return std::nullopt;
   return *std::move(pipeline);
@@ -87,14 +89,16 @@ class PushedFilter {
       TRY_ASSIGN(output, each->apply(*left.block, left.rows));
       left = output;
     }
+    RowSet passing(left.rows.begin(), left.rows.end());
     PipelineReport report;
     for (const auto& each : operators_) {
       each->commit();
       each->add_to_report(report);
+      each->release();
     }
     is_report_empty_ =
         report.hints.empty() && report.warnings.empty() && report.missing_fields.empty();
-    return RowSet(left.rows.begin(), left.rows.end());
+    return passing;
   }
 
   // The operators refer to its specs.
@@ -136,10 +140,11 @@ std::string stage_filter_request(const Pipeline& pipeline) {
   return filtering_stages(pipeline).empty() ? "" : stage_filter_prefix() + pipeline.stage_text();
 }
 
-std::function<Result<Selection>(RowBlock&, Selection)> make_stage_filter(std::string_view request) {
+std::function<Result<Selection>(RowBlock&, Selection)> make_stage_filter(
+    std::string_view request, const MemoryCheck& charge) {
   const std::string prefix = stage_filter_prefix();
   if (!request.starts_with(prefix)) return nullptr;
-  std::optional<Pipeline> pipeline = parse_on_node(request.substr(prefix.size()));
+  std::optional<Pipeline> pipeline = parse_on_node(request.substr(prefix.size()), charge);
   if (!pipeline) return nullptr;
   return std::bind_front(&PushedFilter::select,
                          std::make_shared<PushedFilter>(*std::move(pipeline)));

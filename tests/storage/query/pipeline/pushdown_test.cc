@@ -92,6 +92,19 @@ TEST(Pushdown, NodeDeclinesUnknownUnmergeableAndExpensiveStages) {
   EXPECT_FALSE(parse_pushed_stages(expensive + " | top a"));
 }
 
+TEST(StageFilter, NeedsMemoryForItsPatterns) {
+  const auto is_accepted = [](const char* text) {
+    const auto charge = [](auto bytes) -> Result<void> {
+      if (bytes < 100'000U) return {};
+      return fail(Errc::kOverloaded, "no memory");
+    };
+    return make_stage_filter(stage_filter_request(Pipeline::parse(text).value()), charge) !=
+           nullptr;
+  };
+  EXPECT_TRUE(is_accepted("| json | where a=b"));
+  EXPECT_FALSE(is_accepted("| json | where a:~b.c"));
+}
+
 std::string example_state(const Pipeline& pipeline) {
   PipelineExecutor executor(pipeline, {});
   std::vector<FieldView> storage;
