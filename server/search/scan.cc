@@ -238,6 +238,12 @@ Result<void> Scan::select_rows(std::span<RunRange* const> ranges,
   filter_deadline_ = options_.now() + kFilterTimeMax;
   TRY_ASSIGN(matches, search_->select(parts));
   filter_deadline_ = MonotonicTime::max();
+  std::vector<query::Row> visible;
+  if (std::ranges::any_of(ranges, [](const RunRange* range) { return has_erased(*range); })) {
+    TRY(visit_rows(ranges, matches,
+                   [&](RunRange&, query::Row row, Offset) { visible.push_back(row); }));
+    matches.rows = visible;
+  }
   if (options_.sink == nullptr) {
     if (options_.row_filter && !matches.rows.empty()) {
       stages_deadline_ = options_.now() + kStagesTimeMax;
@@ -249,12 +255,6 @@ Result<void> Scan::select_rows(std::span<RunRange* const> ranges,
       (range.offsets ? *range.offsets : range.offsets.emplace()).push_back(offset);
     }));
   } else if (!matches.rows.empty()) {
-    std::vector<query::Row> visible;
-    if (std::ranges::any_of(ranges, [](const RunRange* range) { return has_erased(*range); })) {
-      TRY(visit_rows(ranges, matches,
-                     [&](RunRange&, query::Row row, Offset) { visible.push_back(row); }));
-      matches.rows = visible;
-    }
     TRY(add(*matches.block, matches.rows));
   }
   for (RunRange* const range : ranges) {

@@ -185,6 +185,21 @@ TEST_F(ScanTest, AnyDivisionIntoJobsFindsEachRecordOnceUnlessItIsErased) {
   }
 }
 
+TEST_F(ScanTest, RowFilterReceivesNoErasedRecords) {
+  enable_compression();
+  append_to(0, std::vector(300, Made{.text = "word"}));
+  seal();
+  run_idle_jobs();
+  shards[0].erased = OffsetSet({{.from = Offset(0), .to = Offset(1)}});
+  std::size_t received = 0;
+  const auto filter = [&received](auto& /*block*/, auto rows) {
+    received += rows.size();
+    return rows;
+  };
+  run_job(*query::Query::parse("word"), {.row_filter = filter}, {shards[0]});
+  EXPECT_EQ(received, 299U);
+}
+
 TEST_F(ScanTest, CorruptPartOfASearchIndexChangesNoAnswer) {
   fill_segments();
   run_idle_jobs();
