@@ -83,9 +83,10 @@ std::string count_advice_for(std::string_view name, const Names& others) {
     if (name != unit && name != fmt::format("{}s", unit)) continue;
     return fmt::format("; to count by time, give a duration: --by {}", duration);
   }
-  if (name == "stream" || name == "shard") {
-    return fmt::format("; to compare {0}s, count each {0} separately", name);
+  if (name == "stream" || name == "_stream") {
+    return "; to count by stream, read with the query '| stats count() by _stream'";
   }
+  if (name == "shard") return "; to compare shards, count each shard separately";
   switch (storage::role_of(name)) {
     case storage::MemberRole::kMessage:
       return "; to count by message, use --by msg";

@@ -284,6 +284,7 @@ TEST_F(SearchTest, CountByUnknownFieldListsAvailableFields) {
               HasSubstr("no record has a field 'hots'; did you mean 'host'?"));
   EXPECT_THAT(hint({"count", "app", "--by", "colour"}),
               HasSubstr("no record has a field 'colour'; available fields: host, pid"));
+  EXPECT_THAT(hint({"count", "app", "--by", "_stream"}), HasSubstr("| stats count() by _stream"));
 }
 
 TEST_F(SearchTest, RejectsEndTimeBeforeStartTime) {
