@@ -19,6 +19,7 @@ lignum_library(lignum_formats
     format/record_erasure.cc
     text/encoding.cc
     text/json_scanner.cc
+    text/secret_hash.cc
     text/utf8.cc
     io/sleep.cc
   PUBLIC lignum_base

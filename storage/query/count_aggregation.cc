@@ -47,9 +47,9 @@ std::int32_t bucket_of(double number) {
   // 78,913 / 2^18 is log10(2). The result is the decimal exponent, or one less.
   const int binary_exponent = static_cast<int>(std::bit_cast<std::uint64_t>(size) >> 52U) - 1023;
   int exponent = std::max((binary_exponent * 78'913) >> 18, -kBucketExponentMax);
-  double digits = times_power_of_ten(size, 2 - exponent);
-  // The margin covers the error of an inexact power of ten.
-  if (digits >= 999.999'999'999'999) digits = times_power_of_ten(size, 2 - ++exponent);
+  // The margin covers the error of an inexact power of ten. A branch would often be mispredicted.
+  exponent += times_power_of_ten(size, 2 - exponent) >= 999.999'999'999'999 ? 1 : 0;
+  const double digits = times_power_of_ten(size, 2 - exponent);
   const int rounded = (static_cast<int>(2 * digits) + 1) / 2;
   const int bucket = (exponent + kBucketExponentMax) * kBucketsPerExponent + rounded;
   return number < 0 ? -bucket : bucket;

@@ -14,7 +14,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "storage/format/record_codec.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/arena.h"
@@ -44,12 +43,25 @@ std::string_view read_key_cells(StateReader& in, std::size_t count) {
   const std::string_view encoded = in.text().value_or("");
   StateReader cells(encoded);
   std::size_t bytes = 0;
-  for (std::size_t i = 0; i < count; ++i) {
-    const std::size_t size = cells.text().value_or("").size();
-    bytes += varint_bytes(static_cast<std::int64_t>(size)) + size;
-  }
+  for (std::size_t i = 0; i < count; ++i)
+    bytes += StateWriter::text_bytes(cells.text().value_or(""));
   in.require(bytes == encoded.size() && cells.check());
   return encoded;
+}
+
+// Inserts the keys that read(0) to read(count - 1) return, and returns their numbers.
+template <class Read>
+std::vector<std::uint32_t> insert_each(KeyTable& table, std::size_t count, const Read& read) {
+  constexpr std::size_t kKeysPerCall = 256;
+  std::vector<std::uint32_t> numbers(count);
+  std::vector<KeyTable::Key> keys;
+  for (std::size_t done = 0; done < count;) {
+    const std::span<std::uint32_t> rest = std::span(numbers).subspan(done);
+    keys.resize(std::min(rest.size(), kKeysPerCall));
+    for (KeyTable::Key& key : keys) key = read(done++);
+    table.insert(keys, rest);
+  }
+  return numbers;
 }
 
 }  // namespace
@@ -115,21 +127,35 @@ Result<void> Aggregator::Accumulators::insert_keys(Arena& arena, std::span<const
 
 void Aggregator::Accumulators::update(std::span<const Group> groups, const Values& values,
                                       std::span<const std::uint64_t> weights) {
-  for (std::size_t i = 0; i < groups.size(); ++i) {
-    const bool is_absent = measure.numbers ? values.numbers.kinds[i] == NumberVector::Kind::kAbsent
-                                           : values.text.codes[i] == Vector::kAbsent;
-    if (is_absent || groups[i] == kNoGroup) continue;
-    const std::uint64_t weight = weights.empty() ? 1 : weights[i];
-    Summary& summary = summaries[groups[i]];
-    summary.values += weight;
-    if (!measure.numbers || values.numbers.kinds[i] != NumberVector::Kind::kNumber) continue;
-    const double number = values.numbers.values[i];
+  // The compiler would have to load members again after each store.
+  const std::span<Summary> all = summaries;
+  const auto [kinds, numbers] = values.numbers;
+  const std::span<const std::uint32_t> codes = values.text.codes;
+  const auto each_row = [groups, weights](const auto& add) {
+    for (std::size_t i = 0; i < groups.size(); ++i) {
+      if (groups[i] != kNoGroup) add(i, weights.empty() ? 1 : weights[i]);
+    }
+  };
+  if (!measure.numbers) {
+    return each_row([&](std::size_t i, std::uint64_t weight) {
+      if (codes[i] != Vector::kAbsent) all[groups[i]].values += weight;
+    });
+  }
+  each_row([&, needs_sum = measure.sum](std::size_t i, std::uint64_t weight) {
+    Summary& summary = all[groups[i]];
+    const NumberVector::Kind kind = kinds[i];
+    if (kind != NumberVector::Kind::kAbsent) summary.values += weight;
+    if (kind != NumberVector::Kind::kNumber) return;
+    const double number = numbers[i];
     summary.numbers += weight;
-    summary.sum.add(number, weight);
     summary.least = std::min(summary.least, number);
     summary.most = std::max(summary.most, number);
-    if (measure.histogram) bucket_counts[row_buckets[i]] += weight;
-  }
+    if (needs_sum) summary.sum.add(number, weight);
+  });
+  if (!measure.histogram) return;
+  each_row([this, keys = row_buckets](std::size_t i, std::uint64_t weight) {
+    if (keys[i] != KeyTable::kNone) bucket_counts[keys[i]] += weight;
+  });
 }
 
 void Aggregator::Accumulators::add_numbers(Group group, const Numbers& numbers) {
@@ -194,10 +220,10 @@ void Aggregator::Accumulators::merge_state(StateReader& in, std::span<const Grou
     in.require(measure.histogram && bucket >= -kBucketMax && bucket <= kBucketMax);
     add_to_bucket(group, static_cast<std::int32_t>(bucket), in.count());
   }
-  for (std::size_t left = in.length(); left > 0; --left) {
+  insert_each(distinct.keys, in.length(3), [&](std::size_t /*index*/) {
     in.require(measure.distinct);
-    distinct.keys.insert({.tag = detail_tag(read_group()), .cells = read_key_cells(in, 1)});
-  }
+    return Key{.tag = detail_tag(read_group()), .cells = read_key_cells(in, 1)};
+  });
 }
 
 void Aggregator::Accumulators::add_distinct_to(DistinctSketch& sketch, Group group) const {
@@ -241,8 +267,14 @@ Result<std::span<const Aggregator::Group>> Aggregator::add(Arena& arena, const R
     return inserted;
   }
   commit_keys();
-  const std::span<const Group> groups = *inserted;
-  const std::span<const std::uint64_t> weights = rows.weights;
+  add_rows(*inserted, rows.weights);
+  for (std::size_t i = 0; i < measures_.size(); ++i) {
+    measures_[i].update(*inserted, rows.values[i], rows.weights);
+  }
+  return inserted;
+}
+
+void Aggregator::add_rows(std::span<const Group> groups, std::span<const std::uint64_t> weights) {
   std::uint64_t added = 0;
   for (std::size_t i = 0; i < groups.size(); ++i) {
     if (groups[i] == kNoGroup) continue;
@@ -251,10 +283,6 @@ Result<std::span<const Aggregator::Group>> Aggregator::add(Arena& arena, const R
     added += weight;
   }
   total_ += added;
-  for (std::size_t i = 0; i < measures_.size(); ++i) {
-    measures_[i].update(groups, rows.values[i], weights);
-  }
-  return inserted;
 }
 
 Result<std::span<const Aggregator::Group>> Aggregator::insert_keys(Arena& arena, const Rows& rows,
@@ -315,19 +343,21 @@ void Aggregator::write_state(StateWriter& out) const {
 Result<std::vector<Aggregator::Group>> Aggregator::merge_state(
     StateReader& in, const std::function<std::int64_t(std::int64_t)>& retag) {
   // With the least size of a group, a short state cannot make the arrays large.
-  std::vector<Group> groups(in.length(3 + cells_ + 2 * measures_.size()));
+  std::vector<std::uint64_t> rows(in.length(3 + cells_ + 2 * measures_.size()));
   // Consecutive groups mostly have the same tag, and `retag` may have to consult a time zone.
   std::optional<std::int64_t> last_tag;
   Key key;
-  for (Group& group : groups) {
+  std::vector<Group> groups = insert_each(keys_, rows.size(), [&](std::size_t i) {
     const std::int64_t tag = in.integer();
     if (std::exchange(last_tag, tag) != tag) key.tag = retag(tag);
     key.cells = read_key_cells(in, cells_);
-    const std::int64_t rows = in.integer();
-    in.require(rows > 0);
-    TRY(in.check());
-    group = add(key, static_cast<std::uint64_t>(rows));
-  }
+    rows[i] = in.count();
+    in.require(static_cast<std::int64_t>(rows[i]) > 0);
+    return key;
+  });
+  TRY(in.check());
+  commit_keys();
+  add_rows(groups, rows);
   for (Accumulators& each : measures_) each.merge_state(in, groups);
   commit_keys();
   TRY(in.check());

@@ -31,7 +31,8 @@ class Aggregator {
 
   // What is kept about one field in each group, besides the number of its values.
   struct Measure {
-    bool numbers = false;    // their count, decimal sum, minimum and maximum
+    bool numbers = false;    // their count, minimum and maximum
+    bool sum = false;        // their decimal sum; requires `numbers`
     bool histogram = false;  // Numbers::rounded; requires `numbers`
     bool distinct = false;
   };
@@ -154,6 +155,7 @@ class Aggregator {
                                                            std::size_t bytes_max);
   // Extends the arrays to the keys that were inserted, which can then no longer be undone.
   void commit_keys();
+  void add_rows(std::span<const Group> groups, std::span<const std::uint64_t> weights);
 
   std::size_t cells_;
   // The memory of a group in all arrays.

@@ -29,7 +29,7 @@ namespace lignum::query {
 
 namespace {
 
-constexpr Aggregator::Measure kCountMeasure{.numbers = true, .histogram = true};
+constexpr Aggregator::Measure kCountMeasure{.numbers = true, .sum = true, .histogram = true};
 
 // Unlike stage_text(), a count does not fall back to a field named `level`.
 Result<Vector> counted_level_names(RowBlock& block, Selection rows) {

@@ -40,7 +40,7 @@ class KeyTable {
     std::span<const std::int64_t> tags = {};
     std::span<const Vector> cells = {};
   };
-  // Receives the size of the keys since its last call, including the one that is built next.
+  // Receives the size of the keys that are built next.
   using Admit = std::function<Result<void>(std::size_t bytes)>;
 
   // Differs between processes, so that a writer cannot prepare values that collide.
@@ -48,6 +48,8 @@ class KeyTable {
 
   // Returns the number of the key, which must not point into this table.
   std::uint32_t insert(Key key);
+  // Sets the number of each key. In a large table, this is much faster than separate calls.
+  void insert(std::span<const Key> keys, std::span<std::uint32_t> numbers);
   // Returns the number of each row's key. Calls `admit` about once per 16 KiB of keys. After its
   // error, or that of the arena, some keys may have been inserted.
   [[nodiscard]] Result<std::span<const std::uint32_t>> insert(Arena& arena, const Rows& rows,
@@ -74,13 +76,23 @@ class KeyTable {
     std::uint32_t hash = 0;
   };
 
-  // Returns the first slot on the probe sequence of `hash` that contains `number`.
-  [[nodiscard]] std::uint32_t& slot_of(std::uint32_t hash, std::uint32_t number);
-  void rebuild_index();
+  [[nodiscard]] Result<void> insert_tags(std::span<const std::int64_t> tags,
+                                         std::span<std::uint32_t> numbers, const Admit& admit);
+  // The index must have room.
+  std::uint32_t find_or_add(const Key& key, std::uint32_t hash);
+  // Loads what find_or_add() will compare into the CPU's cache.
+  void prefetch_keys(std::span<const std::uint32_t> hashes) const;
+  // Returns the first slot on the probe sequence of `hash` that has this content.
+  [[nodiscard]] std::uint32_t& slot_of(std::uint32_t hash, std::uint32_t content);
+  [[nodiscard]] std::uint32_t mask() const { return static_cast<std::uint32_t>(index_.size() - 1); }
+  // Leaves room for `more` keys.
+  void rebuild_index(std::size_t more);
 
   std::string cells_;
   std::vector<Entry> entries_;
-  // The numbers of the keys, or kNone. It uses linear probing, and is at most half full.
+  // It uses linear probing, and is at most half full. A slot is kNone, or has the number of a key
+  // in the bits of mask(). Its other bits are those of the hash, so a probe rarely reads a wrong
+  // entry.
   std::vector<std::uint32_t> index_;
 };
 

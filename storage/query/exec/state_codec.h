@@ -14,18 +14,14 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/record_codec.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum::query {
 
 // Appends values to a state. Used by one thread.
 class StateWriter {
  public:
-  void integer(std::int64_t value) {
-    make_room(kVarintBytesMax);
-    std::uint64_t bits = zigzag(value);
-    for (; bits >= 0x80; bits >>= 7U) out_[size_++] = static_cast<char>(bits | 0x80U);
-    out_[size_++] = static_cast<char>(bits);
-  }
+  void integer(std::int64_t value) { end_at(put_integer(value, room_for(kVarintBytesMax))); }
   void count(std::uint64_t value) { integer(static_cast<std::int64_t>(value)); }
   void flag(bool value) { integer(value ? 1 : 0); }
   void real(double value) { count(std::byteswap(std::bit_cast<std::uint64_t>(value))); }
@@ -34,15 +30,20 @@ class StateWriter {
     text(std::string_view(reinterpret_cast<const char*>(value->data()), value->size()));
   }
   void text(std::optional<std::string_view> value) {
-    if (!value) return integer(-1);
-    count(value->size());
-    encoded(*value);
+    end_at(put_text(value, room_for(kVarintBytesMax + value.value_or("").size())));
   }
 
   // Appends the result() of another writer.
-  void encoded(std::string_view values) {
-    make_room(values.size());
-    size_ += values.copy(out_.data() + size_, values.size());
+  void encoded(std::string_view values) { end_at(copy_short(values, room_for(values.size()))); }
+
+  // Like text(), but writes text_bytes() to the caller's memory, and returns their end.
+  static char* put_text(std::optional<std::string_view> value, char* to) {
+    if (!value) return put_integer(-1, to);
+    return copy_short(*value, put_integer(static_cast<std::int64_t>(value->size()), to));
+  }
+  // An absent text takes as much as an empty one.
+  static std::size_t text_bytes(std::string_view value) {
+    return varint_bytes(static_cast<std::int64_t>(value.size())) + value.size();
   }
 
   // Valid until the next change.
@@ -52,11 +53,19 @@ class StateWriter {
  private:
   static constexpr std::size_t kVarintBytesMax = 10;
 
+  static char* put_integer(std::int64_t value, char* to) {
+    std::uint64_t bits = zigzag(value);
+    for (; bits >= 0x80; bits >>= 7U) *to++ = static_cast<char>(bits | 0x80U);
+    *to++ = static_cast<char>(bits);
+    return to;
+  }
   // Keys are encoded in inner loops, where resizing the vector for each value would dominate.
-  void make_room(std::size_t bytes) {
+  char* room_for(std::size_t bytes) {
     constexpr std::size_t kSpareBytes = 256;
     if (out_.size() - size_ < bytes) out_.resize(size_ + bytes + kSpareBytes);
+    return out_.data() + size_;
   }
+  void end_at(const char* end) { size_ = static_cast<std::size_t>(end - out_.data()); }
 
   std::vector<char> out_;
   std::size_t size_ = 0;

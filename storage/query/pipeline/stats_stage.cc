@@ -68,6 +68,7 @@ std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec) {
     } else if (aggregate.function != kCount) {
       field->measure.numbers = true;
     }
+    if (aggregate.function == kSum || aggregate.function == kAvg) field->measure.sum = true;
     if (aggregate.function == kPercentile) field->measure.histogram = true;
   }
   return fields;
@@ -295,11 +296,11 @@ class StatsStage final : public Collector {
 
   Result<std::uint64_t> count_non_numbers(RowBlock& block, Selection rows, std::size_t index,
                                           const NumberVector& numbers) {
+    if (std::ranges::count(numbers.kinds, NumberVector::Kind::kText) == 0) return 0;
     std::vector<Row> others;
     for (std::size_t i = 0; i < numbers.kinds.size(); ++i) {
       if (numbers.kinds[i] == NumberVector::Kind::kText) others.push_back(rows[i]);
     }
-    if (others.empty()) return 0;
     TRY_ASSIGN(texts, reader_.text(block, spec_.by.size() + index, others));
     TRY_ASSIGN(weights, block.weights(others));
     std::uint64_t count = 0;
