@@ -31,6 +31,7 @@
 #include "storage/format/level.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/exec/row_block.h"
+#include "storage/query/exec/sink.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
@@ -214,6 +215,7 @@ class SortStage final : public Collector {
 
   Result<void> add(RowBlock& block, Selection rows, std::size_t bytes_max) override {
     if (rows.empty()) return {};
+    TRY_ASSIGN(weights, block.weights(rows));
     TRY_ASSIGN(narrowed, narrow(block, rows));
     TRY_ASSIGN(best, best_of(block, narrowed));
     // A field is reported as missing only if the other rows lack it too.
@@ -231,12 +233,23 @@ class SortStage final : public Collector {
     if (entering < best.size()) held += OwnedSortKey::bytes_of(best[entering].key);
     TRY_ASSIGN(more, rebuild(block, best.first(entering), held, bytes_max));
     TRY(check_work(rows.size() * spec_.keys.size() * sizeof(SortValue)));
-    input_rows_ += rows.size();
+    if (weights.empty()) input_rows_ += rows.size();
+    for (const std::uint64_t weight : weights) input_rows_ += weight;
     for (const Rows::value_type& row : more) bytes_ += bytes_of(row);
     rows_.merge(more);
     if (entering < best.size()) cutoff_.emplace(best[entering].key);
     drop_excess();
     return {};
+  }
+
+  // Records that are cut off by their time alone are only counted, so their block is not opened.
+  [[nodiscard]] std::optional<CountedRows> counted_rows(TimeMs earliest,
+                                                        TimeMs latest) const override {
+    if (!is_by_time() || !has_rfc3339(earliest) || !has_rfc3339(latest)) return std::nullopt;
+    const TimeMs best = spec_.keys.front().descending ? -latest : earliest;
+    if (static_cast<double>(best) <= cutoff_rank() || !reader_.missing().empty())
+      return std::nullopt;
+    return CountedRows();
   }
 
   void write_state(StateWriter& out) const override {
@@ -324,11 +337,27 @@ class SortStage final : public Collector {
     return names;
   }
 
+  [[nodiscard]] bool is_by_time() const {
+    return spec_.keys.front().field == kTimeName && !is_table_;
+  }
+
+  // Rows for which ranks_of() returns more than this are cut off.
+  [[nodiscard]] double cutoff_rank() const {
+    constexpr double kNoBound = std::numeric_limits<double>::infinity();
+    if (!cutoff_) return kNoBound;
+    const SortValue& value = cutoff_->values.front();
+    const double sign = value.descending ? -1 : 1;
+    if (!is_by_time()) return sign * value.number;
+    const auto time = parse_calendar_time(value.text);
+    if (!time || time_cell(to_millis(*time)) != value.text) return kNoBound;
+    return sign * static_cast<double>(to_millis(*time));
+  }
+
   // Returns a rank for each row, such that a row with a lower rank is sorted first. Returns nothing
   // if the numbers of the first field would not help.
   Result<std::span<double>> ranks_of(RowBlock& block, Selection rows) {
     const SortSpec::Key& key = spec_.keys.front();
-    const bool is_time = key.field == kTimeName && !is_table_;
+    const bool is_time = is_by_time();
     const bool ends_in_text = cutoff_ && cutoff_->values.front().kind != SortValue::Kind::kNumber;
     if (key.field == kLevelName || (ends_in_text && !is_time)) return {};
     TRY_ASSIGN(numbers, reader_.numbers(block, 0, rows));
@@ -348,11 +377,7 @@ class SortStage final : public Collector {
   Result<Selection> narrow(RowBlock& block, Selection rows) {
     TRY_ASSIGN(ranks, ranks_of(block, rows));
     if (ranks.empty()) return rows;
-    double worst = std::numeric_limits<double>::infinity();
-    if (cutoff_ && spec_.keys.front().field != kTimeName) {
-      const SortValue& value = cutoff_->values.front();
-      worst = value.descending ? -value.number : value.number;
-    }
+    double worst = cutoff_rank();
     TRY_ASSIGN(room, block.arena().allocate<double>(rows.size()));
     const auto is_near = [&worst](double rank) { return rank <= worst; };
     const std::span near(room.begin(), std::ranges::copy_if(ranks, room.begin(), is_near).out);

@@ -200,6 +200,49 @@ TEST(KeyTable, KeysThatCollideInThePublicHashAreNotSlower) {
   EXPECT_LT(cpu_time_within(kSlots / 16), 20 * cpu_time_within(kSlots) + CLOCKS_PER_SEC / 10);
 }
 
+TEST(KeyTable, LargeTableKeepsItsNumbersAfterTruncateAndRetag) {
+  constexpr std::uint32_t kKeys = 20'000;
+  std::vector<std::string> texts(kKeys);
+  std::vector<KeyTable::Key> keys(kKeys);
+  for (std::uint32_t i = 0; i < kKeys; ++i) {
+    texts[i] = std::string(i / 2 % 20, 'x') + std::to_string(i / 2);
+    keys[i] = {.tag = i % 2, .cells = texts[i]};
+  }
+  KeyTable table;
+  const auto expect_numbers_in_order = [&] {
+    std::vector<std::uint32_t> numbers(kKeys);
+    table.insert(keys, numbers);
+    for (std::uint32_t i = 0; i < kKeys; ++i) ASSERT_EQ(numbers[i], i);
+  };
+  expect_numbers_in_order();
+  table.truncate(kKeys / 2);
+  expect_numbers_in_order();
+  std::vector<std::int64_t> tags(kKeys);
+  for (std::uint32_t i = 0; i < kKeys; ++i) tags[i] = keys[i].tag *= -7;
+  table.retag(tags);
+  expect_numbers_in_order();
+}
+
+TEST(SortStage, OnlyCountsRecordsWhoseTimesAreCutOff) {
+  const auto is_counted = [](std::string_view query, TimeMs earliest, TimeMs latest) {
+    const Pipeline pipeline = Pipeline::parse(query).value();
+    const auto stage = first_stage_of(pipeline);
+    // The times are 90, 127 and 164.
+    NumberedRows block(70, 73);
+    EXPECT_TRUE(stage->add(block, block.rows(), kAnySize));
+    return stage->counted_rows(earliest, latest).has_value();
+  };
+  EXPECT_TRUE(is_counted("| sort -_time | limit 1", 0, 126));
+  EXPECT_FALSE(is_counted("| sort -_time | limit 1", 0, 127));
+  EXPECT_TRUE(is_counted("| sort _time, n | limit 1", 128, 500));
+  EXPECT_FALSE(is_counted("| sort _time, n | limit 1", 127, 500));
+  EXPECT_FALSE(is_counted("| sort _time, unseen | limit 1", 128, 500));
+  EXPECT_FALSE(is_counted("| sort _time | limit 3", 400, 500));
+  EXPECT_FALSE(is_counted("| sort n | limit 1", 400, 500));
+  // A time beyond the year 9999 is a number, and is sorted first.
+  EXPECT_FALSE(is_counted("| sort _time | limit 1", 128, TimeMs{1} << 50));
+}
+
 TEST(SortStage, RebuildsOnlyTheRowsThatItKeeps) {
   const Pipeline pipeline = Pipeline::parse("| sort n desc | limit 5").value();
   const auto stage = first_stage_of(pipeline);
