@@ -172,7 +172,7 @@ lignum_library(lignum_query
     query/matching.cc
   PUBLIC lignum_base
   PRIVATE lignum_formats lignum_parse lignum_text Boost::json fmt::fmt PkgConfig::RE2
-          PkgConfig::UTF8PROC PkgConfig::XXHASH)
+          PkgConfig::UTF8PROC)
 
 # The stages that follow the pipes of a query.
 lignum_library(lignum_pipeline

@@ -1,7 +1,5 @@
 #include "server/http/handler_context.h"
 
-#include <xxhash.h>
-
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -12,7 +10,6 @@
 #include <future>
 #include <memory>
 #include <optional>
-#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -28,6 +25,7 @@
 #include "server/base/stream_validation.h"
 #include "server/http/authorized_client.h"
 #include "server/process/access_log.h"
+#include "storage/text/secret_hash.h"
 
 namespace lignum::server::http {
 
@@ -142,8 +140,8 @@ void KnownStreams::forget(const std::string& name) {
 }
 
 std::size_t RecentLines::KeyHash::operator()(const Key& key) const {
-  static const std::uint64_t kSeed = std::random_device()();
-  return XXH3_64bits_withSeed(&key.second, sizeof key.second, kSeed + key.first.value());
+  const SecretHash hash;
+  return hash({}, key.second ^ hash({}, key.first.value()));
 }
 
 std::optional<RecentLines::Position> RecentLines::find(StreamId stream, std::uint64_t fingerprint) {

@@ -20,11 +20,11 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/capture_pattern.h"
-#include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/text/secret_hash.h"
 
 namespace lignum::server::logql {
 
@@ -175,8 +175,7 @@ class Combinations {
 
  private:
   void split(const query::Vector& values, bool compares_text) {
-    using Hash = decltype([](std::string_view text) { return query::KeyTable::hash_of(text); });
-    boost::unordered_flat_map<std::string_view, std::uint32_t, Hash> texts;
+    boost::unordered_flat_map<std::string_view, std::uint32_t, SecretHash> texts;
     if (compares_text) texts.reserve(values.entries.size());
     std::vector<std::uint32_t> codes(values.entries.size());
     std::uint32_t width = 1;

@@ -39,6 +39,7 @@
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
+#include "storage/text/secret_hash.h"
 
 namespace lignum::server::logql {
 
@@ -133,8 +134,8 @@ double quantile_of(double quantile, std::span<const double> window) {
 std::size_t MetricArena::Hash::operator()(const SeriesLabels& labels) const {
   std::size_t hash = 0;
   for (const auto& [name, value] : labels) {
-    boost::hash_combine(hash, query::KeyTable::hash_of(name));
-    boost::hash_combine(hash, query::KeyTable::hash_of(value));
+    boost::hash_combine(hash, SecretHash()(name));
+    boost::hash_combine(hash, SecretHash()(value));
   }
   return hash;
 }

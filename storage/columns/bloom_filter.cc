@@ -12,8 +12,8 @@
 
 #include "raft/base/payload.h"
 #include "storage/columns/part_codec.h"
-#include "storage/columns/string_table.h"
 #include "storage/format/byte_order.h"
+#include "storage/text/secret_hash.h"
 
 namespace lignum::columns {
 
@@ -40,7 +40,7 @@ std::array<std::size_t, kFilterProbes> filter_bits_of(std::uint64_t key, std::ui
 
 // Keys are public hashes, so a writer could choose words that share a slot. Boost mixes the result.
 struct SaltedKeyHash {
-  std::uint64_t salt = TextHash()("salt");
+  std::uint64_t salt = SecretHash()("salt");
   std::size_t operator()(std::uint64_t key) const { return key ^ salt; }
 };
 

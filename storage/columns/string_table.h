@@ -12,11 +12,9 @@
 #include <string_view>
 #include <vector>
 
-namespace lignum::columns {
+#include "storage/text/secret_hash.h"
 
-struct TextHash {
-  [[nodiscard]] std::size_t operator()(std::string_view text) const;
-};
+namespace lignum::columns {
 
 // A sequence of borrowed texts, dictionary-encoded.
 struct DistinctTexts {
@@ -51,7 +49,7 @@ class StringTable {
  private:
   // A deque never moves its elements.
   std::deque<std::string> texts_;
-  boost::unordered_flat_map<std::string_view, std::uint32_t, TextHash> codes_;
+  boost::unordered_flat_map<std::string_view, std::uint32_t, SecretHash> codes_;
 };
 
 }  // namespace lignum::columns

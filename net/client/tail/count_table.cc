@@ -30,6 +30,7 @@
 #include "storage/query/exec/state_codec.h"
 #include "storage/query/statistic_format.h"
 #include "storage/text/encoding.h"
+#include "storage/text/secret_hash.h"
 #include "storage/text/table_layout.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
@@ -159,7 +160,7 @@ std::size_t CountTable::bytes() const {
 // its values, which are compared with those of its first group. A collision takes the next tag.
 std::uint32_t CountTable::series_for(Group group, const query::CountKey& key) {
   const auto hash = [](std::optional<std::string_view> text) {
-    return text.transform(query::KeyTable::hash_of).value_or(0);
+    return text.transform(SecretHash()).value_or(0);
   };
   for (auto tag = static_cast<std::int64_t>((31 * hash(key.value) + hash(key.second_value)) / 4);;
        ++tag) {

@@ -145,8 +145,6 @@ class KeyEncoder {
 
 }  // namespace
 
-std::uint64_t KeyTable::hash_of(std::string_view text) { return SecretHash()(text); }
-
 [[gnu::always_inline]] inline std::uint32_t KeyTable::find_or_add(const Key& key,
                                                                   std::uint32_t hash) {
   if (key.tag == kSkip) return kNone;

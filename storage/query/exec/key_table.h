@@ -43,9 +43,6 @@ class KeyTable {
   // Receives the size of the keys that are built next.
   using Admit = std::function<Result<void>(std::size_t bytes)>;
 
-  // Differs between processes, so that a writer cannot prepare values that collide.
-  [[nodiscard]] static std::uint64_t hash_of(std::string_view text);
-
   // Returns the number of the key, which must not point into this table.
   std::uint32_t insert(Key key);
   // Sets the number of each key. In a large table, this is much faster than separate calls.
