@@ -48,6 +48,8 @@ def common_questions(word, regex, end, parser=""):
         "count a regex without": count_of_regex("[A-Za-z]{4} [0-9]{4} [a-z]{2}[^a-z]"),
         "the newest 100 with a word": Question(records(word, last=100), f"{word} | last 100 by (_time)",
                                                f"SELECT * WHERE {has_word} ORDER BY time DESC LIMIT 100", None),
+        "the newest 1,000: sort": Question(records("| sort -_time | limit 1000"), "* | sort by (_time desc) limit 1000",
+                                           "SELECT * ORDER BY time DESC LIMIT 1000", None),
         "all records with a word": Question(records(word), word, f"SELECT * WHERE {has_word}", None),
         "count by stream": Question(records("| stats count() by _stream"), "* | stats by (_stream) count() n",
                                     "SELECT app, count() n GROUP BY 1"),

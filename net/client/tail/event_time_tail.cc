@@ -238,6 +238,10 @@ Result<std::optional<Tail::Item>> EventTimeTail::advance(std::chrono::millisecon
   } else if (count_) {
     add_counts(counts_in(*count_, item));
   } else if (const auto* const record = std::get_if<ReadRecord>(&item)) {
+    if (order_.unsorted) {
+      if (remaining_ > 0) --remaining_;
+      return item;
+    }
     TRY(keep(*record));
   }
   return std::nullopt;
@@ -245,7 +249,7 @@ Result<std::optional<Tail::Item>> EventTimeTail::advance(std::chrono::millisecon
 
 Result<Tail::Item> EventTimeTail::next(std::chrono::milliseconds wait) {
   const auto deadline = std::chrono::steady_clock::now() + wait;
-  while (!stopped_ && remaining_ > 0) {
+  while (!stopped_ && (remaining_ > 0 || (order_.unsorted && source_))) {
     if (!source_ && !entries_.empty()) {
       const OwnedRecord& record = returned_.emplace(std::move(entries_.back().record));
       entries_.pop_back();

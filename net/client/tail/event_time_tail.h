@@ -51,6 +51,9 @@ class EventTimeTail final : public Tail {
     std::size_t bytes_max = std::size_t{64} << 20;
     // Charged for the records of a pass. Must outlive the tail.
     net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
+    // For a caller that sorts: a pass returns its records as they arrive, and all of them, so the
+    // tail ends only after the pass that reaches `limit`.
+    bool unsorted = false;
   };
 
   // `options` select the records; the conditions on `_time` in their query bound the range. `now`

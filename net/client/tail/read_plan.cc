@@ -25,6 +25,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/query/exec/stage_names.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/pushdown.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"
@@ -150,6 +152,34 @@ void fit_buffer_to_limit(const ReadPlan& plan, TailOptions& tail) {
     tail.buffer_bytes_max = records * kRecordBytes;
 }
 
+// Returns N if the stages begin with `sort -_time | limit N`. The nodes scan from the oldest
+// record, so for that sort they would rebuild N records of every block, only to displace them in
+// the next.
+std::optional<std::uint64_t> newest_rows_of(const ReadPlan& plan) {
+  if (!plan.pipeline || plan.pipeline->stages().empty() || plan.to_offset || plan.last_max ||
+      plan.start.kind == TailStart::Kind::kLast) {
+    return std::nullopt;
+  }
+  const auto* const sort = std::get_if<query::SortSpec>(&plan.pipeline->stages().front().operation);
+  if (sort == nullptr || sort->keys.size() != 1) return std::nullopt;
+  const query::SortSpec::Key& key = sort->keys.front();
+  return key.field == query::kTimeName && key.descending ? sort->limit : std::nullopt;
+}
+
+// Leaves as much of the stages' work as possible to the tail and the nodes.
+void push_down_stages(const ReadPlan& plan, const query::Pipeline& pipeline, ReadSource& source) {
+  TailOptions& tail = source.tail;
+  if (plan.start.kind == TailStart::Kind::kLast || plan.last_max) {
+    if (pipeline.filters_rows()) filter_by_stages(pipeline, tail);
+  } else if (!plan.to_offset) {
+    tail.count = query::pushdown_request(pipeline, source.zone);
+  }
+  if (tail.count || plan.follow || plan.to_offset || source.needs_all_records) return;
+  tail.logql = query::stage_filter_request(pipeline);
+  // Only a search can omit records. This query matches all of them.
+  if (!tail.logql.empty() && tail.query.empty()) tail.query = "_line:*";
+}
+
 Result<std::unique_ptr<Tail>> open_in_order(Client& client, const ReadPlan& plan,
                                             ReadSource source) {
   if (plan.by_event_time) {
@@ -187,17 +217,13 @@ Result<std::unique_ptr<Tail>> open_records(Client& client, const ReadPlan& plan,
   tail.results_only = !plan.keeps_cursor;
   TRY_ASSIGN(filter, plan.filter());
   apply_query(filter, tail);
-  if (plan.pipeline && (plan.start.kind == TailStart::Kind::kLast || plan.last_max)) {
-    if (plan.pipeline->filters_rows()) filter_by_stages(*plan.pipeline, tail);
-  } else if (plan.pipeline && !plan.to_offset) {
-    tail.count = query::pushdown_request(*plan.pipeline, source.zone);
+  if (const auto rows = newest_rows_of(plan); rows && !source.needs_all_records) {
+    return EventTimeTail::open(
+        client, std::move(tail),
+        {.newest_first = true, .limit = rows, .memory = source.memory, .unsorted = true},
+        source.now);
   }
-  if (plan.pipeline && !tail.count && !plan.follow && !plan.to_offset &&
-      !source.needs_all_records) {
-    tail.logql = query::stage_filter_request(*plan.pipeline);
-    // Only a search can omit records. This query matches all of them.
-    if (!tail.logql.empty() && tail.query.empty()) tail.query = "_line:*";
-  }
+  if (plan.pipeline) push_down_stages(plan, *plan.pipeline, source);
   const bool by_pattern = has_pattern(plan.streams);
   // A pattern may match other streams than when the cursor was saved.
   if (by_pattern && plan.start.kind == TailStart::Kind::kCursor) {

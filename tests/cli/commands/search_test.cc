@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -169,6 +170,23 @@ TEST_F(SearchTest, SmallLimitReducesTheWorkOfTails) {
   // With context, the limit applies to the matches, and the tail returns all records.
   EXPECT_EQ(print({"read", "app", "-r", "-n", "1", "-C", "1", "-g", "b", "--skip-gaps"}),
             "c\nb\na\n");
+}
+
+TEST_F(SearchTest, SortOfTheNewestRowsSeesAllTiesAndSkipsOlderSlices) {
+  client_.make("app");
+  const auto add_aged = [this](const std::string& value, Duration age) {
+    Record record{.value = to_bytes(value)};
+    record.time = to_millis(kNow - age);
+    ASSERT_TRUE(client_.append_wait("app", std::move(record)));
+  };
+  for (int i = 0; i < 300; ++i) add_aged(std::to_string(i), 2 * kMillisecond);
+  add_aged("newest", kMillisecond);
+  add_aged("oldest", 1'000'000 * kSecond);
+  EXPECT_EQ(print({"read", "app", "| sort -_time | limit 3"}), "newest\n0\n1\n");
+  const std::size_t tails = std::exchange(client_.tail_buffers, {}).size();
+  EXPECT_THAT(print({"read", "app", "| sort -_time | limit 302"}),
+              testing::EndsWith("\n299\noldest\n"));
+  EXPECT_LT(tails, client_.tail_buffers.size());
 }
 
 // Each record fills half of a window.
