@@ -232,6 +232,8 @@ Result<std::unique_ptr<Tail>> FakeClient::tail(TailOptions options) {
     entries.erase(entries.begin(),
                   entries.end() - static_cast<std::ptrdiff_t>(options.start.count));
   }
+  std::erase_if(entries,
+                [&](const auto& entry) { return Offset(entry.stored.offset) == vanishing_offset; });
   if (options.start.kind == TailStart::Kind::kLatest) entries.clear();
   if (options.start.kind == TailStart::Kind::kCursor) {
     calls.push_back("cursor " + options.start.cursor);

@@ -61,6 +61,8 @@ class FakeClient final : public Client {
   std::vector<SearchWork> search_work;
   // The buffer_bytes_max of each tail that was opened.
   std::vector<std::size_t> tail_buffers;
+  // A tail omits the records at this offset, as if they were erased after it chose its start.
+  std::optional<Offset> vanishing_offset;
   std::map<std::string, ConsumerGroup, std::less<>> consumers;
   std::vector<std::string> calls;
   // The arguments of the latest create_stream() and seek_consumers() calls.

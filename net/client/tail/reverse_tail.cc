@@ -192,7 +192,10 @@ Result<std::optional<Tail::Item>> ReverseTail::consume(Item item) {
   } else if (newest_ || range_.from) {
     // Without records, the last window still finds out whether `from` was trimmed.
     end_ = newest_.value_or(WallTime()) + Duration(1);
-    everything_read_ = range_.limit.has_value();
+    // A short result does not prove that there are no older records: some of the last ones may
+    // have been deleted after the tail chose its start.
+    everything_read_ = records_.size() >= range_.limit.value_or(UINT64_MAX);
+    if (!everything_read_) records_.clear();
     window_.reset();
   } else {
     return End{};

@@ -172,7 +172,7 @@ TEST_F(SearchTest, SmallLimitReducesTheWorkOfTails) {
             "c\nb\na\n");
 }
 
-TEST_F(SearchTest, SortOfTheNewestRowsSeesAllTiesAndSkipsOlderSlices) {
+TEST_F(SearchTest, SortOfTheNewestRowsReadsSlicesWithAllTheirTies) {
   client_.make("app");
   const auto add_aged = [this](const std::string& value, Duration age) {
     Record record{.value = to_bytes(value)};
@@ -183,10 +183,16 @@ TEST_F(SearchTest, SortOfTheNewestRowsSeesAllTiesAndSkipsOlderSlices) {
   add_aged("newest", kMillisecond);
   add_aged("oldest", 1'000'000 * kSecond);
   EXPECT_EQ(print({"read", "app", "| sort -_time | limit 3"}), "newest\n0\n1\n");
-  const std::size_t tails = std::exchange(client_.tail_buffers, {}).size();
+  // The slices were counted first.
+  EXPECT_GT(client_.tail_buffers.size(), 1U);
   EXPECT_THAT(print({"read", "app", "| sort -_time | limit 302"}),
               testing::EndsWith("\n299\noldest\n"));
-  EXPECT_LT(tails, client_.tail_buffers.size());
+}
+
+TEST_F(SearchTest, ReverseReachesItsLimitIfRecordsAreErasedMeanwhile) {
+  for (const std::string_view value : {"a", "b", "c", "d"}) add(value);
+  client_.vanishing_offset = Offset(2);
+  EXPECT_EQ(print({"read", "app", "-r", "-n", "2", "--skip-gaps"}), "d\nb\n");
 }
 
 // Each record fills half of a window.
