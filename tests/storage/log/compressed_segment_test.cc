@@ -124,6 +124,15 @@ struct Sealed {
   std::vector<std::byte> plain;
 };
 
+TEST(CompressedSegmentTest, ShardsOfASmallSegmentShareABlock) {
+  // Each of the three shards has about 40 KiB, which would end a block of a large segment.
+  Sealed log;
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  ASSERT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
+  const auto file = columns_of(*open_segment(*log.disk.root(), kFirst).value());
+  EXPECT_EQ(file->head().blocks.size(), 1U);
+}
+
 TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
   // Several blocks, with many small batches of three shards.
   Sealed log(4, (9 << 19) + 4096, 900);
