@@ -74,8 +74,8 @@ const std::vector<Restriction>& restrictions() {
       {.what = "a random device",
        .words = {"std::random_device", "getrandom"},
        // No result of a hash table depends on its secret, so the simulator stays deterministic.
-       .adapters = kClientAdapters + kServerAdapters + kTools +
-                   Names{"storage/columns/string_table.cc", "storage/query/exec/key_table.cc"}},
+       .adapters =
+           kClientAdapters + kServerAdapters + kTools + Names{"storage/text/secret_hash.cc"}},
       {.what = "a sleep",
        .words = {"sleep_for", "sleep_until", "usleep", "nanosleep"},
        .adapters = {}},
