@@ -355,6 +355,7 @@ Result<std::vector<Aggregator::Group>> Aggregator::merge_state(
     in.require(static_cast<std::int64_t>(rows[i]) > 0);
     return key;
   });
+  if (!in.check()) keys_.truncate(counts_.size());
   TRY(in.check());
   commit_keys();
   add_rows(groups, rows);

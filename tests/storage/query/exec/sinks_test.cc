@@ -174,7 +174,10 @@ TEST(Aggregator, RejectsKeysWithWrongCellsOrPaddedLengths) {
     source.add({.cells = cells}, 1);
     const std::string state = written_state(source);
     StateReader in(state);
-    return Aggregator(1).merge_state(in, [](std::int64_t tag) { return tag; }).has_value();
+    Aggregator target(1);
+    const auto merged = target.merge_state(in, [](std::int64_t tag) { return tag; });
+    EXPECT_EQ(target.size(), merged ? 1U : 0U);
+    return merged.has_value();
   };
   EXPECT_TRUE(is_accepted("\x02x"));
   EXPECT_FALSE(is_accepted("\x02x\x02y"));
