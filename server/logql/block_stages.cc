@@ -496,11 +496,15 @@ class BlockStages::Pass {
       if (decides) return decide(stage, inputs, position);
       return evaluate(stage, row_of(inputs, position));
     };
-    const auto use = [&](std::size_t position, const Outcome& outcome) {
+    const auto keep = [&](std::size_t position, const Outcome& outcome) {
       const query::Row row = rows[position];
       if (stage.kind == LokiStage::Kind::kUnwrap) lines_[row].number = outcome.number;
       if (!outcome.passes) undecided.push_back(row);
       if (outcome.passes == true) rows[kept++] = row;
+    };
+    // This part is small enough to be inlined, so a rejected row costs no call.
+    const auto use = [&](std::size_t position, const Outcome& outcome) {
+      if (outcome.passes != false) keep(position, outcome);
     };
     TRY(Combinations(inputs, rows.size(), !decides).map<Outcome>(compute, use));
     rows.resize(kept);
