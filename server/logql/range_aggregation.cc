@@ -573,6 +573,8 @@ Result<MetricMatrix> RangeSamples::finish() {
 struct RangeSink::Batch {
   // Indexed by row.
   std::vector<BlockStages::Line> lines;
+  // Those of every row, if `points` is empty.
+  RangeSamples::Points common_points;
   // The rows that are in the range of a point, and later only those that pass the stages. The other
   // members are parallel to it, or empty.
   std::vector<query::Row> rows;
@@ -580,6 +582,10 @@ struct RangeSink::Batch {
   std::span<const std::uint32_t> slices;
   std::span<const std::uint64_t> weights;
   std::vector<RangeSamples::TimedNumber> numbers;
+
+  [[nodiscard]] RangeSamples::Points points_of(std::size_t position) const {
+    return points.empty() ? common_points : points[position];
+  }
 };
 
 RangeSink::RangeSink(const RangeAggregation& aggregation, const LokiQuery& lines,
@@ -589,8 +595,16 @@ RangeSink::RangeSink(const RangeAggregation& aggregation, const LokiQuery& lines
       stages_(lines.stages, output_of(aggregation, lines), scratch) {}
 
 Result<RangeSink::Batch> RangeSink::select(query::RowBlock& block, query::Selection rows) const {
-  TRY_ASSIGN(times, block.times(rows));
   Batch batch;
+  if (const auto bounds = block.time_bounds()) {
+    const RangeSamples::Points first = samples_.points_at(bounds->first);
+    if (first == samples_.points_at(bounds->second)) {
+      batch.common_points = first;
+      if (first.begin != first.end) batch.rows.assign(rows.begin(), rows.end());
+      return batch;
+    }
+  }
+  TRY_ASSIGN(times, block.times(rows));
   batch.rows.resize(rows.size());
   batch.points.resize(rows.size());
   // Neighbors are usually in the same slice, and finding a slice requires divisions.
@@ -652,8 +666,8 @@ Result<RangeSink::Batch> RangeSink::prepare(query::RowBlock& block, query::Selec
     const std::uint32_t series = batch.lines[batch.rows[i]].series;
     if (series == BlockStages::Line::kRejected) continue;
     batch.rows[keys.size()] = batch.rows[i];
-    batch.points[keys.size()] = batch.points[i];
-    keys.push_back(samples_.slice_key(series, batch.points[i]));
+    if (!batch.points.empty()) batch.points[keys.size()] = batch.points[i];
+    keys.push_back(samples_.slice_key(series, batch.points_of(i)));
   }
   batch.rows.resize(keys.size());
   if (keys.empty()) return batch;
@@ -669,7 +683,8 @@ Result<RangeSink::Batch> RangeSink::prepare(query::RowBlock& block, query::Selec
 void RangeSink::commit(const Batch& batch) {
   for (std::size_t i = 0; i < batch.rows.size(); ++i) {
     const BlockStages::Line& line = batch.lines[batch.rows[i]];
-    RangeSamples::Slice& slice = samples_.slice_at(line.series, batch.points[i], batch.slices[i]);
+    RangeSamples::Slice& slice =
+        samples_.slice_at(line.series, batch.points_of(i), batch.slices[i]);
     // There are weights only if lines are counted, and that count is the sum of the numbers.
     samples_.add_number(
         slice, batch.weights.empty() ? line.number : static_cast<double>(batch.weights[i]));

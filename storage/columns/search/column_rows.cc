@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <numeric>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -82,6 +83,19 @@ Result<std::span<const RowLayout::Slot>> layout_slots(const Shape& shape, query:
     if (is_in_layout(slot)) slots[count++] = layout_slot(slot);
   }
   return slots.first(count);
+}
+
+// True if the shapes of the block differ only in their keys, levels and nanoseconds.
+bool has_one_layout(const BlockReader& block) {
+  const auto slots_of = [&block](std::size_t shape) {
+    return std::views::filter(block.shape(shape).slots, [](const Slot& slot) {
+      return is_field(slot.kind) || is_in_message(slot.kind);
+    });
+  };
+  for (std::size_t shape = 1; shape < block.header().shapes.size(); ++shape) {
+    if (!std::ranges::equal(slots_of(0), slots_of(shape))) return false;
+  }
+  return !block.header().shapes.empty();
 }
 
 }  // namespace
@@ -297,24 +311,33 @@ RowLayout::Message ColumnRows::message_of(const Shape& shape) {
                                           : RowLayout::Message::kText;
 }
 
+Result<RowLayout> ColumnRows::layout_of(const Shape& shape, Selection rows) {
+  TRY_ASSIGN(slots, layout_slots(shape, arena()));
+  return RowLayout{.rows = rows,
+                   .slots = slots,
+                   .message = message_of(shape),
+                   .has_dotted_names = std::ranges::any_of(shape.slots, has_dotted_name)};
+}
+
 Result<std::span<const RowLayout>> ColumnRows::layouts(Selection rows) {
   BlockReader& block = values_.block();
+  TRY_ASSIGN(sorted, arena().allocate<Row>(rows.size()));
+  if (!rows.empty() && has_one_layout(block)) {
+    std::ranges::copy(rows, sorted.begin());
+    TRY_ASSIGN(layout, layout_of(block.shape(0), sorted));
+    return query::copy_to(arena(), std::vector{layout});
+  }
   TRY_ASSIGN(shapes, block.row_shapes());
   // A counting sort. These are first the sizes, and then the next position for each shape.
   std::vector<std::uint32_t> next(block.header().shapes.size());
   for (const Row row : rows) ++next[shapes[row]];
-  TRY_ASSIGN(sorted, arena().allocate<Row>(rows.size()));
   TRY_ASSIGN(layouts, arena().allocate<RowLayout>(std::min(rows.size(), next.size())));
   std::size_t count = 0;
   std::uint32_t position = 0;
   for (std::size_t shape = 0; shape < next.size(); ++shape) {
     if (next[shape] == 0) continue;
-    TRY_ASSIGN(slots, layout_slots(block.shape(shape), arena()));
-    layouts[count++] = {
-        .rows = sorted.subspan(position, next[shape]),
-        .slots = slots,
-        .message = message_of(block.shape(shape)),
-        .has_dotted_names = std::ranges::any_of(block.shape(shape).slots, has_dotted_name)};
+    TRY_ASSIGN(layout, layout_of(block.shape(shape), sorted.subspan(position, next[shape])));
+    layouts[count++] = layout;
     next[shape] = std::exchange(position, position + next[shape]);
   }
   for (const Row row : rows) sorted[next[shapes[row]]++] = row;

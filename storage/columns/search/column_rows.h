@@ -59,6 +59,9 @@ class ColumnRows final : public query::RowBlock {
   Result<query::Vector> message_pairs(std::string_view name, query::PairFinder find,
                                       Selection rows) override;
   Result<std::span<const TimeMs>> times(Selection rows) override;
+  [[nodiscard]] std::optional<std::pair<TimeMs, TimeMs>> time_bounds() const override {
+    return std::pair(bounds_.earliest, bounds_.latest);
+  }
   Result<std::span<const std::uint32_t>> nanos(Selection rows) override;
   Result<std::span<const std::optional<Level>>> levels(Selection rows) override;
   Result<query::Vector> streams(Selection rows) override;
@@ -93,6 +96,7 @@ class ColumnRows final : public query::RowBlock {
   [[nodiscard]] Result<query::Vector> slot_values(std::size_t slot, Selection rows,
                                                   Sampling sampling);
   [[nodiscard]] query::RowLayout::Message message_of(const Shape& shape);
+  [[nodiscard]] Result<query::RowLayout> layout_of(const Shape& shape, Selection rows);
 
   BlockValues values_;
   BlockFilter filter_;

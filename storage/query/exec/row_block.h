@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -146,6 +147,10 @@ class RowBlock {
   // that would match without their color codes are returned too.
   [[nodiscard]] virtual Result<Selection> candidates(const Node& /*node*/, Selection rows) {
     return rows;
+  }
+  // Returns inclusive bounds for times(), if they are known without decoding anything.
+  [[nodiscard]] virtual std::optional<std::pair<TimeMs, TimeMs>> time_bounds() const {
+    return std::nullopt;
   }
 
  protected:

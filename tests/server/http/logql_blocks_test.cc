@@ -57,14 +57,18 @@ class RandomLogql {
 
   std::vector<fixture::TestRecord> records() {
     std::vector<fixture::TestRecord> records;
+    // Blocks with one layout, and blocks within one slice, take shortcuts.
+    const std::uint64_t repeats_min = random_.chance(1, 4) ? 80 : 1;
+    const std::uint64_t seconds = random_.chance(1, 3) ? 2 : 45;
+    const std::uint64_t first_second = random_.below(46 - seconds);
     while (records.size() < 80) {
       // Several records of one layout.
       const std::string line = expand("L");
       std::vector<std::string> fields(random_.below(3));
       for (std::string& field : fields) field = expand("K");
-      for (std::uint64_t left = 1 + random_.below(12); left > 0; --left) {
+      for (std::uint64_t left = repeats_min + random_.below(12); left > 0; --left) {
         fixture::TestRecord& record = records.emplace_back();
-        record.time = static_cast<TimeMs>(random_.below(45)) * 1000;
+        record.time = static_cast<TimeMs>(first_second + random_.below(seconds)) * 1000;
         record.value = with_values(line);
         if (random_.chance(1, 2))
           record.headers.push_back({.key = "level", .value = pick({"9", "17", "18"})});
@@ -254,7 +258,7 @@ std::vector<query::Row> passing_lines(const LokiQuery& lines, query::RecordRows&
 }
 
 TEST(LogqlBlocks, RandomQueriesAgreeWithWholeLines) {
-  constexpr std::uint64_t kSeeds = 40;
+  constexpr std::uint64_t kSeeds = 60;
   std::size_t with_series = 0;
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     SCOPED_TRACE(seed);
@@ -314,6 +318,19 @@ TEST(LogqlBlocks, JsonReadsOnlyNamedMembers) {
   const std::uint64_t named_bytes = file.search.stats().decompressed_bytes;
   ASSERT_TRUE(found.block->messages(found.rows));
   EXPECT_LT(5 * named_bytes, file.search.stats().decompressed_bytes);
+}
+
+TEST(LogqlBlocks, UniformBlockNeedsNoTimesOrShapes) {
+  std::vector<fixture::TestRecord> records = access_log();
+  records.front().headers.push_back({.key = "level", .value = "17"});
+  records.back().time = 10'000;
+  StoredLines file(records, 0);
+  const auto [columns, rows] = must(file.search.select(file.runs));
+  ASSERT_TRUE(columns->text("status", rows));
+  const std::uint64_t bytes = file.search.stats().decompressed_bytes;
+  const LokiQuery parsed = must(read_logql("sum(count_over_time({} | json | status < 500 [10s]))"));
+  EXPECT_EQ(by_blocks(parsed, *columns, rows), "900@10000 \n");
+  EXPECT_EQ(file.search.stats().decompressed_bytes, bytes);
 }
 
 TEST(LogqlBlocks, LogfmtReadsOnlyNamedPairs) {
