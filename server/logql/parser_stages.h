@@ -53,7 +53,7 @@ void set_wanted(const std::string& label, std::optional<std::string> value, Loki
 [[nodiscard]] std::optional<std::string_view> logfmt_value(std::string_view line,
                                                            std::string_view label,
                                                            std::string& buffer);
-// A query::PairFinder for that function. An empty `label` stands for the labels that can affect
+// A query::PairSelector for that function. An empty `label` stands for the labels that can affect
 // others: those of errors, and those with kExtractedSuffix.
 [[nodiscard]] std::string_view logfmt_pairs(std::string_view text, std::string_view label);
 

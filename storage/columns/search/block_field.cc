@@ -190,7 +190,7 @@ bool any_value(const FieldSource& source, std::string_view stored,
 }
 
 TemplatePiece piece_with_pairs(const Template& whole, std::string_view name,
-                               query::PairFinder find) {
+                               query::PairSelector find) {
   const std::string_view text = whole.text;
   if (text.starts_with(static_cast<char>(VariableKind::kVerbatim)) || text.contains('\x1b'))
     return TemplatePiece::of(whole);

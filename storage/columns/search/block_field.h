@@ -63,6 +63,6 @@ bool any_value(const FieldSource& source, std::string_view stored,
 // Returns a piece of a message's template that has the same logfmt pairs of this name as all of it,
 // whatever the variables are. Usually that is only the pair, or nothing.
 [[nodiscard]] TemplatePiece piece_with_pairs(const Template& whole, std::string_view name,
-                                             query::PairFinder find = nullptr);
+                                             query::PairSelector find = nullptr);
 
 }  // namespace lignum::columns

@@ -478,16 +478,16 @@ class BlockValues::Pieces {
  private:
   std::span<const Template> templates_;
   std::string_view name_;
-  query::PairFinder find_;
+  query::PairSelector find_;
   std::span<std::optional<TemplatePiece>> pairs_;
 };
 
 Result<BlockValues::Pieces> BlockValues::pieces_of(const CellGroup& group) {
   const Reading reading = group.source.reading;
-  const bool has_finder = group.find_pairs != nullptr;
-  if (reading != Reading::kPairs && reading != Reading::kPunctuatedPairs && !has_finder)
+  const bool has_selector = group.find_pairs != nullptr;
+  if (reading != Reading::kPairs && reading != Reading::kPunctuatedPairs && !has_selector)
     return Pieces(group, {});
-  auto& pairs = field(group.source.path).pairs[{group.chunk->location().column, has_finder}];
+  auto& pairs = field(group.source.path).pairs[{group.chunk->location().column, has_selector}];
   const std::size_t templates = group.chunk->column().templates.size();
   TRY(account(field_bytes_, field_bytes_ + (templates - pairs.size()) * sizeof pairs.front()));
   pairs.resize(templates);

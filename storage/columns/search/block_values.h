@@ -48,7 +48,7 @@ struct CellGroup {
   ChunkReader* chunk = nullptr;
   std::vector<StoredCell> cells = {};
   // If set, only the part of a template that it selects for `source.path` is read.
-  query::PairFinder find_pairs = nullptr;
+  query::PairSelector find_pairs = nullptr;
 };
 
 // What a caller accepts in place of a text: nothing else, another text with the same mask
@@ -84,7 +84,7 @@ class BlockValues {
     std::string_view name;
     // By index in Dictionary::shapes.
     boost::unordered_flat_map<std::uint32_t, std::vector<FieldSource>> sources;
-    // piece_with_pairs(), by column, by whether a PairFinder is used, and by code.
+    // piece_with_pairs(), by column, by whether a PairSelector is used, and by code.
     std::map<std::pair<std::uint16_t, bool>, std::vector<std::optional<TemplatePiece>>> pairs;
   };
   // The result, and the sources taken from it, are valid until the next call for another name.

@@ -167,7 +167,7 @@ Result<Vector> ColumnRows::pattern_samples(std::string_view field, Selection row
 
 Result<Vector> ColumnRows::messages(Selection rows) { return text(query::kLineName, rows); }
 
-Result<Vector> ColumnRows::message_pairs(std::string_view name, query::PairFinder find,
+Result<Vector> ColumnRows::message_pairs(std::string_view name, query::PairSelector find,
                                          Selection rows) {
   const auto add_message = [name](const Shape& shape, std::vector<FieldSource>& out) {
     out.emplace_back(message_source(shape)).path = name;

@@ -56,7 +56,7 @@ class ColumnRows final : public query::RowBlock {
   Result<query::NumberVector> numbers(std::string_view field, Selection rows) override;
   Result<query::Vector> pattern_samples(std::string_view field, Selection rows) override;
   Result<query::Vector> messages(Selection rows) override;
-  Result<query::Vector> message_pairs(std::string_view name, query::PairFinder find,
+  Result<query::Vector> message_pairs(std::string_view name, query::PairSelector find,
                                       Selection rows) override;
   Result<std::span<const TimeMs>> times(Selection rows) override;
   [[nodiscard]] std::optional<std::pair<TimeMs, TimeMs>> time_bounds() const override {

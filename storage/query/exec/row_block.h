@@ -65,7 +65,7 @@ struct RowLayout {
 // Returns the part of `text` that has all logfmt pairs for `name`, in another dialect than that of
 // queries. Any '0' may stand for a text that has a digit, but no white space, quote, backslash or
 // equals sign.
-using PairFinder = std::string_view (*)(std::string_view text, std::string_view name);
+using PairSelector = std::string_view (*)(std::string_view text, std::string_view name);
 
 // Up to a few thousand rows, possibly of several shards. Used by one thread at a time.
 //
@@ -139,8 +139,8 @@ class RowBlock {
 
   // Like messages(), but may return only the part that `find` selects. Its results are cached by
   // `name`, so a search must always pass the same function.
-  [[nodiscard]] virtual Result<Vector> message_pairs(std::string_view /*name*/, PairFinder /*find*/,
-                                                     Selection rows) {
+  [[nodiscard]] virtual Result<Vector> message_pairs(std::string_view /*name*/,
+                                                     PairSelector /*find*/, Selection rows) {
     return messages(rows);
   }
   // Like filter() for a condition on _line, but rules rows out only where that needs no text. Rows
