@@ -239,6 +239,11 @@ Result<std::vector<storage::SearchResult>> PooledSearchJob::scan(
   // A smaller share might not hold the groups of one block.
   constexpr std::size_t kStateSharesMax = 3;
   options.state_bytes_max /= std::min(jobs_, kStateSharesMax);
+  // The job, its reply and an HTTP request that merges it all hold copies of the state. In a small
+  // pool they would leave that request no room for its own groups.
+  constexpr std::size_t kStatesPerPool = 24;
+  options.state_bytes_max = std::min(
+      options.state_bytes_max, search_->context().budgets.memory.largest_grant() / kStatesPerPool);
   const auto table = search_->context().router.table();
   const query::SinkFactory make_sink = search_->sinks(meter);
   std::unique_ptr<query::Sink> sink;

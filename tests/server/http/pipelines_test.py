@@ -175,9 +175,11 @@ class LittleMemory(PipelineCase):
         for first in range(0, 4000, 200):
             self.append("wide", [{"msg": f"{n:05000}"} for n in range(first, first + 200)])
         self.append("wide", 50 * [{"msg": "frequent"}])
-        row, end = self.rows("| top 1 msg", "wide")
-        self.assertEqual(row, {"msg": "frequent", "count": 50})
-        self.assertIn("approximate: the groups of 'top' exceed", end["warning"]["message"])
+        # Whether the request and its own jobs hold their memory at the same moment is a matter of timing.
+        for _ in range(5):
+            row, end = self.rows("| top 1 msg", "wide")
+            self.assertEqual(row, {"msg": "frequent", "count": 50})
+            self.assertIn("approximate: the groups of 'top' exceed", end["warning"]["message"])
 
     def test_truncated_fields_are_reported(self):
         members = ",".join(f'"{n}":0' for n in range(100))
