@@ -40,8 +40,10 @@ def common_questions(word, regex, end, parser=""):
     return {
         "count a word in the message": count_of(f"msg:{word}", word, has_word),
         "count a word in any field": count_of(word, word, has_word),
-        "count a word, ignoring case": count_of(f"msg:{word.lower()}", f"i({word})",
-                                                f"hasTokenCaseInsensitive(msg, '{word}')"),
+        # Only ClickHouse ends a token at an underscore. It applies the second condition to few rows.
+        "count a word, ignoring case": count_of(
+            f"msg:{word.lower()}", f"i({word})",
+            rf"hasTokenCaseInsensitive(msg, '{word}') AND match(msg, '(?i)\\b{word}\\b')"),
         "search for an absent word": Question(records("nowhere"), "nowhere",
                                               "SELECT * WHERE hasToken(msg, 'nowhere')", None),
         "count a regex with literals": count_of_regex(regex),
