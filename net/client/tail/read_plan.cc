@@ -166,6 +166,15 @@ std::optional<std::uint64_t> newest_rows_of(const ReadPlan& plan) {
   return key.field == query::kTimeName && key.descending ? sort->limit : std::nullopt;
 }
 
+// Whether the query stays within its limits when an EventTimeTail adds the bounds of a slice.
+bool has_room_for_slice(const std::string& text) {
+  // No bound has a longer text.
+  constexpr TimeMs kLongAgo = -(TimeMs{1} << 47U);
+  TailOptions probe;
+  probe.query = text;
+  return restrict_to(event_range_text(kLongAgo, kLongAgo + 1), probe).has_value();
+}
+
 // Leaves as much of the stages' work as possible to the tail and the nodes.
 void push_down_stages(const ReadPlan& plan, const query::Pipeline& pipeline, ReadSource& source) {
   TailOptions& tail = source.tail;
@@ -217,7 +226,8 @@ Result<std::unique_ptr<Tail>> open_records(Client& client, const ReadPlan& plan,
   tail.results_only = !plan.keeps_cursor;
   TRY_ASSIGN(filter, plan.filter());
   apply_query(filter, tail);
-  if (const auto rows = newest_rows_of(plan); rows && !source.needs_all_records) {
+  if (const auto rows = newest_rows_of(plan);
+      rows && !source.needs_all_records && has_room_for_slice(tail.query)) {
     return EventTimeTail::open(
         client, std::move(tail),
         {.newest_first = true, .limit = rows, .memory = source.memory, .unsorted = true},

@@ -18,6 +18,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/query/query.h"
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
@@ -193,6 +194,13 @@ TEST_F(SearchTest, ReverseReachesItsLimitIfRecordsAreErasedMeanwhile) {
   for (const std::string_view value : {"a", "b", "c", "d"}) add(value);
   client_.vanishing_offset = Offset(2);
   EXPECT_EQ(print({"read", "app", "-r", "-n", "2", "--skip-gaps"}), "d\nb\n");
+}
+
+TEST_F(SearchTest, SortOfTheNewestRowsAcceptsQueryNearTheSizeLimit) {
+  client_.make("app");
+  ASSERT_TRUE(client_.append_wait("app", Record{.value = to_bytes("found")}));
+  const std::string text = "found OR k:" + std::string(query::Query::kBytesMax - 50, 'x');
+  EXPECT_EQ(print({"read", "app", text + " | sort -_time | limit 1"}), "found\n");
 }
 
 // Each record fills half of a window.
