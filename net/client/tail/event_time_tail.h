@@ -5,6 +5,7 @@
 // the leader accepted them. Used by `logctl read` and the HTTP and Loki APIs
 // (docs/design/0026-loki-api.md).
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -122,7 +123,7 @@ class EventTimeTail final : public Tail {
   std::set<std::tuple<StreamId, ShardNumber, Offset>> gaps_;
   std::optional<OwnedRecord> returned_;
   std::vector<FieldView> fields_;
-  bool stopped_ = false;
+  std::atomic<bool> stopped_ = false;
 };
 
 // Returns a query for the event times [begin, end), which may be before 1970.
