@@ -396,7 +396,8 @@ std::string_view logfmt_pairs(std::string_view text, std::string_view label) {
     const std::string name = label_name(take_pair(text, buffer).name);
     if (label.empty() ? is_error_label(name) || name.ends_with(kExtractedSuffix)
                       : name == label || (has_digit && name.contains('0'))) {
-      found = {begin, text.data()};
+      const char* const end = text.data();
+      found = {begin, end};
     }
     const std::size_t taken = size - text.size();
     next = taken <= next ? next - taken : text.find(word);

@@ -41,8 +41,9 @@ class SecretHash {
   static Words ends_of(std::string_view text) {
     Word first = 0;
     Word last = 0;
-    std::memcpy(&first, text.data(), sizeof first);
-    std::memcpy(&last, text.data() + text.size() - sizeof last, sizeof last);
+    const char* const begin = text.data();
+    std::memcpy(&first, begin, sizeof first);
+    std::memcpy(&last, begin + text.size() - sizeof last, sizeof last);
     return {first, last};
   }
   // Two overlapping words cover most keys, for which calling XXH3 would cost more than hashing.

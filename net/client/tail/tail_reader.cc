@@ -274,7 +274,7 @@ Result<std::optional<Tail::Item>> TailReader::next() {
       return Tail::Item(Tail::End{});
     }
     if (step.kind == MergeStep::Kind::kBlocked) {
-      if (finished_batches_ != 0) wants_turn_ = true;
+      wants_turn_ |= finished_batches_ != 0;
       return std::optional<Tail::Item>();
     }
     if (step.kind == MergeStep::Kind::kGap) {

@@ -38,7 +38,6 @@
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/query/exec/record_rows.h"
-#include "storage/query/exec/row_block.h"
 #include "storage/query/exec/sink.h"
 #include "storage/query/query.h"
 

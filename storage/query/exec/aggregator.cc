@@ -64,6 +64,15 @@ std::vector<std::uint32_t> insert_each(KeyTable& table, std::size_t count, const
   return numbers;
 }
 
+// Calls add(position, weight) for each row that has a group.
+template <class Add>
+void each_grouped_row(std::span<const Aggregator::Group> groups,
+                      std::span<const std::uint64_t> weights, const Add& add) {
+  for (std::size_t i = 0; i < groups.size(); ++i) {
+    if (groups[i] != kNoGroup) add(i, weights.empty() ? 1 : weights[i]);
+  }
+}
+
 }  // namespace
 
 // ---------------------------------------------------------------- the details of all groups
@@ -131,31 +140,28 @@ void Aggregator::Accumulators::update(std::span<const Group> groups, const Value
   const std::span<Summary> all = summaries;
   const auto [kinds, numbers] = values.numbers;
   const std::span<const std::uint32_t> codes = values.text.codes;
-  const auto each_row = [groups, weights](const auto& add) {
-    for (std::size_t i = 0; i < groups.size(); ++i) {
-      if (groups[i] != kNoGroup) add(i, weights.empty() ? 1 : weights[i]);
-    }
-  };
   if (!measure.numbers) {
-    return each_row([&](std::size_t i, std::uint64_t weight) {
+    return each_grouped_row(groups, weights, [&](std::size_t i, std::uint64_t weight) {
       if (codes[i] != Vector::kAbsent) all[groups[i]].values += weight;
     });
   }
-  each_row([&, needs_sum = measure.sum](std::size_t i, std::uint64_t weight) {
-    Summary& summary = all[groups[i]];
-    const NumberVector::Kind kind = kinds[i];
-    if (kind != NumberVector::Kind::kAbsent) summary.values += weight;
-    if (kind != NumberVector::Kind::kNumber) return;
-    const double number = numbers[i];
-    summary.numbers += weight;
-    summary.least = std::min(summary.least, number);
-    summary.most = std::max(summary.most, number);
-    if (needs_sum) summary.sum.add(number, weight);
-  });
+  each_grouped_row(groups, weights,
+                   [&, needs_sum = measure.sum](std::size_t i, std::uint64_t weight) {
+                     Summary& summary = all[groups[i]];
+                     const NumberVector::Kind kind = kinds[i];
+                     if (kind != NumberVector::Kind::kAbsent) summary.values += weight;
+                     if (kind != NumberVector::Kind::kNumber) return;
+                     const double number = numbers[i];
+                     summary.numbers += weight;
+                     summary.least = std::min(summary.least, number);
+                     summary.most = std::max(summary.most, number);
+                     if (needs_sum) summary.sum.add(number, weight);
+                   });
   if (!measure.histogram) return;
-  each_row([this, keys = row_buckets](std::size_t i, std::uint64_t weight) {
-    if (keys[i] != KeyTable::kNone) bucket_counts[keys[i]] += weight;
-  });
+  each_grouped_row(groups, weights,
+                   [this, keys = row_buckets](std::size_t i, std::uint64_t weight) {
+                     if (keys[i] != KeyTable::kNone) bucket_counts[keys[i]] += weight;
+                   });
 }
 
 void Aggregator::Accumulators::add_numbers(Group group, const Numbers& numbers) {

@@ -151,7 +151,7 @@ std::size_t count_differences(std::string_view left, std::string_view right,
   for (; differences <= differences_max; ++differences) {
     // Most tokens are equal, and their ends need not be found.
     constexpr std::size_t kStep = 8;
-    while (left.size() >= kStep && right.starts_with({left.data(), kStep})) {
+    while (left.size() >= kStep && right.starts_with(left.substr(0, kStep))) {
       left.remove_prefix(kStep);
       right.remove_prefix(kStep);
     }
