@@ -143,21 +143,23 @@ class BenchValue {
 };
 
 // Counts the acknowledged records of one run and their latencies. Only acknowledgements from
-// begin(), the end of the warm-up, until end() are counted.
+// begin(), the end of the warm-up, until end() are counted. With a schedule, the latencies also
+// include later acknowledgements, or a stall that lasts beyond end() would leave no trace in them.
 class RunStats {
  public:
   RunStats(const Workload& workload, BenchClock::time_point start)
       : begin_(start + workload.warmup),
         end_(begin_ + workload.duration),
-        record_bytes_(workload.record_bytes) {}
+        record_bytes_(workload.record_bytes),
+        scheduled_(workload.rate.has_value()) {}
 
   [[nodiscard]] BenchClock::time_point begin() const { return begin_; }
   [[nodiscard]] BenchClock::time_point end() const { return end_; }
 
   // Adds a record that was started, or due, at `started` and acknowledged at `now`.
   void acknowledged(BenchClock::time_point started, BenchClock::time_point now) {
-    if (now < begin_ || now >= end_) return;
-    ++records_;
+    if (now < begin_ || (now >= end_ && !scheduled_)) return;
+    if (now < end_) ++records_;
     latency_.record(std::chrono::nanoseconds(now - started).count());
   }
 
@@ -174,6 +176,7 @@ class RunStats {
   BenchClock::time_point begin_;
   BenchClock::time_point end_;
   std::size_t record_bytes_;
+  bool scheduled_;
   std::uint64_t records_ = 0;
   Histogram latency_;
 };

@@ -114,6 +114,16 @@ TEST(RunStats, CountsOnlyAcksWithinMeasurementWindow) {
   EXPECT_EQ(result.latency.max(), 9'000'000);
 }
 
+TEST(RunStats, StallBeyondEndOfScheduleCountsForLatencyOnly) {
+  const BenchClock::time_point start{};
+  Workload workload = kShort;
+  workload.rate = 1000;
+  RunStats stats(workload, start);
+  stats.acknowledged(start + milliseconds(70), start + milliseconds(570));
+  EXPECT_EQ(stats.result().records, 0U);
+  EXPECT_EQ(stats.result().latency.max(), 500'000'000);
+}
+
 // Avoids coordinated omission: a one-second stall must affect the latency of every append that was
 // due during it, not just one.
 TEST(Schedule, StallDelaysEveryRecordDueDuringIt) {
