@@ -19,3 +19,15 @@ if(benchmark_FOUND)
   add_executable(formats_bench EXCLUDE_FROM_ALL formats_bench.cc)
   target_link_libraries(formats_bench PRIVATE lignum_formats benchmark::benchmark)
 endif()
+
+# The only test in this directory. Sanitizers replace malloc, and make system calls of their own.
+find_program(PYTHON3 python3)
+if(PYTHON3 AND TARGET logd AND TARGET logctl AND NOT LIGNUM_SANITIZE)
+  add_library(append_cost_shim MODULE append_cost_shim.cc)
+  target_link_libraries(append_cost_shim PRIVATE lignum_flags)
+  set_target_properties(append_cost_shim PROPERTIES
+    LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  add_test(NAME append_cost COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/append_cost_test.py
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(append_cost PROPERTIES LABELS e2e TIMEOUT 600 SKIP_RETURN_CODE 77)
+endif()

@@ -39,7 +39,7 @@ set_tests_properties(
   large_search operations_FollowAfterLoss operations_Membership peers pipelines search_progress
   sso_Expiry sso_People sso_Programs syslog.Outages syslog.Rsyslog syslog.SyslogNg units upgrade
   receivers_LikeAlertmanager receivers_Places scale wide_read
-  sso_keycloak sso_provider
+  sso_keycloak sso_provider append_cost
   PROPERTIES LABELS slow)
 
 # Most tests with real processes wait for timeouts and elections, so ./dev gives ctest two slots for
