@@ -33,6 +33,8 @@ lignum_library(lignum_files
     node/hard_state_file.cc
     node/snapshot_file_transfer.cc
     node/leveldb_state_store.cc
+    io/disk_pacer.cc
+    io/file_reclaimer.cc
     io/posix_file.cc
     node/replica_list.cc
     io/write_mode_selector.cc

@@ -42,6 +42,7 @@
 #include "server/process/credentials.h"
 #include "server/process/logging.h"
 #include "server/process/resource_limits.h"
+#include "server/process/work_pool.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "storage/columns/column_cache.h"
@@ -51,6 +52,7 @@
 #include "storage/io/data_layout.h"
 #include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
+#include "storage/io/file_reclaimer.h"
 #include "storage/io/posix_file.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/leveldb_state_store.h"
@@ -140,13 +142,34 @@ class NodeStorage::Store final : public storage::StateStore {
   std::set<std::string> started_;
 };
 
-NodeStorage::NodeStorage() : store_(std::make_unique<Store>()) {}
+// Runs a FileReclaimer. It has its own thread, so that neither new segments nor checkpoints wait
+// behind a large deletion.
+class NodeStorage::Reclaimer {
+ public:
+  Reclaimer() {
+    WorkPool::Item run = [this] { files_->run(); };
+    const bool submitted = thread_.submit(run);
+    CHECK(submitted);
+  }
+  ~Reclaimer() { files_->stop(); }
+  Reclaimer(const Reclaimer&) = delete;
+  Reclaimer& operator=(const Reclaimer&) = delete;
+
+  [[nodiscard]] const std::shared_ptr<storage::FileReclaimer>& files() const { return files_; }
+
+ private:
+  const std::shared_ptr<storage::FileReclaimer> files_ = std::make_shared<storage::FileReclaimer>();
+  WorkPool thread_{{.threads = 1}};
+};
+
+NodeStorage::NodeStorage()
+    : store_(std::make_unique<Store>()), reclaimer_(std::make_unique<Reclaimer>()) {}
 NodeStorage::~NodeStorage() = default;
 
 Result<std::unique_ptr<NodeStorage>> NodeStorage::open(const std::string& path,
                                                        FeatureLevel supported) {
   std::unique_ptr<NodeStorage> node(new NodeStorage());
-  auto root = storage::open_posix_directory(path);
+  auto root = storage::open_posix_directory(path, node->reclaimer_->files());
   if (!root && root.error().code() == Errc::kInvalidArgument) {
     return fail(
         Errc::kIo,

@@ -64,12 +64,14 @@ class NodeStorage {
   Result<void> reset_state_store();
 
  private:
+  class Reclaimer;
   class Store;
   NodeStorage();
 
   std::unique_ptr<storage::Directory> root_;
   std::unique_ptr<storage::DirectoryLock> lock_;
   std::unique_ptr<Store> store_;
+  std::unique_ptr<Reclaimer> reclaimer_;
 };
 
 // Returns the options for opening the node's logs.

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <cstring>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -27,7 +28,11 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "storage/io/background_io.h"
+#include "storage/io/disk_pacer.h"
 #include "storage/io/file.h"
+#include "storage/io/file_reclaimer.h"
+#include "storage/io/posix_descriptor.h"
 #include "storage/io/write_mode_selector.h"
 
 namespace lignum::storage {
@@ -95,25 +100,6 @@ auto uninterrupted(Call call) {
   return result;
 }
 
-class Descriptor {
- public:
-  explicit Descriptor(int number) : number_(number) {}
-  ~Descriptor() {
-    if (number_ >= 0) {
-      ::close(number_);
-    }
-  }
-  Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
-  Descriptor& operator=(Descriptor&&) = delete;
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-
-  [[nodiscard]] int get() const { return number_; }
-
- private:
-  int number_;
-};
-
 bool block_aligned(const std::byte* data, std::uint64_t position, std::size_t bytes) {
   // NOLINTNEXTLINE(cppcoreguidelines-pro-type-reinterpret-cast): the address is the point.
   return (reinterpret_cast<std::uintptr_t>(data) | position | bytes) % kBlockBytes == 0;
@@ -121,12 +107,14 @@ bool block_aligned(const std::byte* data, std::uint64_t position, std::size_t by
 
 class PosixFile final : public File {
  public:
-  // `cached` is an optional second, buffered descriptor for a direct file.
-  PosixFile(Descriptor descriptor, Descriptor cached, std::string path, bool direct)
+  // `cached` is an optional second, buffered descriptor for a direct file. `pacer` may be null.
+  PosixFile(Descriptor descriptor, Descriptor cached, std::string path, bool direct,
+            DiskPacer* pacer)
       : descriptor_(std::move(descriptor)),
         cached_(std::move(cached)),
         path_(std::move(path)),
-        direct_(direct) {}
+        direct_(direct),
+        pacer_(pacer) {}
 
   Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
     if (!direct_ || block_aligned(out.data(), position, out.size())) {
@@ -145,9 +133,13 @@ class PosixFile final : public File {
     CHECK(!direct_ || block_aligned(data.data(), position, data.size()));
     const bool cached = cached_.get() >= 0 && timed_.mode_for(data.size()) == WriteMode::kCached;
     const int descriptor = cached ? cached_.get() : descriptor_.get();
+    unsynced_bytes_ += data.size();
+    // The page cache allocates folios as large as the write, and writes back only whole folios.
+    const std::size_t bytes_max = in_background() ? DiskPacer::kWritePieceBytes : data.size();
     while (!data.empty()) {
       const ssize_t count = uninterrupted([&] {
-        return ::pwrite(descriptor, data.data(), data.size(), static_cast<off_t>(position));
+        return ::pwrite(descriptor, data.data(), std::min(data.size(), bytes_max),
+                        static_cast<off_t>(position));
       });
       if (count < 0) {
         return failed(errno, "write at byte " + std::to_string(position), path_);
@@ -162,10 +154,15 @@ class PosixFile final : public File {
   }
 
   Result<void> sync() override {
+    if (const int error = in_background() ? pacer_->write_back(descriptor_.get()) : 0; error != 0) {
+      return sync_failed(error, "sync_file_range", path_);
+    }
     if (uninterrupted([&] { return ::fdatasync(descriptor_.get()); }) != 0) {
       return sync_failed(errno, "fdatasync", path_);
     }
     timed_.on_synced();
+    if (pacer_ != nullptr && cached_.get() >= 0)
+      pacer_->on_flushed(std::exchange(unsynced_bytes_, 0));
     struct stat status{};
     if (::fstat(descriptor_.get(), &status) != 0) {
       return failed(errno, "fstat", path_);
@@ -201,11 +198,26 @@ class PosixFile final : public File {
   [[nodiscard]] bool direct() const override { return direct_; }
 
  private:
+  [[nodiscard]] bool in_background() const { return pacer_ != nullptr && BackgroundIo::active(); }
+
+  // Waits until a read may begin, and returns how many of `bytes` it may request. Buffered reads
+  // are left to the kernel's readahead, whose large folios cost the disk less than paced pieces
+  // did.
+  [[nodiscard]] std::size_t admit_read(std::size_t bytes) const {
+    if (!direct_ || bytes <= DiskPacer::kPieceBytes || !in_background() ||
+        !pacer_->flushed_within(DiskPacer::kIdleAfter)) {
+      return bytes;
+    }
+    pacer_->wait_for_turn();
+    return DiskPacer::kPieceBytes;
+  }
+
   Result<std::size_t> read_all(std::uint64_t position, std::span<std::byte> out) const {
     std::size_t done = 0;
     while (done < out.size()) {
+      const std::size_t bytes = admit_read(out.size() - done);
       const ssize_t count = uninterrupted([&] {
-        return ::pread(descriptor_.get(), out.data() + done, out.size() - done,
+        return ::pread(descriptor_.get(), out.data() + done, bytes,
                        static_cast<off_t>(position + done));
       });
       if (count < 0) {
@@ -226,6 +238,8 @@ class PosixFile final : public File {
   TimedWrites timed_;
   std::string path_;
   bool direct_;
+  DiskPacer* pacer_;
+  std::size_t unsynced_bytes_ = 0;
 };
 
 // Checks that the path still refers to the open file.
@@ -269,8 +283,11 @@ Result<void> check_name(std::string_view name) {
 
 class PosixDirectory final : public Directory {
  public:
-  PosixDirectory(Descriptor descriptor, std::string path)
-      : descriptor_(std::move(descriptor)), path_(std::move(path)) {}
+  PosixDirectory(Descriptor descriptor, std::string path, std::shared_ptr<FileReclaimer> reclaimer)
+      : descriptor_(std::move(descriptor)),
+        path_(std::move(path)),
+        pacer_(DiskPacer::of(descriptor_.get())),
+        reclaimer_(pacer_ != nullptr ? std::move(reclaimer) : nullptr) {}
 
   Result<std::unique_ptr<File>> open(std::string_view name, OpenMode mode) override {
     TRY(check_name(name));
@@ -295,21 +312,25 @@ class PosixDirectory final : public Directory {
   Result<void> rename(std::string_view from, std::string_view to) override {
     TRY(check_name(from));
     TRY(check_name(to));
-    if (::renameat(descriptor_.get(), std::string(from).c_str(), descriptor_.get(),
-                   std::string(to).c_str()) != 0) {
-      return failed(errno, "rename to " + std::string(to), path_of(from));
-    }
-    return {};
+    return unlink_with(to, [&]() -> Result<void> {
+      if (::renameat(descriptor_.get(), std::string(from).c_str(), descriptor_.get(),
+                     std::string(to).c_str()) != 0) {
+        return failed(errno, "rename to " + std::string(to), path_of(from));
+      }
+      return {};
+    });
   }
 
   Result<void> remove(std::string_view name) override {
     TRY(check_name(name));
     const std::string text(name);
-    if (::unlinkat(descriptor_.get(), text.c_str(), 0) != 0 &&
-        (errno != EISDIR || ::unlinkat(descriptor_.get(), text.c_str(), AT_REMOVEDIR) != 0)) {
-      return failed(errno, "unlink", path_of(name));
-    }
-    return {};
+    return unlink_with(name, [&]() -> Result<void> {
+      if (::unlinkat(descriptor_.get(), text.c_str(), 0) != 0 &&
+          (errno != EISDIR || ::unlinkat(descriptor_.get(), text.c_str(), AT_REMOVEDIR) != 0)) {
+        return failed(errno, "unlink", path_of(name));
+      }
+      return {};
+    });
   }
 
   [[nodiscard]] Result<bool> exists(std::string_view name) const override {
@@ -359,7 +380,7 @@ class PosixDirectory final : public Directory {
     if (made.get() < 0) {
       return failed(errno, "open", path_of(name));
     }
-    return std::make_unique<PosixDirectory>(std::move(made), path_of(name));
+    return std::make_unique<PosixDirectory>(std::move(made), path_of(name), reclaimer_);
   }
 
   Result<std::unique_ptr<DirectoryLock>> lock() override {
@@ -399,40 +420,59 @@ class PosixDirectory final : public Directory {
     return {};
   }
 
+  Result<void> unlink_with(std::string_view name, const std::function<Result<void>()>& unlink) {
+    if (!reclaimer_) return unlink();
+    return reclaimer_->adopt(*pacer_, descriptor_.get(), std::string(name), unlink);
+  }
+
   [[nodiscard]] std::string path_of(std::string_view name) const {
     return (path_ == "/" ? path_ : path_ + "/") + std::string(name);
   }
 
   [[nodiscard]] Result<Descriptor> open_descriptor(std::string_view name, int flags) const {
-    Descriptor file(uninterrupted([&] {
-      return ::openat(descriptor_.get(), std::string(name).c_str(), flags | O_CLOEXEC | O_NOFOLLOW,
-                      kFileMode);
-    }));
-    if (file.get() < 0) {
-      return failed(errno, "open", path_of(name));
+    while (true) {
+      Descriptor file(uninterrupted([&] {
+        return ::openat(descriptor_.get(), std::string(name).c_str(),
+                        flags | O_CLOEXEC | O_NOFOLLOW, kFileMode);
+      }));
+      if (file.get() < 0) {
+        return failed(errno, "open", path_of(name));
+      }
+      if (!reclaimer_ || (flags & O_CREAT) != 0) return file;
+      // The kernel looks up the name before it counts the file as open. If the file was removed in
+      // between, the reclaimer may have truncated it.
+      struct stat status{};
+      if (::fstat(file.get(), &status) != 0) return failed(errno, "fstat", path_of(name));
+      if (status.st_nlink != 0) return file;
     }
-    return file;
   }
 
   [[nodiscard]] Result<std::unique_ptr<File>> open_file(std::string_view name, int flags) const {
     TRY_ASSIGN(file, open_descriptor(name, flags));
-    return std::make_unique<PosixFile>(std::move(file), Descriptor(-1), path_of(name), false);
+    return std::make_unique<PosixFile>(std::move(file), Descriptor(-1), path_of(name), false,
+                                       pacer_);
   }
 
   [[nodiscard]] Result<std::unique_ptr<File>> open_direct(std::string_view name, bool both) const {
     TRY_ASSIGN(file, open_descriptor(name, O_RDWR | O_DIRECT));
     if (!both) {
-      return std::make_unique<PosixFile>(std::move(file), Descriptor(-1), path_of(name), true);
+      return std::make_unique<PosixFile>(std::move(file), Descriptor(-1), path_of(name), true,
+                                         pacer_);
     }
     TRY_ASSIGN(cached, open_descriptor(name, O_RDWR));
-    return std::make_unique<PosixFile>(std::move(file), std::move(cached), path_of(name), true);
+    return std::make_unique<PosixFile>(std::move(file), std::move(cached), path_of(name), true,
+                                       pacer_);
   }
 
   Descriptor descriptor_;
   std::string path_;
+  // Both are null on a file system that is not paced.
+  DiskPacer* pacer_;
+  std::shared_ptr<FileReclaimer> reclaimer_;
 };
 
-Result<std::unique_ptr<Directory>> open_existing(const std::string& path) {
+Result<std::unique_ptr<Directory>> open_existing(
+    const std::string& path, std::shared_ptr<FileReclaimer> reclaimer = nullptr) {
   Descriptor descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (descriptor.get() < 0) {
     if (errno == ENOTDIR) {
@@ -441,7 +481,7 @@ Result<std::unique_ptr<Directory>> open_existing(const std::string& path) {
     }
     return failed(errno, "open", path);
   }
-  return std::make_unique<PosixDirectory>(std::move(descriptor), path);
+  return std::make_unique<PosixDirectory>(std::move(descriptor), path, std::move(reclaimer));
 }
 
 // A process that was killed during startup may have created the directory `path` without syncing
@@ -462,10 +502,16 @@ Result<void> sync_name_of(const std::string& path) {
 }  // namespace
 
 Result<std::unique_ptr<Directory>> open_posix_directory(const std::string& path) {
+  return open_posix_directory(path, nullptr);
+}
+
+Result<std::unique_ptr<Directory>> open_posix_directory(
+    const std::string& path, const std::shared_ptr<FileReclaimer>& reclaimer) {
   if (path.empty() || path.contains('\0')) {
     return fail(Errc::kInvalidArgument, "the directory path is empty");
   }
-  if (auto found = open_existing(path); found || found.error().code() != Errc::kNotFound) {
+  if (auto found = open_existing(path, reclaimer);
+      found || found.error().code() != Errc::kNotFound) {
     if (found) {
       TRY(sync_name_of(path));
     }
@@ -492,7 +538,7 @@ Result<std::unique_ptr<Directory>> open_posix_directory(const std::string& path)
     done += "/";
   }
   // Reopen under the full path, so that messages show the path as the operator wrote it.
-  return open_existing(path);
+  return open_existing(path, reclaimer);
 }
 
 }  // namespace lignum::storage

@@ -26,6 +26,7 @@
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
 #include "storage/format/segment_index.h"
+#include "storage/io/background_io.h"
 #include "storage/io/file.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
@@ -175,6 +176,7 @@ SegmentBuilder::SegmentBuilder(Directory& directory, const SegmentedLogOptions& 
       record_{.id = id, .before = before, .after = before, .frames_end = kFramesStart} {}
 
 Result<void> SegmentBuilder::add(std::span<const RetainedItem> items) {
+  const BackgroundIo background;
   CHECK(!broken_ && !record_.sealed);
   std::size_t bytes = 0;
   for (const RetainedItem& item : items) bytes += frame_bytes_of(item);
@@ -253,6 +255,7 @@ Result<void> SegmentBuilder::write_footer() {
 }
 
 Result<void> SegmentBuilder::finish(bool compress, const CancellationCheck& check_cancelled) {
+  const BackgroundIo background;
   CHECK(!broken_ && !finished_ && !empty());
   if (!segment_) TRY(write_footer());
   std::optional<std::uint64_t> compressed;

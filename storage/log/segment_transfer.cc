@@ -25,6 +25,7 @@
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
 #include "storage/format/segment_index.h"
+#include "storage/io/background_io.h"
 #include "storage/io/file.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
@@ -115,6 +116,7 @@ Result<void> SegmentImport::add(Bytes bytes) {
 }
 
 Result<SegmentPtr> SegmentImport::finish(const LogPosition& before) {
+  const BackgroundIo background;
   CHECK(complete());
   // The copy replaces the received file at once, so it may use the work space.
   Reservation copy_space = options_.reservation(SpaceUse::kRewrite);

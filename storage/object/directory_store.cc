@@ -22,6 +22,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "storage/io/background_io.h"
 #include "storage/io/file.h"
 #include "storage/io/posix_file.h"
 #include "storage/object/object_store.h"
@@ -62,6 +63,7 @@ std::unexpected<Error> file_error(const std::string& path, std::error_code error
 
 // Writes and syncs a temporary file, then durably renames it.
 Result<void> write_file(const std::string& directory_path, const std::string& name, Bytes bytes) {
+  const BackgroundIo background;
   TRY_ASSIGN(directory, open_posix_directory(directory_path));
   const std::string temporary = temporary_name();
   TRY_ASSIGN(file, directory->open(temporary, OpenMode::kCreate));

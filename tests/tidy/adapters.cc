@@ -66,8 +66,8 @@ const std::vector<Restriction>& restrictions() {
       {.what = "a clock",
        .words = {"steady_clock", "system_clock", "high_resolution_clock", "clock_gettime",
                  "gettimeofday", "std::time"},
-       .adapters =
-           kClientAdapters + kServerAdapters + kTools + Names{"storage/io/write_mode_selector."}},
+       .adapters = kClientAdapters + kServerAdapters + kTools +
+                   Names{"storage/io/disk_pacer.", "storage/io/write_mode_selector."}},
       {.what = "Asio",
        .words = {"boost/asio"},
        .adapters = kClientAdapters + kServerAdapters + kTools},

@@ -121,8 +121,13 @@ const std::vector<Layer> kLayers = {
 };
 
 // Adapters to the operating system and to LevelDB. The server core uses their interfaces instead.
-const Names kAdapters = {"storage/io/posix_file.h", "storage/io/sleep.h",
-                         "storage/io/write_mode_selector.h", "storage/node/leveldb_state_store.h"};
+const Names kAdapters = {"storage/io/disk_pacer.h",
+                         "storage/io/file_reclaimer.h",
+                         "storage/io/posix_descriptor.h",
+                         "storage/io/posix_file.h",
+                         "storage/io/sleep.h",
+                         "storage/io/write_mode_selector.h",
+                         "storage/node/leveldb_state_store.h"};
 
 // The target of an #include line; quoted is true for "...".
 struct Include {

@@ -23,6 +23,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/io/background_io.h"
 #include "storage/log/log.h"
 #include "storage/text/units.h"
 
@@ -108,7 +109,11 @@ void LogMaintenance::run_next() {
   job_ = replica.log().take_idle(replica.applied().index, deps_.env.now().monotonic);
   if (job_ == nullptr) return;
   deps_.env.run(
-      Pool::kIdle, [job = job_] { return job->run(); },
+      Pool::kIdle,
+      [job = job_] {
+        const storage::BackgroundIo background;
+        return job->run();
+      },
       lifetime_.guard([this](const Result<void>& outcome) {
         if (stopped_) return;
         if (!outcome) return complete(outcome);

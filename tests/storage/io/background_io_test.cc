@@ -1,0 +1,210 @@
+// Tests DiskPacer and FileReclaimer, and the POSIX files that use them.
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+#include <linux/bpf_common.h>
+#include <linux/filter.h>
+#include <linux/prctl.h>
+#include <linux/seccomp.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "storage/io/background_io.h"
+#include "storage/io/disk_pacer.h"
+#include "storage/io/file.h"
+#include "storage/io/file_reclaimer.h"
+#include "storage/io/posix_descriptor.h"
+#include "storage/io/posix_file.h"
+#include "tests/support/errc_of.h"
+#include "tests/support/temporary_directory.h"
+
+namespace lignum::storage {
+namespace {
+
+TEST(DiskPacerTest, TurnsGrowWithTheFlushAndDoNotAccumulate) {
+  DiskPacer pacer;
+  EXPECT_FALSE(pacer.flushed_within(std::chrono::hours(1)));
+  pacer.on_flushed(kBlockBytes);
+  pacer.on_flushed(kBlockBytes);
+  EXPECT_TRUE(pacer.wait_for_turn());
+  EXPECT_FALSE(pacer.wait_for_turn());
+  pacer.on_flushed(DiskPacer::kPieceBytes);
+  int turns = 0;
+  while (pacer.wait_for_turn()) ++turns;
+  EXPECT_EQ(turns, 5);
+}
+
+class BackgroundIoTest : public testing::Test {
+ protected:
+  static constexpr std::size_t kPiece = DiskPacer::kPieceBytes;
+
+  void SetUp() override {
+    const Descriptor root(::open(temporary_.path().c_str(), O_RDONLY | O_CLOEXEC));
+    if (DiskPacer::of(root.get()) == nullptr) GTEST_SKIP() << "needs ext4 or XFS";
+    for (std::size_t i = 0; i < content_.size(); ++i) content_[i] = static_cast<std::byte>(i % 251);
+    open();
+    create("log");
+    ASSERT_TRUE((*directory_->open("log", OpenMode::kWriteSynced))->sync());
+  }
+
+  void open() {
+    reclaimer_ = std::make_shared<FileReclaimer>(options_);
+    directory_ = *(*open_posix_directory(temporary_.path(), reclaimer_))->open_directory("group");
+  }
+  [[nodiscard]] std::string path(const std::string& name) const {
+    return directory_->path() + "/" + name;
+  }
+  std::unique_ptr<File> create(const std::string& name) {
+    auto file = *directory_->open(name, OpenMode::kCreate);
+    EXPECT_TRUE(file->write_at(0, content_));
+    return file;
+  }
+  [[nodiscard]] bool intact(const File& file, std::size_t from = 0) const {
+    std::vector<std::byte> bytes(content_.size() + kPiece);
+    bytes.resize(file.read_at(from, bytes).value_or(0));
+    return std::ranges::equal(bytes, Bytes(content_).subspan(from));
+  }
+
+  // Syncs on a thread on which sync_file_range fails with `error`. Returns nothing without seccomp.
+  static std::optional<Result<void>> sync_with_error(File& file, std::uint32_t error) {
+    std::optional<Result<void>> outcome;
+    std::thread([&] {
+      std::array<sock_filter, 4> filter{{
+          {.code = BPF_LD | BPF_ABS, .k = offsetof(seccomp_data, nr)},
+          {.code = BPF_JMP | BPF_JEQ, .jf = 1, .k = SYS_sync_file_range},
+          {.code = BPF_RET, .k = SECCOMP_RET_ERRNO | error},
+          {.code = BPF_RET, .k = SECCOMP_RET_ALLOW},
+      }};
+      const sock_fprog program{.len = filter.size(), .filter = filter.data()};
+      if (::prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0) return;
+      if (::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) != 0) return;
+      const BackgroundIo background;
+      outcome = file.sync();
+    }).join();
+    return outcome;
+  }
+
+  TemporaryDirectory temporary_;
+  std::vector<std::byte> content_ = std::vector<std::byte>(2 * kPiece + 100);
+  FileReclaimerOptions options_{
+      .free_bytes_min = 0, .delay_max = std::chrono::hours(1), .idle_after = std::chrono::hours(1)};
+  std::shared_ptr<FileReclaimer> reclaimer_;
+  std::unique_ptr<Directory> directory_;
+};
+
+TEST_F(BackgroundIoTest, PiecesAddUpToTheWholeFile) {
+  const BackgroundIo background;
+  ASSERT_TRUE(create("a")->sync());
+  for (const OpenMode mode : {OpenMode::kRead, OpenMode::kWriteDirect}) {
+    EXPECT_TRUE(intact(**directory_->open("a", mode)));
+    EXPECT_TRUE(intact(**directory_->open("a", mode), kPiece - 1));
+  }
+}
+
+TEST_F(BackgroundIoTest, FailedPieceFailsTheSyncUnlessTheCallIsForbidden) {
+  const auto failed = sync_with_error(*create("a"), ENOSPC);
+  const auto forbidden = sync_with_error(*create("b"), EPERM);
+  if (!failed || !forbidden) GTEST_SKIP() << "needs seccomp";
+  EXPECT_EQ(errc_of(*failed), Errc::kIo);
+  EXPECT_TRUE(*forbidden);
+}
+
+TEST_F(BackgroundIoTest, RemovedFileLosesItsNameAtOnceAndShrinksInPieces) {
+  create("a");
+  // Such a descriptor does not count as a reader.
+  const Descriptor watch(::open(path("a").c_str(), O_PATH | O_CLOEXEC));
+  ASSERT_TRUE(directory_->remove("a"));
+  EXPECT_EQ(directory_->exists("a"), false);
+  for (const std::size_t size : {2 * kPiece, kPiece}) {
+    reclaimer_->step();
+    struct stat status{};
+    ASSERT_EQ(::fstat(watch.get(), &status), 0);
+    EXPECT_EQ(static_cast<std::size_t>(status.st_size), size);
+  }
+  reclaimer_->step();
+  EXPECT_EQ(reclaimer_->pending(), 0U);
+}
+
+TEST_F(BackgroundIoTest, ReaderKeepsAReplacedFileWithoutBlockingOthers) {
+  for (const char* name : {"a", "b", "c"}) create(name);
+  auto reader = *directory_->open("a", OpenMode::kRead);
+  ASSERT_TRUE(directory_->rename("b", "a"));
+  ASSERT_TRUE(directory_->remove("c"));
+  for (int i = 0; i < 5; ++i) reclaimer_->step();
+  EXPECT_EQ(reclaimer_->pending(), 1U);
+  EXPECT_TRUE(intact(*reader));
+  reader.reset();
+  for (int i = 0; i < 3; ++i) reclaimer_->step();
+  EXPECT_EQ(reclaimer_->pending(), 0U);
+  EXPECT_TRUE(intact(**directory_->open("a", OpenMode::kRead)));
+}
+
+TEST_F(BackgroundIoTest, FileThatStillHasANameIsNotAdopted) {
+  create("a");
+  EXPECT_EQ(errc_of(directory_->rename("missing", "a")), Errc::kNotFound);
+  ASSERT_TRUE(directory_->rename("a", "a"));
+  std::filesystem::create_hard_link(path("a"), path("link"));
+  ASSERT_TRUE(directory_->remove("a"));
+  EXPECT_EQ(reclaimer_->pending(), 0U);
+}
+
+TEST_F(BackgroundIoTest, FullOrIdleDiskFreesAtOnce) {
+  FileReclaimerOptions full = options_;
+  full.free_bytes_min = UINT64_MAX;
+  FileReclaimerOptions idle = options_;
+  idle.idle_after = {};
+  for (const FileReclaimerOptions& options : {full, idle}) {
+    options_ = options;
+    open();
+    create("a");
+    ASSERT_TRUE(directory_->remove("a"));
+    EXPECT_EQ(reclaimer_->pending(), 0U);
+  }
+}
+
+TEST_F(BackgroundIoTest, OverdueFileIsClosedAndNotTruncated) {
+  options_.delay_max = {};
+  open();
+  const auto reader = create("a");
+  ASSERT_TRUE(directory_->remove("a"));
+  reclaimer_->step();
+  EXPECT_EQ(reclaimer_->pending(), 0U);
+  EXPECT_TRUE(intact(*reader));
+}
+
+TEST_F(BackgroundIoTest, OpenThatRacesWithAReplacementGetsAWholeFile) {
+  create("a");
+  std::atomic<bool> done = false;
+  std::thread reclaiming([this] { reclaimer_->run(); });
+  std::thread replacing([&] {
+    for (int i = 0; i < 50; ++i) {
+      create("b");
+      EXPECT_TRUE(directory_->rename("b", "a"));
+    }
+    done = true;
+  });
+  while (!done) EXPECT_EQ((*directory_->open("a", OpenMode::kRead))->size(), content_.size());
+  replacing.join();
+  reclaimer_->stop();
+  reclaiming.join();
+}
+
+}  // namespace
+}  // namespace lignum::storage
