@@ -22,6 +22,7 @@ lignum_library(lignum_formats
     text/secret_hash.cc
     text/utf8.cc
     io/sleep.cc
+    io/thread_name.cc
   PUBLIC lignum_base
   PRIVATE PkgConfig::ISAL PkgConfig::XXHASH PkgConfig::ZSTD PkgConfig::LZ4 PkgConfig::SNAPPY
           ZLIB::ZLIB fmt::fmt)

@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <deque>
 #include <expected>
-#include <functional>
 #include <future>
 #include <memory>
 #include <optional>
@@ -39,6 +38,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::cli {
 
@@ -543,8 +543,11 @@ bool Agent::suspects_loss(Clock::time_point now) {
   }
   if (options_.once || now < probe_at_) return false;
   probe_at_ = now + kProbeEvery;
-  probe_ = std::async(std::launch::async, has_changed, std::ref(*client_), options_.stream,
-                      cluster_, snapshot().anchor);
+  probe_ = std::async(std::launch::async, [&client = *client_, stream = options_.stream,
+                                           cluster = cluster_, anchor = snapshot().anchor] {
+    set_thread_name("probe");
+    return has_changed(client, stream, cluster, anchor);
+  });
   return false;
 }
 

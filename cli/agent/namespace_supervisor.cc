@@ -29,6 +29,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "storage/io/sleep.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::cli {
 
@@ -212,6 +213,7 @@ void NamespaceSupervisor::start_agent(const std::string& name, Worker& worker) {
                    .first_run_ns = options_.first_run_ns};
   worker.outcome =
       std::async(std::launch::async, [this, own = std::move(follow), part = std::move(share)] {
+        set_thread_name("agent");
         return run_supervised_agent(session_.global, own, part, stopping_);
       });
   ++running_;

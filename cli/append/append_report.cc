@@ -24,6 +24,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "storage/io/thread_name.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -281,6 +282,7 @@ OutageMonitor::~OutageMonitor() {
 }
 
 void OutageMonitor::run() {
+  set_thread_name("outage-monitor");
   for (;;) {
     const auto now = std::chrono::steady_clock::now();
     look(now);

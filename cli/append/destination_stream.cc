@@ -20,6 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::cli {
 
@@ -103,6 +104,7 @@ Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
   const ReadCanceler answered;
   std::atomic<bool> give_up{false};
   auto asking = std::async(std::launch::async, [&] {
+    set_thread_name("stream-lookup");
     auto shards = ask_for_stream(session, options, name, give_up);
     answered.ring();
     return shards;

@@ -24,6 +24,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::cli {
 
@@ -152,7 +153,10 @@ BaselineDisk::BaselineDisk(Options options, std::vector<std::unique_ptr<storage:
   }
   const std::size_t workers = std::min(queues_.size(), kWorkersMax);
   for (std::size_t worker = 0; worker < workers; ++worker) {
-    workers_.emplace_back([this] { run_worker(); });
+    workers_.emplace_back([this] {
+      set_thread_name("baseline-flush");
+      run_worker();
+    });
   }
 }
 

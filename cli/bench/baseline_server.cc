@@ -32,6 +32,7 @@
 #include "raft/base/payload.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::cli {
 
@@ -188,7 +189,10 @@ Result<std::unique_ptr<BaselineServer>> BaselineServer::start(storage::Directory
                                             .mode = options.mode,
                                             .wake = [wake = server->wake_.get()] { ring(wake); }}));
   server->disk_ = std::move(disk);
-  server->thread_ = std::thread([raw = server.get()] { raw->run(); });
+  server->thread_ = std::thread([raw = server.get()] {
+    set_thread_name("baseline-server");
+    raw->run();
+  });
   return server;
 }
 

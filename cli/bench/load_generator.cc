@@ -24,6 +24,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::cli {
 
@@ -151,7 +152,10 @@ Result<RunResult> AppendLoad::run(const ServerCpu& cpu, const std::atomic<bool>&
   Schedule* const on_schedule = schedule ? &*schedule : nullptr;
   go_on_until(clock.begin(), on_schedule, interrupted);
   // The query takes a round trip, which must not delay the records that are due meanwhile.
-  std::future<std::optional<double>> asked = std::async(std::launch::async, cpu);
+  std::future<std::optional<double>> asked = std::async(std::launch::async, [cpu] {
+    set_thread_name("cpu-sample");
+    return cpu();
+  });
   go_on_until(clock.end(), on_schedule, interrupted);
   const std::optional<double> cpu_end = cpu();
   const std::optional<double> cpu_begin = asked.get();

@@ -17,6 +17,7 @@
 #include "cli/config/text_file.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "storage/io/thread_name.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -133,8 +134,10 @@ Result<void> CursorStore::save(const std::string& cursor) {
   TRY(collect_commit());
   if (cursor.empty() || !group_->needs_commit(cursor)) return {};
   sync_output_();
-  commit_ =
-      std::async(std::launch::async, [&group = *group_, cursor] { return group.commit(cursor); });
+  commit_ = std::async(std::launch::async, [&group = *group_, cursor] {
+    set_thread_name("cursor-commit");
+    return group.commit(cursor);
+  });
   return {};
 }
 

@@ -1,7 +1,5 @@
 #include "net/client/asio_client.h"
 
-#include <pthread.h>
-
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -44,6 +42,7 @@
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::net {
 
@@ -129,7 +128,7 @@ Result<void> AsioClient::start_thread() {
   try {
     timer_ = std::make_unique<boost::asio::steady_timer>(*io_);
     thread_ = std::thread([this] {
-      ::pthread_setname_np(::pthread_self(), "lignum-client");
+      set_thread_name("lignum-client");
       io_->run();
     });
   } catch (const boost::system::system_error& error) {

@@ -24,6 +24,7 @@
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "storage/io/thread_name.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::net {
@@ -91,6 +92,8 @@ void ClientSocket::open(const std::string& address) {
     });
     return;
   }
+  // The first lookup starts the resolver thread of Asio.
+  const ScopedThreadName name("lignum-resolver");
   resolver_.async_resolve(
       parts.host, parts.port, [self = shared_from_this()](error_code error, const auto& endpoints) {
         if (error) {

@@ -1,7 +1,6 @@
 #include "net/rpc/event_loop_pool.h"
 
 #include <fmt/format.h>
-#include <pthread.h>
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -19,6 +18,7 @@
 #include "net/rpc/stall_watch.h"
 #include "raft/base/check.h"
 #include "raft/base/time.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::net {
 
@@ -54,10 +54,11 @@ EventLoopPool::EventLoopPool(const ReactorsOptions& options) {
   try {
     for (std::size_t i = 0; i < options.count; ++i) {
       Reactor& reactor = *reactors_.emplace_back(std::make_unique<Reactor>());
-      const std::string name = fmt::format("reactor-{}", i);
-      reactor.thread = std::thread([&reactor, options, name] { reactor.run(options, name); });
-      // Visible in `top -H` and `perf`. Failure is harmless.
-      pthread_setname_np(reactor.thread.native_handle(), name.c_str());
+      const std::string name = fmt::format("{}-{}", options.name, i);
+      reactor.thread = std::thread([&reactor, options, name] {
+        set_thread_name(name);
+        reactor.run(options, name);
+      });
     }
   } catch (...) {
     // Destroying a running std::thread would end the process.

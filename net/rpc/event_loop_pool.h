@@ -33,6 +33,8 @@ struct ReactorsOptions {
   Duration spin{};
   // Sees each task as one turn. May be null; otherwise it must outlive the threads.
   StallWatch* stall_watch = nullptr;
+  // The threads are called NAME-0, NAME-1 and so on.
+  const char* name = "reactor";
 };
 
 class EventLoopPool {

@@ -14,6 +14,7 @@
 
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::net {
 
@@ -57,7 +58,7 @@ StallWatch::~StallWatch() {
 }
 
 void StallWatch::run() {
-  pthread_setname_np(pthread_self(), "stall-watch");
+  set_thread_name("stall-watch");
   const MutexLock lock(mutex_);
   while (!stopping_) {
     for (ThreadState& state : threads_) sample(state);

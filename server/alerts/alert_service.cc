@@ -47,6 +47,7 @@
 #include "server/process/outbound_http.h"
 #include "server/service/call.h"
 #include "server/service/node_handlers.h"
+#include "storage/io/thread_name.h"
 #include "storage/text/units.h"
 
 namespace lignum::server::alerts {
@@ -124,13 +125,19 @@ class AlertService::Impl {
   // A scan keeps its thread while it waits for its owner's quota, so two slow owners could occupy
   // four threads. With all threads running at once, though, ordinary scans would compete for
   // memory.
-  FairPool scan_pool_{
-      {.threads_max = 128, .running_max = ScanQueue::kReadsPerOwnerMax, .recent_max = 4}};
-  FairPool delivery_pool_{{.threads_max = 16}};
+  FairPool scan_pool_{{.threads_max = 128,
+                       .running_max = ScanQueue::kReadsPerOwnerMax,
+                       .recent_max = 4,
+                       .name = "alert-scan"}};
+  FairPool delivery_pool_{{.threads_max = 16, .name = "alert-notify"}};
   // Back-tests and other requests that read records or contact receivers have their own threads.
-  FairPool request_pool_{{.threads_max = 4, .running_max = 2, .queued_max = 64}};
-  FairPool slow_request_pool_{
-      {.threads_max = 128, .running_max = 2, .queued_max = 8, .recent_max = 4}};
+  FairPool request_pool_{
+      {.threads_max = 4, .running_max = 2, .queued_max = 64, .name = "alert-request"}};
+  FairPool slow_request_pool_{{.threads_max = 128,
+                               .running_max = 2,
+                               .queued_max = 8,
+                               .recent_max = 4,
+                               .name = "alert-request"}};
 };
 
 bool AlertService::Impl::should_evaluate() const {
@@ -171,7 +178,12 @@ void AlertService::Impl::wake() {
   if (!should_evaluate()) return;
   const MutexLock lock(mutex_);
   if (stopping_) return;
-  if (!thread_.joinable()) thread_ = std::thread([this] { run_evaluator(); });
+  if (!thread_.joinable()) {
+    thread_ = std::thread([this] {
+      set_thread_name("alert-evaluator");
+      run_evaluator();
+    });
+  }
   woken_ = true;
   changed_.notify_all();
 }

@@ -12,6 +12,7 @@
 
 #include "raft/base/mutex.h"
 #include "server/process/work_pool.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::server::alerts {
 
@@ -52,6 +53,7 @@ FairPool::Accounts::iterator FairPool::next_account() {
 }
 
 void FairPool::run_thread() {
+  set_thread_name(options_.name);
   lower_thread_priority(kRequestThreadNice);
   const MutexLock lock(mutex_);
   while (true) {

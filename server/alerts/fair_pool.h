@@ -30,6 +30,8 @@ class FairPool {
     // No job starts while this many run that began less than kRecentFor ago. That limits the
     // concurrency of short jobs, but does not let long ones block the pool.
     std::size_t recent_max = SIZE_MAX;
+    // The name of the threads; a string literal.
+    const char* name = "alert-worker";
   };
   static constexpr std::chrono::milliseconds kRecentFor{250};
 

@@ -375,19 +375,24 @@ void App::Impl::open_startup_http() {
 Result<void> App::Impl::open_groups(const Joined& joined) {
   const Options& options = settings_.options;
   flush_pool_ = std::make_unique<WorkPool>(
-      WorkPoolOptions{.threads = options.flush_threads, .queue_max = SIZE_MAX});
+      WorkPoolOptions{.threads = options.flush_threads, .queue_max = SIZE_MAX, .name = "flush"});
   const std::size_t cores = std::max<std::size_t>(2, resources_->cores());
-  read_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
-      .threads = std::max(kReadThreadsMin, cores / 2), .queue_max = kQueuedReadsMax});
+  read_pool_ =
+      std::make_unique<WorkPool>(WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2),
+                                                 .queue_max = kQueuedReadsMax,
+                                                 .name = "read"});
   // One thread each: the files of a group are renamed and removed in the order of the requests.
-  background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
-  prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
+  background_pool_ =
+      std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .name = "background"});
+  prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .name = "prepare"});
   // The cleaner and the disk limit wait for compression, so a busy CPU may slow this thread down,
   // but must not stop it as it would under SCHED_IDLE.
-  idle_pool_ =
-      std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .nice = kRequestThreadNice});
-  search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
-      .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
+  idle_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = 1, .nice = kRequestThreadNice, .name = "idle"});
+  search_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = resources_->budgets().searches.options().units,
+                      .nice = kRequestThreadNice,
+                      .name = "search"});
   // Leave one core for the flush threads and the kernel.
   reactors_ = std::make_unique<net::EventLoopPool>(
       net::ReactorsOptions{.count = options.reactors ? *options.reactors : cores - 1,

@@ -35,6 +35,7 @@
 #include "server/settings/options.h"
 #include "storage/io/file.h"
 #include "storage/io/sleep.h"
+#include "storage/io/thread_name.h"
 #include "storage/node/identity_file.h"
 #include "storage/text/encoding.h"
 
@@ -101,7 +102,7 @@ class BootstrapServer {
   [[nodiscard]] Result<void> start() { return server_.start(); }
 
  private:
-  net::EventLoopPool reactors_{net::ReactorsOptions{.count = 1}};
+  net::EventLoopPool reactors_{net::ReactorsOptions{.count = 1, .name = "discovery"}};
   net::RpcServer server_;
 };
 
@@ -134,7 +135,10 @@ std::vector<PeerAnswer> ask_peers(const std::vector<std::string>& peers, const s
   std::vector<std::future<PeerAnswer>> requests;
   requests.reserve(peers.size());
   for (const std::string& peer : peers) {
-    requests.push_back(std::async(std::launch::async, ask_peer, peer, token, timeout));
+    requests.push_back(std::async(std::launch::async, [peer, token, timeout] {
+      set_thread_name("discovery-ask");
+      return ask_peer(peer, token, timeout);
+    }));
   }
   std::vector<PeerAnswer> answers;
   answers.reserve(peers.size());

@@ -34,6 +34,7 @@
 #include "server/service/dispatch.h"
 #include "server/service/internal_client.h"
 #include "server/settings/options.h"
+#include "storage/io/thread_name.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
 #include "storage/text/units.h"
@@ -308,8 +309,10 @@ wire::BackupStatus BackupSchedule::Worker::status() const {
 }
 
 BackupSchedule::BackupSchedule(const Options& options, std::string cluster)
-    : worker_(std::make_shared<Worker>(options, std::move(cluster))),
-      thread_([worker = worker_] { worker->run(); }) {}
+    : worker_(std::make_shared<Worker>(options, std::move(cluster))), thread_([worker = worker_] {
+        set_thread_name("backup");
+        worker->run();
+      }) {}
 
 BackupSchedule::~BackupSchedule() {
   stop();

@@ -25,6 +25,7 @@
 #include "server/base/stream_validation.h"
 #include "server/http/authorized_client.h"
 #include "server/process/access_log.h"
+#include "storage/io/thread_name.h"
 #include "storage/text/secret_hash.h"
 
 namespace lignum::server::http {
@@ -99,8 +100,10 @@ ConsumerLags::Groups ConsumerLags::groups() {
   net::AsioClient client(std::move(options));
   if (client.start()) {
     // The list takes several rounds of requests, and each has its own time limit.
-    auto requested =
-        std::async(std::launch::async, [&client] { return client.list_consumers({}); });
+    auto requested = std::async(std::launch::async, [&client] {
+      set_thread_name("http-consumers");
+      return client.list_consumers({});
+    });
     if (requested.wait_for(kTimeout) != std::future_status::ready) client.cancel();
     if (auto listed = requested.get(); listed && !listed->missing) {
       seen_ = std::make_shared<const std::vector<ConsumerGroup>>(std::move(listed->groups));

@@ -43,6 +43,7 @@
 #include "server/http/transport.h"
 #include "server/http/worker_pool.h"
 #include "server/settings/options.h"
+#include "storage/io/thread_name.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::server::http {
@@ -565,7 +566,10 @@ class HttpServer::Impl {
     }
     port_ = acceptor_.local_endpoint().port();
     asio::co_spawn(io_, accept(), asio::detached);
-    thread_ = std::thread([this] { io_.run(); });
+    thread_ = std::thread([this] {
+      set_thread_name("http");
+      io_.run();
+    });
     return {};
   }
 

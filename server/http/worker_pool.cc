@@ -1,7 +1,5 @@
 #include "server/http/worker_pool.h"
 
-#include <pthread.h>
-
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -9,6 +7,7 @@
 
 #include "raft/base/mutex.h"
 #include "server/process/work_pool.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::server::http {
 
@@ -20,7 +19,7 @@ bool WorkerPool::submit(Task& task) {
   if (idle_ <= tasks_.size() && threads_.size() < threads_max_) {
     try {
       threads_.emplace_back([this] {
-        ::pthread_setname_np(::pthread_self(), "http-worker");
+        set_thread_name("http-worker");
         lower_thread_priority(kRequestThreadNice);
         run();
       });

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
+#include <boost/asio/async_result.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/connect.hpp>
@@ -35,6 +36,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/peer/outbound_session.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::server {
 
@@ -178,8 +180,15 @@ asio::awaitable<std::optional<tcp::socket>> PeerLink::dial(std::shared_ptr<PeerL
   std::string host = address.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   tcp::resolver resolver(self->deps_.reactor);
+  const auto resolve = [&](auto handler) {
+    // The first lookup starts the resolver thread of Asio. The scope must not include the co_await,
+    // during which the reactor runs other tasks.
+    const ScopedThreadName name("resolver");
+    resolver.async_resolve(host, address.substr(colon + 1), std::move(handler));
+  };
+  using Resolved = void(boost::system::error_code, tcp::resolver::results_type);
   auto [error, endpoints] =
-      co_await resolver.async_resolve(host, address.substr(colon + 1), kAwait);
+      co_await asio::async_initiate<decltype(kAwait), Resolved>(resolve, kAwait);
   tcp::socket socket(self->deps_.reactor);
   if (!error) {
     // A dead machine does not respond at all, and the kernel would keep trying for minutes.

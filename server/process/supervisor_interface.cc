@@ -32,6 +32,7 @@
 #include "server/group/host/group_host.h"
 #include "server/settings/options.h"
 #include "storage/io/data_layout.h"
+#include "storage/io/thread_name.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -69,7 +70,10 @@ int take_signal(const sigset_t& signals, std::optional<Clock::time_point> deadli
 Signals::Signals(std::chrono::milliseconds stop_max) : stop_max_(stop_max) {
   const sigset_t signals = awaited_signals();
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-  thread_ = std::thread([this] { run_watch(); });
+  thread_ = std::thread([this] {
+    set_thread_name("signals");
+    run_watch();
+  });
 }
 
 Signals::~Signals() {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "raft/base/mutex.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::server {
 
@@ -21,7 +22,10 @@ WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_ma
   threads_.reserve(options.threads);
   try {
     for (std::size_t i = 0; i < options.threads; ++i) {
-      threads_.emplace_back([this, nice = options.nice] {
+      std::string name = options.name;
+      if (options.threads > 1) name += "-" + std::to_string(i);
+      threads_.emplace_back([this, name, nice = options.nice] {
+        set_thread_name(name);
         if (nice != 0) lower_thread_priority(nice);
         run_thread();
       });

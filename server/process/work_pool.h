@@ -25,6 +25,8 @@ struct WorkPoolOptions {
   std::size_t queue_max = 4096;
   // Added to the nice value of each thread.
   int nice = 0;
+  // The name of a single thread. Several are called NAME-0, NAME-1 and so on.
+  const char* name = "worker";
 };
 
 // Adds `nice` to the nice value of the calling thread. Does nothing if the system forbids it.

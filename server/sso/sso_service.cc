@@ -196,8 +196,10 @@ Result<void> SsoService::reserve(Queue& queue, const std::string& host) {
   }
   try {
     if (queue.threads == nullptr) {
-      queue.threads = std::make_unique<WorkPool>(WorkPoolOptions{
-          .threads = kThreadsPerQueue, .queue_max = queue.jobs_max, .nice = kRequestThreadNice});
+      queue.threads = std::make_unique<WorkPool>(WorkPoolOptions{.threads = kThreadsPerQueue,
+                                                                 .queue_max = queue.jobs_max,
+                                                                 .nice = kRequestThreadNice,
+                                                                 .name = "sso"});
     }
   } catch (const std::system_error&) {
     return fail(Errc::kUnavailable, "this node cannot start a thread for the login");

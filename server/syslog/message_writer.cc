@@ -1,7 +1,6 @@
 #include "server/syslog/message_writer.h"
 
 #include <fmt/format.h>
-#include <pthread.h>
 
 #include <algorithm>
 #include <chrono>
@@ -38,6 +37,7 @@
 #include "server/syslog/message_decoder.h"
 #include "server/syslog/message_queue.h"
 #include "storage/format/decoded_record.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::server::syslog {
 
@@ -153,7 +153,7 @@ MessageWriter::State MessageWriter::pause(Clock::duration duration, State until)
 }
 
 void MessageWriter::run() {
-  ::pthread_setname_np(::pthread_self(), "syslog-writer");
+  set_thread_name("syslog-writer");
   while (true) {
     const std::vector<MessageQueue::Entry> entries =
         deps_.queue.take(round_bytes(deps_.node.router, caller_));

@@ -169,7 +169,8 @@ class SyslogService::Impl {
     }
     // Parsing on the node's own reactors would delay Raft. connections_ requires a single thread.
     if (!reactor_)
-      reactor_ = std::make_unique<net::EventLoopPool>(net::ReactorsOptions{.count = 1});
+      reactor_ = std::make_unique<net::EventLoopPool>(
+          net::ReactorsOptions{.count = 1, .name = "syslog-tcp"});
     // The sessions take their connections from the node's pool instead.
     constexpr std::size_t kUnlimited = std::numeric_limits<std::size_t>::max();
     auto listener = std::make_unique<net::Listener>(

@@ -5,7 +5,6 @@
 #include <linux/sock_diag.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <pthread.h>
 #include <sys/poll.h>
 #include <sys/socket.h>
 #include <sys/types.h>
@@ -29,6 +28,7 @@
 #include "server/settings/options.h"
 #include "server/syslog/message_decoder.h"
 #include "server/syslog/receiver_context.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::server::syslog {
 
@@ -96,7 +96,7 @@ void UdpReceiver::run() {
   // More than the receive buffer holds. The limit keeps a flood from delaying the shutdown.
   constexpr int kFinalDatagramsMax = 32'768;
   constexpr int kDatagramsPerRound = 256;
-  ::pthread_setname_np(::pthread_self(), "syslog-udp");
+  set_thread_name("syslog-udp");
   std::vector<char> buffer(kDatagramBytesMax);
   for (bool last = false; !last;) {
     pollfd readable{.fd = socket_, .events = POLLIN, .revents = 0};

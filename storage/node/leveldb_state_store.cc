@@ -40,6 +40,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "storage/format/byte_order.h"
+#include "storage/io/thread_name.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::storage {
@@ -129,7 +130,7 @@ Result<std::unique_ptr<LevelDbStateStore>> LevelDbStateStore::open(const std::st
                                                                    leveldb::Env& environment) {
   // Start the environment's background thread now, because a later failure to create it could not
   // be caught.
-  environment.Schedule([](void*) {}, nullptr);
+  environment.Schedule([](void*) { set_thread_name("leveldb"); }, nullptr);
   std::unique_ptr<LevelDbStateStore> store(new LevelDbStateStore(path, environment));
   TRY_ASSIGN(digest, store->open_database());
   store->digest_ = digest;

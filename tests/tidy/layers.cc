@@ -92,7 +92,7 @@ const std::vector<Layer> kLayers = {
      .files = {"net/"},
      .project = kBase + kFormats + kQuery +
                 Names{"raft/entry.h", "raft/membership.h", "raft/messages.h", "storage/io/sleep.h",
-                      "storage/object/", "net/"},
+                      "storage/io/thread_name.h", "storage/object/", "net/"},
      .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
     {.name = "server core",
      .files = kServerCore,

@@ -24,6 +24,7 @@
 #include "net/client/logger/log_record_encoding.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "storage/io/thread_name.h"
 
 namespace lignum::net {
 
@@ -55,6 +56,7 @@ StderrSink::~StderrSink() {
 }
 
 void StderrSink::run() {
+  set_thread_name("lignum-stderr");
   while (!queue_.closed()) {
     if (!queue_.wait(kUntilWoken)) continue;
     for (const std::string& chunk : queue_.take()) print_all(chunk);
@@ -120,6 +122,7 @@ StreamSink::~StreamSink() {
 }
 
 void StreamSink::run() {
+  set_thread_name("lignum-logger");
   while (!queue_.closed()) {
     const auto counts = queue_.counts();
     const bool pending = counts.settled < counts.pushed;
