@@ -1,13 +1,16 @@
 #include "server/process/work_pool.h"
 
+#include <semaphore.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstddef>
 #include <memory>
 #include <string>
 #include <thread>
 #include <utility>
 
+#include "raft/base/check.h"
 #include "raft/base/mutex.h"
 #include "storage/io/thread_name.h"
 
@@ -18,16 +21,54 @@ void lower_thread_priority(int nice) {
   [[maybe_unused]] const int ignored = ::nice(nice);
 }
 
+// A thread and the semaphore on which it sleeps. A hand-off takes one system call on each side. A
+// condition variable of glibc needs a third to release its mutex, and std::binary_semaphore calls
+// sched_yield() several times before it sleeps.
+class WorkPool::Worker {
+ public:
+  Worker() { CHECK(::sem_init(&semaphore_, 0, 0) == 0); }
+  ~Worker() { ::sem_destroy(&semaphore_); }
+  Worker(const Worker&) = delete;
+  Worker& operator=(const Worker&) = delete;
+
+  void start(Item body) { thread_ = std::thread(std::move(body)); }
+  void join() {
+    if (thread_.joinable()) thread_.join();
+  }
+  void wake() { ::sem_post(&semaphore_); }
+  void wait() {
+    while (::sem_wait(&semaphore_) != 0) CHECK(errno == EINTR);
+  }
+
+ private:
+  sem_t semaphore_{};
+  std::thread thread_;
+};
+
+void WorkPool::Wake::operator()(Worker* worker) const { worker->wake(); }
+
+void WorkPool::ItemQueue::push(Item item) {
+  if (unused_.empty()) unused_.emplace_back();
+  items_.splice(items_.end(), unused_, unused_.begin());
+  items_.back() = std::move(item);
+}
+
+WorkPool::Item WorkPool::ItemQueue::pop() {
+  unused_.splice(unused_.begin(), items_, items_.begin());
+  return std::exchange(unused_.front(), nullptr);
+}
+
 WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_max) {
-  threads_.reserve(options.threads);
+  idle_.reserve(options.threads);
   try {
     for (std::size_t i = 0; i < options.threads; ++i) {
       std::string name = options.name;
       if (options.threads > 1) name += "-" + std::to_string(i);
-      threads_.emplace_back([this, name, nice = options.nice] {
+      Worker& worker = *workers_.emplace_back(std::make_unique<Worker>());
+      worker.start([this, &worker, name, nice = options.nice] {
         set_thread_name(name);
         if (nice != 0) lower_thread_priority(nice);
-        run_thread();
+        run_thread(worker);
       });
     }
   } catch (...) {
@@ -44,78 +85,109 @@ void WorkPool::stop() {
     const MutexLock lock(mutex_);
     stopping_ = true;
   }
-  changed_.notify_all();
-  for (std::thread& thread : threads_) thread.join();
+  for (const auto& worker : workers_) worker->wake();
+  for (const auto& worker : workers_) worker->join();
 }
 
 bool WorkPool::submit(Item& item, const std::string& account) {
-  {
-    const MutexLock lock(mutex_);
-    const auto own = queues_.find(account);
-    const std::size_t held = account.empty() || own == queues_.end() ? 0 : own->second.size();
-    if (queued_ + held >= queue_max_) return false;
-    queues_[account].push_back(std::move(item));
-    ++queued_;
+  PendingWake wake;
+  return enqueue(item, account, wake);
+}
+
+bool WorkPool::enqueue(Item& item, const std::string& account, PendingWake& wake) {
+  const MutexLock lock(mutex_);
+  const auto own = queues_.find(account);
+  const std::size_t held = account.empty() || own == queues_.end() ? 0 : own->second.size();
+  if (queued_ + held >= queue_max_) return false;
+  if (own == queues_.end()) {
+    add_queue(account, std::move(item));
+  } else {
+    own->second.push(std::move(item));
   }
-  changed_.notify_one();
+  ++queued_;
+  if (!idle_.empty()) {
+    wake.reset(idle_.back());
+    idle_.pop_back();
+  }
   return true;
+}
+
+void WorkPool::add_queue(const std::string& account, Item first) {
+  // The queue is filled outside the map, so that a failed allocation leaves no empty queue there.
+  if (!unused_queue_) unused_queue_ = queues_.extract(queues_.try_emplace(account).first);
+  unused_queue_.key() = account;
+  unused_queue_.mapped().push(std::move(first));
+  queues_.insert(std::exchange(unused_queue_, {}));
+}
+
+bool WorkPool::has_backlog() {
+  const MutexLock lock(mutex_);
+  return queued_ != 0;
 }
 
 WorkPool::Item WorkPool::take_next() {
   auto next = queues_.upper_bound(last_account_);
   if (next == queues_.end()) next = queues_.begin();
   last_account_ = next->first;
-  Item item = std::move(next->second.front());
-  next->second.pop_front();
-  if (next->second.empty()) queues_.erase(next);
+  Item item = next->second.pop();
+  if (next->second.empty()) unused_queue_ = queues_.extract(next);
   --queued_;
   return item;
 }
 
-void WorkPool::run_thread() {
+void WorkPool::run_thread(Worker& worker) {
   while (true) {
     Item item;
     {
       const MutexLock lock(mutex_);
-      while (queued_ == 0 && !stopping_) changed_.wait(mutex_);
-      if (queued_ == 0) return;
-      item = take_next();
+      if (queued_ != 0) {
+        item = take_next();
+      } else if (stopping_) {
+        return;
+      } else {
+        idle_.push_back(&worker);
+      }
     }
-    item();
+    if (item) {
+      item();
+    } else {
+      worker.wait();
+    }
   }
 }
 
 SerialQueue::SerialQueue(WorkPool& pool) : state_(std::make_shared<State>(pool)) {}
 
 bool SerialQueue::submit(WorkPool::Item& item) {
+  WorkPool::PendingWake wake;
   const MutexLock lock(state_->mutex);
   if (!state_->running) {
-    if (!start(state_)) return false;
+    if (!start(state_, wake)) return false;
     state_->running = true;
   }
-  state_->waiting.push_back(std::move(item));
+  state_->waiting.push(std::move(item));
   return true;
 }
 
-bool SerialQueue::start(const std::shared_ptr<State>& state) {
+bool SerialQueue::start(const std::shared_ptr<State>& state, WorkPool::PendingWake& wake) {
   WorkPool::Item run = [state] { run_waiting(state); };
-  return state->pool.submit(run);
+  return state->pool.enqueue(run, {}, wake);
 }
 
 void SerialQueue::run_waiting(const std::shared_ptr<State>& state) {
   for (int items = 0;; ++items) {
-    // Requeue at the end of the pool's queue, so that a busy SerialQueue does not monopolize a
-    // thread.
-    if (items >= kItemsPerTurn && start(state)) return;
     WorkPool::Item item;
     {
+      WorkPool::PendingWake wake;
       const MutexLock lock(state->mutex);
       if (state->waiting.empty()) {
         state->running = false;
         return;
       }
-      item = std::move(state->waiting.front());
-      state->waiting.pop_front();
+      // Requeue at the end of the pool's queue, so that a busy SerialQueue does not monopolize a
+      // thread. If no other work waits, that would only move it to a colder thread.
+      if (items >= kItemsPerTurn && state->pool.has_backlog() && start(state, wake)) return;
+      item = state->waiting.pop();
     }
     item();
   }

@@ -7,12 +7,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "raft/base/mutex.h"
@@ -58,20 +57,53 @@ class WorkPool {
   [[nodiscard]] bool submit(Item& item, const std::string& account = {}) EXCLUDES(mutex_);
 
  private:
+  friend class SerialQueue;
+  class Worker;
+
+  // A FIFO queue that reuses its nodes, so that it only allocates when it reaches a new length.
+  class ItemQueue {
+   public:
+    [[nodiscard]] std::size_t size() const { return items_.size(); }
+    [[nodiscard]] bool empty() const { return items_.empty(); }
+    void push(Item item);
+    [[nodiscard]] Item pop();
+
+   private:
+    std::list<Item> items_;
+    std::list<Item> unused_;
+  };
+  using Queues = std::map<std::string, ItemQueue>;
+
+  // Wakes a worker when it is destroyed. Declare it before any lock: the worker may preempt the
+  // caller, and would then block on that lock, which costs two more context switches.
+  struct Wake {
+    void operator()(Worker* worker) const;
+  };
+  using PendingWake = std::unique_ptr<Worker, Wake>;
+
+  // Like submit(), but leaves the wake-up to `wake`.
+  [[nodiscard]] bool enqueue(Item& item, const std::string& account, PendingWake& wake)
+      EXCLUDES(mutex_);
+  void add_queue(const std::string& account, Item first) REQUIRES(mutex_);
+  [[nodiscard]] bool has_backlog() EXCLUDES(mutex_);
   [[nodiscard]] Item take_next() REQUIRES(mutex_);
-  void run_thread() EXCLUDES(mutex_);
+  void run_thread(Worker& worker) EXCLUDES(mutex_);
   void stop() EXCLUDES(mutex_);
 
   const std::size_t queue_max_;
   Mutex mutex_;
-  ConditionVariable changed_;
   // By account. No queue is empty.
-  std::map<std::string, std::deque<Item>> queues_ GUARDED_BY(mutex_);
+  Queues queues_ GUARDED_BY(mutex_);
+  // The queue that became empty last, if it has not been reused yet.
+  Queues::node_type unused_queue_ GUARDED_BY(mutex_);
   // The account whose item started last. The accounts take turns in the order of their names.
   std::string last_account_ GUARDED_BY(mutex_);
   std::size_t queued_ GUARDED_BY(mutex_) = 0;
   bool stopping_ GUARDED_BY(mutex_) = false;
-  std::vector<std::thread> threads_;
+  // The sleeping workers. The last one is woken first, because its stack and its malloc cache are
+  // the most likely to be in a CPU cache.
+  std::vector<Worker*> idle_ GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Worker>> workers_;
 };
 
 // Runs the work of one owner in order, one item at a time, on any free thread of the pool. The next
@@ -93,10 +125,10 @@ class SerialQueue {
 
     WorkPool& pool;
     Mutex mutex;
-    std::deque<WorkPool::Item> waiting GUARDED_BY(mutex);
+    WorkPool::ItemQueue waiting GUARDED_BY(mutex);
     bool running GUARDED_BY(mutex) = false;
   };
-  static bool start(const std::shared_ptr<State>& state);
+  static bool start(const std::shared_ptr<State>& state, WorkPool::PendingWake& wake);
   static void run_waiting(const std::shared_ptr<State>& state);
 
   std::shared_ptr<State> state_;

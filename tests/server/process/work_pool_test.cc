@@ -8,9 +8,11 @@
 #include <cstddef>
 
 #include <atomic>
+#include <barrier>
 #include <fstream>
 #include <functional>
 #include <latch>
+#include <set>
 #include <string>
 #include <system_error>
 #include <thread>
@@ -32,6 +34,31 @@ TEST(WorkPool, DrainsQueueOnDestruction) {
     for (int i = 0; i < 100; ++i) submit(pool, [&ran] { ++ran; });
   }
   EXPECT_EQ(ran, 100);
+}
+
+TEST(WorkPool, WakesOneThreadForEachItem) {
+  constexpr int kThreads = 4;
+  std::barrier all_running(kThreads + 1);
+  WorkPool pool({.threads = kThreads});
+  for (int round = 0; round < 200; ++round) {
+    for (int i = 0; i < kThreads; ++i) submit(pool, [&] { all_running.arrive_and_wait(); });
+    // A lost wake-up blocks here.
+    all_running.arrive_and_wait();
+  }
+}
+
+TEST(SerialQueue, KeepsItsThreadIfNoOtherWorkWaits) {
+  std::set<std::thread::id> threads;
+  std::latch submitted(1);
+  {
+    WorkPool pool({.threads = 4});
+    SerialQueue line(pool);
+    submit(line, [&] { submitted.wait(); });
+    for (int i = 0; i < 1000; ++i)
+      submit(line, [&] { threads.insert(std::this_thread::get_id()); });
+    submitted.count_down();
+  }
+  EXPECT_EQ(threads.size(), 1U);
 }
 
 TEST(WorkPool, RejectsWorkWhenQueueIsFull) {
