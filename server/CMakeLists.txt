@@ -379,6 +379,8 @@ lignum_library(lignum_app FRONT_END
     app/startup.cc
     process/supervisor_interface.cc
     app/recover_command.cc
+    process/cpu_controller.cc
+    process/cpu_limiter.cc
     process/resource_limits.cc
     app/service_handler.cc
   PUBLIC lignum_process lignum_service

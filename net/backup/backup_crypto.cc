@@ -19,6 +19,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/yield_point.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::net {
@@ -85,6 +86,7 @@ class BlockCipher {
     ++number_;
     CHECK(EVP_CipherInit_ex(context_.get(), nullptr, nullptr, nullptr, nonce.data(), -1) == 1);
     if (in.empty()) return;
+    yield_point(in.size());
     out.resize(out.size() + in.size());
     int written = 0;
     CHECK(EVP_CipherUpdate(context_.get(),

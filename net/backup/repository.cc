@@ -2,6 +2,7 @@
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
+#include <openssl/types.h>
 
 #include <algorithm>
 #include <array>
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <memory>
 #include "net/backup/backup_crypto.h"
 #include "net/backup/bundle.h"
 #include "net/backup/verify.h"
@@ -27,6 +29,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/base/yield_point.h"
 #include "raft/entry.h"
 #include "storage/format/record_batch.h"
 #include "storage/object/object_store.h"
@@ -54,8 +57,19 @@ std::unexpected<Error> from_newer_version(std::string_view path, std::string_vie
 
 std::string hash_of(Bytes bytes) {
   std::string hash(kHashBytes, '\0');
-  CHECK(EVP_Q_digest(nullptr, "SHA256", nullptr, bytes.data(), bytes.size(),
-                     reinterpret_cast<unsigned char*>(hash.data()), nullptr) == 1);
+  const std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> context(EVP_MD_CTX_new(),
+                                                                   EVP_MD_CTX_free);
+  CHECK(context != nullptr && EVP_DigestInit(context.get(), EVP_sha256()) == 1);
+  // A whole bundle would keep the core for milliseconds.
+  constexpr std::size_t kPieceBytes = std::size_t{32} << 10;
+  while (!bytes.empty()) {
+    const std::size_t piece = std::min(bytes.size(), kPieceBytes);
+    yield_point(piece);
+    CHECK(EVP_DigestUpdate(context.get(), bytes.data(), piece) == 1);
+    bytes = bytes.subspan(piece);
+  }
+  CHECK(EVP_DigestFinal(context.get(), reinterpret_cast<unsigned char*>(hash.data()), nullptr) ==
+        1);
   return hash;
 }
 

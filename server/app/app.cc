@@ -53,6 +53,7 @@
 #include "server/peer/join.h"
 #include "server/peer/peer_transport.h"
 #include "server/process/asio_env.h"
+#include "server/process/cpu_limiter.h"
 #include "server/process/credentials.h"
 #include "server/process/latencies.h"
 #include "server/process/logging.h"
@@ -147,6 +148,7 @@ class App::Impl {
   [[nodiscard]] std::string bound_address() const;
   Result<void> announce();
   [[nodiscard]] AuditLog::Options audit_options();
+  void start_threads();
   [[nodiscard]] NodeInfo node_info();
 
   Settings settings_;
@@ -165,6 +167,7 @@ class App::Impl {
   NodeKeys keys_;
   std::unique_ptr<CertificateManager> certificate_;
   std::unique_ptr<http::StartupServer> startup_http_;
+  std::unique_ptr<CpuLimiter> cpu_limiter_;
   std::unique_ptr<WorkPool> flush_pool_;
   std::unique_ptr<WorkPool> read_pool_;
   std::unique_ptr<WorkPool> background_pool_;
@@ -372,15 +375,18 @@ void App::Impl::open_startup_http() {
   if (!startup_http_->start()) startup_http_.reset();
 }
 
-Result<void> App::Impl::open_groups(const Joined& joined) {
+void App::Impl::start_threads() {
   const Options& options = settings_.options;
+  cpu_limiter_ = std::make_unique<CpuLimiter>(
+      resources_->cores(), [this] { return latencies_.flush.sum_us(); }, latencies_.cpu_limiter);
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_threads, .queue_max = SIZE_MAX, .name = "flush"});
   const std::size_t cores = std::max<std::size_t>(2, resources_->cores());
-  read_pool_ =
-      std::make_unique<WorkPool>(WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2),
-                                                 .queue_max = kQueuedReadsMax,
-                                                 .name = "read"});
+  read_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2),
+                      .queue_max = kQueuedReadsMax,
+                      .name = "read",
+                      .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly)});
   // One thread each: the files of a group are renamed and removed in the order of the requests.
   background_pool_ =
       std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .name = "background"});
@@ -388,15 +394,24 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
   // The cleaner and the disk limit wait for compression, so a busy CPU may slow this thread down,
   // but must not stop it as it would under SCHED_IDLE.
   idle_pool_ = std::make_unique<WorkPool>(
-      WorkPoolOptions{.threads = 1, .nice = kRequestThreadNice, .name = "idle"});
+      WorkPoolOptions{.threads = 1,
+                      .nice = kRequestThreadNice,
+                      .name = "idle",
+                      .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kMaintenance)});
   search_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = resources_->budgets().searches.options().units,
                       .nice = kRequestThreadNice,
-                      .name = "search"});
+                      .name = "search",
+                      .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kSearch)});
   // Leave one core for the flush threads and the kernel.
   reactors_ = std::make_unique<net::EventLoopPool>(
       net::ReactorsOptions{.count = options.reactors ? *options.reactors : cores - 1,
                            .stall_watch = stall_watch_.get()});
+}
+
+Result<void> App::Impl::open_groups(const Joined& joined) {
+  const Options& options = settings_.options;
+  start_threads();
   const Pools pools{.flush = flush_pool_.get(),
                     .read = read_pool_.get(),
                     .background = background_pool_.get(),
@@ -456,7 +471,8 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   };
   if (!settings_.options.backup_url.empty()) {
     backups_ =
-        std::make_unique<BackupSchedule>(settings_.options, host_->identity().cluster.text());
+        std::make_unique<BackupSchedule>(settings_.options, host_->identity().cluster.text(),
+                                         cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly));
   }
   services_ = std::make_unique<ServiceContext>(
       ServiceContext{.router = host_->router(),
@@ -719,6 +735,7 @@ bool App::Impl::stop() {
   prepare_pool_.reset();
   idle_pool_.reset();
   search_pool_.reset();
+  cpu_limiter_.reset();
   server_.reset();
   backups_.reset();
   links_.reset();

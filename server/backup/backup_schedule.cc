@@ -31,6 +31,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/process/logging.h"
+#include "server/process/work_pool.h"
 #include "server/service/dispatch.h"
 #include "server/service/internal_client.h"
 #include "server/settings/options.h"
@@ -308,9 +309,12 @@ wire::BackupStatus BackupSchedule::Worker::status() const {
   return status;
 }
 
-BackupSchedule::BackupSchedule(const Options& options, std::string cluster)
-    : worker_(std::make_shared<Worker>(options, std::move(cluster))), thread_([worker = worker_] {
+BackupSchedule::BackupSchedule(const Options& options, std::string cluster,
+                               const YieldHandlerFactory& yield_handler)
+    : worker_(std::make_shared<Worker>(options, std::move(cluster))),
+      thread_([worker = worker_, yield_handler] {
         set_thread_name("backup");
+        const auto handler = yield_handler();
         worker->run();
       }) {}
 

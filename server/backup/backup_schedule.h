@@ -8,6 +8,7 @@
 
 #include "net/proto/cluster.pb.h"
 #include "server/process/logging.h"
+#include "server/process/work_pool.h"
 #include "server/service/dispatch.h"
 #include "server/settings/options.h"
 
@@ -24,7 +25,8 @@ namespace lignum::server {
 class BackupSchedule {
  public:
   // Starts the thread. `cluster` is the cluster's id as hexadecimal digits.
-  BackupSchedule(const Options& options, std::string cluster);
+  BackupSchedule(const Options& options, std::string cluster,
+                 const YieldHandlerFactory& yield_handler);
   // Calls stop(), and waits for the thread, unless it hangs in the store for more than a second.
   ~BackupSchedule();
   BackupSchedule(const BackupSchedule&) = delete;

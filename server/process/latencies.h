@@ -1,6 +1,6 @@
 #pragma once
 
-// Latency histograms that the node records and GET /metrics exports.
+// Latency histograms and counters that the node records and GET /metrics exports.
 
 #include <array>
 #include <atomic>
@@ -35,6 +35,14 @@ class Histogram {
   std::atomic<std::int64_t> sum_us_ = 0;
 };
 
+// The state of the CpuLimiter.
+struct CpuLimiterStats {
+  std::atomic<double> limit_cores = 0;
+  // Totals: the scheduling delay that it has measured, and the sleeps of the limited threads.
+  std::atomic<std::int64_t> delay_us = 0;
+  std::atomic<std::int64_t> throttled_us = 0;
+};
+
 // Owned by App; outlives all threads that record into it.
 struct Latencies {
   // From the arrival of an append to its reply.
@@ -43,6 +51,7 @@ struct Latencies {
   std::atomic<std::uint64_t> append_failures = 0;
   // Writing and syncing the log.
   Histogram flush;
+  CpuLimiterStats cpu_limiter;
 };
 
 }  // namespace lignum::server

@@ -65,9 +65,10 @@ WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_ma
       std::string name = options.name;
       if (options.threads > 1) name += "-" + std::to_string(i);
       Worker& worker = *workers_.emplace_back(std::make_unique<Worker>());
-      worker.start([this, &worker, name, nice = options.nice] {
+      worker.start([this, &worker, name, options] {
         set_thread_name(name);
-        if (nice != 0) lower_thread_priority(nice);
+        if (options.nice != 0) lower_thread_priority(options.nice);
+        const auto handler = options.yield_handler ? options.yield_handler() : nullptr;
         run_thread(worker);
       });
     }

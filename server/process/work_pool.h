@@ -15,8 +15,12 @@
 #include <vector>
 
 #include "raft/base/mutex.h"
+#include "raft/base/yield_point.h"
 
 namespace lignum::server {
+
+// Installs a YieldHandler on the calling thread.
+using YieldHandlerFactory = std::function<std::unique_ptr<YieldHandler>()>;
 
 struct WorkPoolOptions {
   std::size_t threads = 1;
@@ -26,6 +30,8 @@ struct WorkPoolOptions {
   int nice = 0;
   // The name of a single thread. Several are called NAME-0, NAME-1 and so on.
   const char* name = "worker";
+  // If set, each thread calls it once, and keeps the result until it ends.
+  YieldHandlerFactory yield_handler{};
 };
 
 // Adds `nice` to the nice value of the calling thread. Does nothing if the system forbids it.

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "raft/base/yield_point.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/columns/value_splitter.h"
@@ -72,11 +73,13 @@ bool BlockKeys::is_in_json(std::string_view value) const {
 }
 
 void BlockKeys::add(std::string_view value) {
+  yield_point(value.size());
   if (column_->skipped) return;
   complete_.push_back(extractor_.extract_piece(value, is_in_json(value), keys_) ? 1 : 0);
 }
 
 void BlockKeys::add(std::string_view value, std::uint32_t code, const ValueSplitter& splitter) {
+  yield_point(value.size());
   if (column_->skipped || code == kVerbatimCode) return add(value);
   const auto add_piece = [this, in_json = is_in_json(value)](std::string_view piece) {
     return extractor_.extract_piece(piece, in_json, keys_);

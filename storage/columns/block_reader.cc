@@ -14,6 +14,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "raft/base/yield_point.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
@@ -200,6 +201,7 @@ Result<void> BlockReader::rebuild(std::size_t row, Slots slots) {
   slot_ends_.clear();
   // All slots are passed even after an error, so that next_values_ stays in step with next_row_.
   Result<void> outcome;
+  yield_point(row_shape.slots.size() * sizeof(Slot));
   for (const Slot& slot : row_shape.slots) {
     const std::size_t value = slot.has_column() ? next_values_[chunk_of(slot)]++ : 0;
     if (!outcome || (slots == Slots::kMessage && !is_in_message(slot.kind))) continue;

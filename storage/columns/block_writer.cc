@@ -18,6 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "raft/base/yield_point.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/block_keys.h"
 #include "storage/columns/block_reader.h"
@@ -129,6 +130,7 @@ bool BlockWriter::add_rows(InputBatch& batch) {
       times_.resize(first_row);
       return false;
     }
+    yield_point((*record)->value.value_or(Bytes()).size());
     shapes_.push_back(*shape);
     times_.push_back(static_cast<std::uint64_t>((*record)->timestamp));
   }
@@ -224,6 +226,7 @@ Result<void> BlockWriter::add_keys_of_records(std::span<const std::size_t> rows)
       TRY_ASSIGN(record, reader.next());
       if (row != rows.front()) continue;
       extractor_.extract(*record, written_.keys);
+      yield_point(record->value.value_or(Bytes()).size());
       rows = rows.subspan(1);
     }
   }

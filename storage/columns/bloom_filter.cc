@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "raft/base/payload.h"
+#include "raft/base/yield_point.h"
 #include "storage/columns/part_codec.h"
 #include "storage/format/byte_order.h"
 #include "storage/text/secret_hash.h"
@@ -49,8 +50,12 @@ struct SaltedKeyHash {
 bool BloomFilterWriter::add_block(std::span<const std::uint64_t> keys) {
   // Up to this size, a table that is too large costs less than one that grows.
   constexpr std::size_t kReservedMax = std::size_t{1} << 15;
-  const boost::unordered_flat_set<std::uint64_t, SaltedKeyHash> distinct(
-      keys.begin(), keys.end(), std::min(keys.size(), kReservedMax));
+  boost::unordered_flat_set<std::uint64_t, SaltedKeyHash> distinct(
+      std::min(keys.size(), kReservedMax));
+  for (const std::uint64_t key : keys) {
+    yield_point(sizeof key);
+    distinct.insert(key);
+  }
   blocks_.emplace_back();
   if (distinct.size() > keys_max_ - keys_) return false;
   blocks_.back().assign(distinct.begin(), distinct.end());
@@ -66,6 +71,7 @@ FilterPages BloomFilterWriter::write(RegionWriter& region) const {
   std::vector<std::byte> pages(count * page_bytes);
   for (std::uint32_t block = 0; block < blocks_.size(); ++block) {
     for (const std::uint64_t key : blocks_[block]) {
+      yield_point(sizeof key);
       const auto page = std::span(pages).subspan(key % count * page_bytes, page_bytes);
       for (const std::size_t bit : filter_bits_of(key, block, page_bytes)) {
         page[bit / 8] |= std::byte{1} << (bit % 8);

@@ -14,6 +14,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "raft/base/yield_point.h"
 #include "raft/entry.h"
 #include "storage/columns/block_writer.h"
 #include "storage/columns/file_builder.h"
@@ -160,6 +161,7 @@ Result<void> FileWriter::write_frames() {
     if (!frame || frame->bytes > end - position) return invalid_frame(position);
     TRY_ASSIGN(bytes, scan({.position = position, .bytes = frame->bytes}));
     TRY(add_frame(*frame, bytes));
+    yield_point(bytes.size());
     TRY(spill_body());
     position += frame->bytes;
     if (page_.size() == kPageFramesMax || position == end) TRY(write_frame_page());

@@ -9,6 +9,7 @@
 #include <span>
 #include <vector>
 
+#include "raft/base/yield_point.h"
 #include "storage/columns/part_codec.h"
 #include "storage/format/record_codec.h"
 
@@ -62,6 +63,7 @@ std::uint64_t entropy_of(std::span<const std::uint64_t> values) {
 
 template <class Integer>
 std::vector<Integer> decode_sequence(PartDecoder& in, std::size_t count) {
+  yield_point(count * sizeof(Integer));
   if (count == 0) return {};
   const std::uint64_t form = in.number();
   const std::uint64_t width = form & ~kDeltaFlag;
@@ -86,6 +88,7 @@ std::vector<Integer> decode_sequence(PartDecoder& in, std::size_t count) {
 }  // namespace
 
 void encode_integers(std::span<const std::uint64_t> values, PartEncoder& out) {
+  yield_point(values.size_bytes());
   if (values.empty()) return;
   if (std::ranges::adjacent_find(values, std::ranges::not_equal_to()) == values.end()) {
     out.number(0);

@@ -16,6 +16,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/yield_point.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
@@ -51,6 +52,7 @@ Result<std::vector<std::byte>> compress_sections(const PartEncoder& part) {
   for (std::size_t i = 0; in.size < bytes.size(); ++i) {
     in.size = i < limits.size() ? limits[i] : bytes.size();
     const ZSTD_EndDirective mode = in.size == bytes.size() ? ZSTD_e_end : ZSTD_e_flush;
+    yield_point(in.size - in.pos);
     const std::size_t pending = ZSTD_compressStream2(context, &out, &in, mode);
     if (ZSTD_isError(pending) != 0U) {
       return fail(Errc::kInternal, fmt::format("zstd: {}", ZSTD_getErrorName(pending)));
@@ -160,6 +162,7 @@ Result<std::vector<std::byte>> PartSource::read(const PartLocation& part,
       length > size() - part.position) {
     return corrupt("part location");
   }
+  yield_point(part.bytes);
   const bool is_in_window = part.position >= window.position &&
                             part.position - window.position + length <= window.bytes.size();
   TRY_ASSIGN(payload, is_in_window ? Payload(nullptr, window.bytes.bytes().subspan(
@@ -217,6 +220,7 @@ Result<void> RegionWriter::spill(storage::File& file, std::uint64_t origin) {
 std::uint32_t RegionWriter::crc() const { return crc32c(bytes_, spilled_crc_); }
 
 Result<Payload> read_range(const storage::File& file, FileRange range) {
+  yield_point(range.bytes);
   // The caller may keep many small ranges, so the result is not an aligned buffer. Direct files
   // handle unaligned reads themselves.
   const auto buffer = std::make_shared_for_overwrite<std::byte[]>(range.bytes);

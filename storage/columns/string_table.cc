@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "raft/base/yield_point.h"
 #include "storage/text/secret_hash.h"
 #include "storage/text/short_bytes.h"
 
@@ -19,6 +20,7 @@ DistinctTexts distinct_texts(std::span<const std::string_view> sequence, std::si
   const SecretHash hash;
   DistinctTexts found{.texts = {}, .numbers = std::vector<std::uint64_t>(sequence.size())};
   for (std::size_t i = 0; i < sequence.size(); ++i) {
+    yield_point(sequence[i].size());
     const std::string_view text = sequence[i];
     // Many columns are constant within a stream.
     if (found.texts.size() == 1 && equal_short(text, found.texts.front())) continue;

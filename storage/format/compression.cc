@@ -22,6 +22,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/yield_point.h"
 #include "storage/format/byte_order.h"
 
 namespace lignum {
@@ -262,10 +263,10 @@ Result<Output> lz4_decompress(Bytes bytes, Frames frames, const OutputLimit& lim
   }
 }
 
-Result<Output> zstd(Bytes bytes, int level) {
+Result<Output> zstd(Bytes bytes) {
   Output output(ZSTD_compressBound(bytes.size()));
   const std::size_t length =
-      ZSTD_compress(output.data(), output.size(), bytes.data(), bytes.size(), level);
+      ZSTD_compress(output.data(), output.size(), bytes.data(), bytes.size(), ZSTD_CLEVEL_DEFAULT);
   if (ZSTD_isError(length) != 0U) {
     return fail(Errc::kInternal, std::string("zstd: ") + ZSTD_getErrorName(length));
   }
@@ -369,7 +370,7 @@ Result<std::vector<std::byte>> compress(Codec codec, Bytes bytes) {
     case Codec::kLz4:
       return lz4(bytes);
     case Codec::kZstd:
-      return zstd(bytes, ZSTD_CLEVEL_DEFAULT);
+      return zstd(bytes);
   }
   return fail(Errc::kInternal, "unknown codec");
 }
@@ -392,7 +393,32 @@ Result<std::optional<Recompressed>> recompress(Codec original, Bytes bytes, std:
   return std::nullopt;
 }
 
-Result<std::vector<std::byte>> compress_fast(Bytes bytes) { return zstd(bytes, 1); }
+Result<std::vector<std::byte>> compress_fast(Bytes bytes) {
+  const std::unique_ptr<ZSTD_CCtx, std::size_t (*)(ZSTD_CCtx*)> context(ZSTD_createCCtx(),
+                                                                        ZSTD_freeCCtx);
+  if (!context ||
+      ZSTD_isError(ZSTD_CCtx_setParameter(context.get(), ZSTD_c_compressionLevel, 1)) != 0U ||
+      ZSTD_isError(ZSTD_CCtx_setPledgedSrcSize(context.get(), bytes.size())) != 0U) {
+    return fail(Errc::kInternal, "zstd: no compression context");
+  }
+  Output output(ZSTD_compressBound(bytes.size()));
+  ZSTD_outBuffer out{.dst = output.data(), .size = output.size(), .pos = 0};
+  ZSTD_inBuffer in{.src = bytes.data(), .size = 0, .pos = 0};
+  // A single call would keep the core for milliseconds, so each call compresses one zstd block.
+  for (bool is_last = false; !is_last;) {
+    in.size = std::min<std::size_t>(bytes.size(), in.size + ZSTD_BLOCKSIZE_MAX);
+    is_last = in.size == bytes.size();
+    yield_point(in.size - in.pos);
+    const std::size_t pending =
+        ZSTD_compressStream2(context.get(), &out, &in, is_last ? ZSTD_e_end : ZSTD_e_continue);
+    if (ZSTD_isError(pending) != 0U) {
+      return fail(Errc::kInternal, std::string("zstd: ") + ZSTD_getErrorName(pending));
+    }
+    if (is_last && pending != 0) return fail(Errc::kInternal, "zstd: the frame exceeds its bound");
+  }
+  output.resize(out.pos);
+  return output;
+}
 
 Result<void> decompress_exactly(Bytes bytes, std::span<std::byte> out) {
   // Creating a context takes as long as decompressing a small chunk.

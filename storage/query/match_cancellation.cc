@@ -11,6 +11,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/yield_point.h"
 
 namespace lignum::query {
 
@@ -47,6 +48,7 @@ const Result<void>& MatchGuard::poll() {
 }
 
 bool MatchGuard::add_work(std::uint64_t work) {
+  yield_point(work);
   work_ += work;
   return (work_ < check_at_ ? status_ : poll()).has_value();
 }

@@ -79,7 +79,7 @@ lignum_test(server_app_tests
   LIBRARIES lignum_app lignum_backup_runner lignum_client lignum_raw_client
   LABELS server threads)
 lignum_test(server_work_pool_tests
-  SOURCES process/internal_client_test.cc process/work_pool_test.cc
+  SOURCES process/cpu_limiter_test.cc process/internal_client_test.cc process/work_pool_test.cc
   LIBRARIES lignum_app lignum_client LABELS server threads)
 lignum_test(server_backup_tests
   SOURCES backup/backup_test.cc backup/restore_test.cc

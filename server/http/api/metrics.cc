@@ -179,6 +179,19 @@ void add_pool_usage(MetricsWriter& out, const wire::StatReply& stat, std::string
   }
 }
 
+constexpr double kSecondsPerMicro = 1e-6;
+
+void add_cpu_limiter(MetricsWriter& out, const CpuLimiterStats& stats) {
+  out.gauge("background_cpu_limit_cores", "Cores that searches and compression may use",
+            stats.limit_cores.load());
+  out.counter("background_throttled_seconds_total",
+              "Time that threads have slept to stay within the background CPU limit",
+              static_cast<double>(stats.throttled_us.load()) * kSecondsPerMicro);
+  out.counter("scheduling_delay_seconds_total",
+              "Time without a free core while appends and background work were running",
+              static_cast<double>(stats.delay_us.load()) * kSecondsPerMicro);
+}
+
 void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
   using Pool = wire::PoolStatus;
   const auto add = [&](MetricType type, std::string_view name, std::string_view help, auto value) {
@@ -376,7 +389,6 @@ void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Call
 }  // namespace
 
 HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
-  constexpr double kSecondsPerMicro = 1e-6;
   const wire::StatReply stat = backend.stat(exchange.caller());
   wire::Request members;
   members.mutable_cluster();
@@ -418,6 +430,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_pools(out, stat);
   out.counter("stalls_total", "Tasks that have stalled a reactor or the alert evaluator",
               static_cast<double>(backend.node.info.stalls()));
+  add_cpu_limiter(out, backend.latencies.cpu_limiter);
   add_disk_limit(out, stat);
   add_trims(out, backend.node.router.trimmed());
   add_compaction(out, stat);

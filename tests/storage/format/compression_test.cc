@@ -50,6 +50,19 @@ TEST(Compression, DataRoundTrips) {
   }
 }
 
+TEST(Compression, FastFramesRoundTripAndStateTheirSize) {
+  std::mt19937_64 random(3);
+  for (const std::size_t count : {0UL, 1UL, 131072UL, 131073UL, 1048576UL}) {
+    std::vector<std::byte> noise(count);
+    for (std::byte& byte : noise) byte = static_cast<std::byte>(random());
+    for (const auto& bytes : {noise, sample(random, count)}) {
+      const auto small = compress_fast(bytes).value();
+      EXPECT_EQ(decompressed_bytes(small, count), count);
+      EXPECT_EQ(decompress(Codec::kZstd, small, count).value(), bytes);
+    }
+  }
+}
+
 TEST(Compression, EnforcesExactSizeLimit) {
   for (const Codec codec : kAll) {
     const std::vector<std::byte> zeros(std::size_t{4} << 20);
