@@ -159,7 +159,7 @@ class NodeStorage::Reclaimer {
 
  private:
   const std::shared_ptr<storage::FileReclaimer> files_ = std::make_shared<storage::FileReclaimer>();
-  WorkPool thread_{{.threads = 1}};
+  WorkPool thread_{{.name = "reclaimer"}};
 };
 
 NodeStorage::NodeStorage()
