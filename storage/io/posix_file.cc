@@ -105,6 +105,24 @@ bool block_aligned(const std::byte* data, std::uint64_t position, std::size_t by
   return (reinterpret_cast<std::uintptr_t>(data) | position | bytes) % kBlockBytes == 0;
 }
 
+// Returns the number of names of an open file, without reading its timestamps. Since Linux 6.13,
+// the first write after they were read gets a fine-grained timestamp, and so dirties the inode. An
+// fstat after each flush therefore added an inode update to the next one, which on ext4 without a
+// journal is a third request to the disk.
+Result<std::uint64_t> link_count(int descriptor, const std::string& path) {
+  // NOLINTBEGIN(misc-include-cleaner): <sys/stat.h> has these, by way of the kernel's header.
+  struct statx partial{};
+  if (::statx(descriptor, "", AT_EMPTY_PATH, STATX_NLINK, &partial) == 0 &&
+      (partial.stx_mask & STATX_NLINK) != 0) {
+    return partial.stx_nlink;
+  }
+  // NOLINTEND(misc-include-cleaner)
+  // Some seccomp profiles reject statx.
+  struct stat status{};
+  if (::fstat(descriptor, &status) != 0) return failed(errno, "fstat", path);
+  return status.st_nlink;
+}
+
 class PosixFile final : public File {
  public:
   // `cached` is an optional second, buffered descriptor for a direct file. `pacer` may be null.
@@ -163,11 +181,8 @@ class PosixFile final : public File {
     timed_.on_synced();
     if (pacer_ != nullptr && cached_.get() >= 0)
       pacer_->on_flushed(std::exchange(unsynced_bytes_, 0));
-    struct stat status{};
-    if (::fstat(descriptor_.get(), &status) != 0) {
-      return failed(errno, "fstat", path_);
-    }
-    if (status.st_nlink == 0) {
+    TRY_ASSIGN(links, link_count(descriptor_.get(), path_));
+    if (links == 0) {
       return fail(Errc::kIo, path_ + ": the file was removed while it was in use");
     }
     return {};
@@ -441,9 +456,8 @@ class PosixDirectory final : public Directory {
       if (!reclaimer_ || (flags & O_CREAT) != 0) return file;
       // The kernel looks up the name before it counts the file as open. If the file was removed in
       // between, the reclaimer may have truncated it.
-      struct stat status{};
-      if (::fstat(file.get(), &status) != 0) return failed(errno, "fstat", path_of(name));
-      if (status.st_nlink != 0) return file;
+      TRY_ASSIGN(links, link_count(file.get(), path_of(name)));
+      if (links != 0) return file;
     }
   }
 
