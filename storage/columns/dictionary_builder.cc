@@ -207,13 +207,16 @@ std::optional<std::vector<std::uint64_t>> DictionaryBuilder::list_values(
 std::uint32_t DictionaryBuilder::code_of(std::uint16_t column, std::string_view template_text) {
   ColumnState& state = states_[column];
   if (const auto known = state.templates.find(template_text)) return *known;
+  const auto fits = [&](std::size_t bytes) {
+    return state.templates_bytes + bytes <= limits_.column_templates_bytes_max &&
+           templates_bytes_ + bytes <= limits_.templates_bytes_max;
+  };
+  // Once free text has filled the dictionary, every value comes here, so reject it without a scan.
+  std::size_t bytes = sizeof(Template) + template_text.size();
+  if (!fits(bytes)) return kVerbatimCode;
   const auto variables = std::ranges::count_if(template_text, is_placeholder);
-  const std::size_t bytes = sizeof(Template) + template_text.size() +
-                            static_cast<std::size_t>(variables) * sizeof(Template::Variable);
-  if (state.templates_bytes + bytes > limits_.column_templates_bytes_max ||
-      templates_bytes_ + bytes > limits_.templates_bytes_max) {
-    return kVerbatimCode;
-  }
+  bytes += static_cast<std::size_t>(variables) * sizeof(Template::Variable);
+  if (!fits(bytes)) return kVerbatimCode;
   state.templates_bytes += bytes;
   templates_bytes_ += bytes;
   Template added{.text = std::string(template_text), .variables = {}};

@@ -96,11 +96,19 @@ bool ends_with_seconds(std::string_view text) {
          (end[4] == '.' || end[4] == ',');
 }
 
+// Returns the end of the word that begins at `at` if it has only lowercase letters, and else `at`.
+std::size_t lowercase_word_end(std::string_view text, std::size_t at) {
+  std::size_t end = at;
+  while (end < text.size() && text[end] >= 'a' && text[end] <= 'z') ++end;
+  return end < text.size() && is_alphanumeric(text[end]) ? at : end;
+}
+
 // Calls `visit` for each word, and for each sequence of four numbers of up to
 // three digits with dots between them. Returns true if the text is ASCII, without escapes or
-// colors.
-template <class Visit>
-bool each_candidate(std::string_view text, const Visit& visit) {
+// colors. Words that consist of lowercase letters are passed to `visit_lowercase` instead.
+template <class Visit, class VisitLowercase>
+bool each_candidate(std::string_view text, const Visit& visit,
+                    const VisitLowercase& visit_lowercase) {
   constexpr std::size_t kOctets = 4;
   constexpr std::size_t kOctetDigitsMax = 3;
   std::array<std::size_t, kOctets> octet_begins{};
@@ -111,6 +119,12 @@ bool each_candidate(std::string_view text, const Visit& visit) {
     if (!is_in_word(text, at)) {
       const char c = text[at++];
       is_plain = is_plain && is_ascii_byte(c) && c != '\\' && c != '\x1b';
+      continue;
+    }
+    if (const std::size_t end = lowercase_word_end(text, at); end != at) {
+      visit_lowercase(Span{.begin = at, .end = end});
+      at = end;
+      octets = 0;
       continue;
     }
     const Span word = word_at(text, at);
@@ -131,7 +145,7 @@ bool each_candidate(std::string_view text, const Visit& visit) {
 // Returns false if a query may see other words in the text than it has.
 bool add_piece_keys(std::string_view text, bool may_be_json, RecordKeys& keys) {
   bool has_exponent = false;
-  const bool is_plain = each_candidate(text, [&](Span span) {
+  const auto add = [&](Span span) {
     const std::string_view key = text_in(text, span);
     has_exponent = has_exponent || (may_be_json && is_like_exponent(key));
     if (!is_long_enough(key)) return;
@@ -139,7 +153,14 @@ bool add_piece_keys(std::string_view text, bool may_be_json, RecordKeys& keys) {
         ends_with_seconds(text.substr(0, span.begin)) ? fraction_class_of(key) : 0;
     keys.omitted |= omitted;
     if (omitted == 0) keys.keys.push_back(hash_of_key(key));
-  });
+  };
+  // Gives the same keys as `add`. Most words of free text come here, and need neither its checks
+  // for numbers nor a lowercase copy.
+  const auto add_lowercase = [&](Span span) {
+    const std::string_view key = text_in(text, span).substr(0, kKeyBytesMax);
+    if (key.size() >= kLettersMin) keys.keys.push_back(XXH3_64bits(key.data(), key.size()));
+  };
+  const bool is_plain = each_candidate(text, add, add_lowercase);
   if (has_exponent || is_plain) return !has_exponent;
   return !text.contains('\\') && !text.contains('\x1b') && !query::may_hide_literals(text);
 }
@@ -167,7 +188,7 @@ std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& 
                                             query::Node::Kind kind) {
   std::vector<std::string_view> keys;
   for (const query::Fragment& fragment : fragments) {
-    each_candidate(fragment.text, [&](Span span) {
+    const auto add = [&](Span span) {
       const std::string_view key = text_in(fragment.text, span);
       // A field may be a JSON number that is compared in a notation with an exponent.
       const bool may_be_rewritten = kind == query::Node::Kind::kField && is_like_exponent(key);
@@ -175,7 +196,8 @@ std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& 
           !may_be_rewritten) {
         keys.push_back(key);
       }
-    });
+    };
+    each_candidate(fragment.text, add, add);
   }
   // Longer keys are rarer.
   std::ranges::sort(keys, std::ranges::greater(), &std::string_view::size);
