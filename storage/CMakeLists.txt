@@ -9,6 +9,7 @@ lignum_library(lignum_formats
     format/feature_level.cc
     io/disk_reserve.cc
     io/file.cc
+    io/huge_page_pool.cc
     format/level.cc
     format/offset_set.cc
     format/owned_record.cc

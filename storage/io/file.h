@@ -132,34 +132,38 @@ class Directory {
 // A buffer of whole blocks at a block-aligned address. Movable. Used by one thread at a time.
 class AlignedBuffer {
  public:
+  using Release = void (*)(std::span<std::byte> memory);
+
   AlignedBuffer() = default;
   // Filled with zeros. `bytes` is rounded up to whole blocks.
   explicit AlignedBuffer(std::size_t bytes) : AlignedBuffer(for_overwrite(bytes)) {
-    std::fill_n(memory_.get(), size_, std::byte{0});
+    std::fill_n(memory_.get(), size(), std::byte{0});
   }
-  // Returns an uninitialized buffer of the same size as the constructor would: the caller must
-  // write every byte that it uses.
+  // Takes ownership of whole, aligned blocks. The destructor passes them to `release`.
+  AlignedBuffer(std::span<std::byte> memory, Release release)
+      : memory_(memory.data(), Free{.release = release, .bytes = memory.size()}) {}
+  // Returns an uninitialized buffer of `bytes`, rounded up to whole blocks: the caller must write
+  // every byte that it uses.
   [[nodiscard]] static AlignedBuffer for_overwrite(std::size_t bytes) {
-    AlignedBuffer buffer;
-    buffer.size_ = round_up_to_block(bytes);
-    if (buffer.size_ != 0) {
-      buffer.memory_.reset(new (std::align_val_t{kBlockBytes}) std::byte[buffer.size_]);
-    }
-    return buffer;
+    if (bytes == 0) return {};
+    const std::size_t rounded = round_up_to_block(bytes);
+    return {{new (std::align_val_t{kBlockBytes}) std::byte[rounded], rounded},
+            [](std::span<std::byte> memory) {
+              ::operator delete[](memory.data(), std::align_val_t{kBlockBytes});
+            }};
   }
 
-  [[nodiscard]] std::size_t size() const { return size_; }
-  [[nodiscard]] std::span<std::byte> span() { return {memory_.get(), size_}; }
-  [[nodiscard]] Bytes bytes() const { return {memory_.get(), size_}; }
+  [[nodiscard]] std::size_t size() const { return memory_.get_deleter().bytes; }
+  [[nodiscard]] std::span<std::byte> span() { return {memory_.get(), size()}; }
+  [[nodiscard]] Bytes bytes() const { return {memory_.get(), size()}; }
 
  private:
   struct Free {
-    void operator()(std::byte* memory) const {
-      ::operator delete[](memory, std::align_val_t{kBlockBytes});
-    }
+    Release release;
+    std::size_t bytes;
+    void operator()(std::byte* memory) const { release({memory, bytes}); }
   };
-  std::unique_ptr<std::byte[], Free> memory_;
-  std::size_t size_ = 0;
+  std::unique_ptr<std::byte[], Free> memory_{nullptr, Free{.release = nullptr, .bytes = 0}};
 };
 
 // A block that read_readable_blocks() could not read. In files that hold two copies of their data,

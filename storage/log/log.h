@@ -344,7 +344,8 @@ class Log {
   // Stages a sync marker, unless there already is one. The marker records that the log is flushed
   // up to durable(), so that recovery can tell corruption from an interrupted write. Called when
   // the log has been idle for kSyncMarkerDelayMs, and at shutdown. Returns true if there is
-  // something to flush. After request_roll(), it stages the roll instead.
+  // something to flush. After request_roll(), it stages the roll instead. Also frees the write
+  // buffers of an idle log.
   virtual bool stage_sync_marker() = 0;
 
   // Removes the preallocated next segment to free its disk space. Called when the log has been idle

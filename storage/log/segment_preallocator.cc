@@ -14,6 +14,7 @@
 #include "raft/base/types.h"
 #include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
+#include "storage/io/huge_page_pool.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
@@ -138,7 +139,11 @@ Result<void> SegmentPreallocator::make_file() {
 }
 
 Result<void> SegmentPreallocator::write_zeros(std::size_t from, std::size_t bytes) {
-  static const AlignedBuffer kZeros(kChunkMax);
+  static const AlignedBuffer kZeros = [] {
+    AlignedBuffer zeros = huge_page_buffer(kChunkMax);
+    std::ranges::fill(zeros.span(), std::byte{0});
+    return zeros;
+  }();
   TRY(file_->write_at(from, kZeros.bytes().first(bytes)));
   space_.on_written(bytes);
   return {};

@@ -13,13 +13,15 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
+#include "storage/io/huge_page_pool.h"
 #include "storage/log/manifest.h"
 
 namespace lignum::storage {
 
 namespace {
 
-constexpr std::size_t kBufferBytesMin = 4 * kBlockBytes;
+// One block is contiguous even on the heap, so idle logs leave the huge pages to the busy ones.
+constexpr std::size_t kBufferBytesMin = kBlockBytes;
 constexpr std::size_t kSpareBytesMax = std::size_t{2} << 20;
 
 }  // namespace
@@ -36,12 +38,21 @@ SegmentWriter::SegmentWriter(std::shared_ptr<File> file, std::uint64_t end, Byte
 
 std::span<std::byte> SegmentWriter::space(std::size_t bytes) {
   const std::size_t used = end_ - start_;
-  if (buffer_.size() < used + bytes) {
-    auto larger = AlignedBuffer::for_overwrite(std::max(used + bytes, 2 * buffer_.size()));
-    std::copy_n(buffer_.bytes().begin(), used, larger.span().begin());
-    buffer_ = std::move(larger);
-  }
+  // The pool rounds up to a power of two, so the buffer at least doubles.
+  if (buffer_.size() < used + bytes) replace_buffer(huge_page_buffer(used + bytes));
   return buffer_.span().subspan(used, bytes);
+}
+
+void SegmentWriter::replace_buffer(AlignedBuffer other) {
+  std::copy_n(buffer_.bytes().begin(), end_ - start_, other.span().begin());
+  buffer_ = std::move(other);
+}
+
+void SegmentWriter::shrink() {
+  CHECK(!dirty());
+  spare_ = AlignedBuffer();
+  if (buffer_.size() > kBufferBytesMin)
+    replace_buffer(AlignedBuffer::for_overwrite(kBufferBytesMin));
 }
 
 void SegmentWriter::advance(std::size_t bytes) { end_ += bytes; }

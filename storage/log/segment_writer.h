@@ -58,10 +58,12 @@ class SegmentWriter {
   // Recycles a written buffer, so that a busy log does not allocate or grow one for every flush.
   // Keeps one buffer of at most kSpareBytesMax.
   void give_back(AlignedBuffer buffer);
-  // Frees the recycled buffer of an idle log.
-  void drop_spare() { spare_ = AlignedBuffer(); }
+  // Frees all memory of an idle log except for its last, partial block. Requires !dirty().
+  void shrink();
 
  private:
+  void replace_buffer(AlignedBuffer other);
+
   std::shared_ptr<File> file_;
   std::uint64_t end_;
   std::uint64_t taken_end_;

@@ -436,6 +436,8 @@ void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
 
 bool SegmentedLog::stage_sync_marker() {
   if (flushes_in_flight_ != 0 || staged_ != nullptr || writer_->dirty()) return false;
+  // This also applies if no marker is needed, because the marker's own flush returns a buffer.
+  writer_->shrink();
   if (requested_roll_is_due()) {
     roll();
     return true;
@@ -450,7 +452,6 @@ bool SegmentedLog::stage_sync_marker() {
                       .chain = contents_.position.chain},
                      writer_->space(frame));
   writer_->advance(frame);
-  writer_->drop_spare();
   sync_marker_end_ = writer_->end();
   return true;
 }

@@ -7,6 +7,7 @@ lignum_test(files_tests
   SOURCES node/hard_state_test.cc node/snapshot_file_transfer_test.cc io/posix_file_test.cc
     node/replica_list_test.cc node/snapshot_file_test.cc node/identity_test.cc
     io/background_io_test.cc
+    io/huge_page_pool_test.cc
   LIBRARIES lignum_files lignum_sim Threads::Threads
   LABELS "unit;threads;stress")
 lignum_test(state_store_tests

@@ -19,10 +19,11 @@ bool matches(std::string_view path, const Names& names) {
 
 const Names kBase = {"raft/base/", "raft/options."};
 // Codecs and the file system interface. Every layer above may use them.
-const Names kFormats = {
-    "storage/format/",           "storage/io/data_layout.",   "storage/io/disk_reserve.",
-    "storage/io/file.",          "storage/text/encoding.",    "storage/text/json_scanner.",
-    "storage/text/secret_hash.", "storage/text/short_bytes.", "storage/text/utf8."};
+const Names kFormats = {"storage/format/",           "storage/io/data_layout.",
+                        "storage/io/disk_reserve.",  "storage/io/file.",
+                        "storage/text/encoding.",    "storage/text/json_scanner.",
+                        "storage/text/secret_hash.", "storage/text/short_bytes.",
+                        "storage/text/utf8.",        "storage/io/huge_page_pool."};
 // Text, log line parsers and the query language, shared by clients and servers.
 const Names kQuery = {"storage/parse/", "storage/query/", "storage/text/"};
 // The log and the files of a node.

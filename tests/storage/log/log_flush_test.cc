@@ -10,6 +10,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/io/huge_page_pool.h"
 #include "storage/log/log.h"
 #include "storage/log/segmented_log.h"
 #include "tests/storage/log_fixture.h"
@@ -69,6 +70,26 @@ TEST_F(LogFlush, ASecondFlushWaitsUntilItIsLarge) {
   EXPECT_EQ(world.log().take_flush(), nullptr);
   world.append(3000);
   EXPECT_NE(world.log().take_flush(), nullptr);
+}
+
+TEST_F(LogFlush, IdleLogReleasesHugePagesAndKeepsPartialBlock) {
+  const std::size_t before = huge_page_bytes_in_use();
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_TRUE(world.append(5000));
+    ASSERT_TRUE(world.append(5000));
+    ASSERT_TRUE(world.flush());
+  }
+  const std::size_t busy = huge_page_bytes_in_use();
+  EXPECT_GT(busy, before);
+  ASSERT_TRUE(world.log().stage_sync_marker());
+  ASSERT_TRUE(world.flush());
+  EXPECT_FALSE(world.log().stage_sync_marker());
+  const std::size_t idle = huge_page_bytes_in_use();
+  EXPECT_LT(idle, busy);
+  // Reopening destroys the log, which has nothing left to release.
+  ASSERT_TRUE(world.open());
+  EXPECT_EQ(huge_page_bytes_in_use(), idle);
+  EXPECT_EQ(world.log().last().index, Index(4));
 }
 
 TEST_F(LogFlush, SpareSegmentIsReleasedAndPreparedAgain) {
