@@ -24,6 +24,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
+#include "storage/io/huge_page_pool.h"
 #include "storage/io/thread_name.h"
 
 namespace lignum::cli {
@@ -56,17 +57,25 @@ Result<std::unique_ptr<storage::File>> open_file(storage::Directory& directory, 
   return fail(Errc::kInternal, "unknown baseline mode");
 }
 
+// Returns a zeroed buffer in the kind of memory that a log uses, so that the comparison is fair.
+storage::AlignedBuffer flush_buffer(std::size_t bytes) {
+  storage::AlignedBuffer buffer = storage::huge_page_buffer(bytes);
+  std::ranges::fill(buffer.span(), std::byte{0});
+  return buffer;
+}
+
 Result<double> flushes_per_second(storage::Directory& directory, BaselineMode mode,
                                   std::size_t flush_bytes) {
   constexpr std::chrono::milliseconds kTrial{250};
   TRY_ASSIGN(file, open_file(directory, 0, mode));
-  storage::AlignedBuffer buffer(flush_bytes);
+  const storage::AlignedBuffer memory = flush_buffer(flush_bytes);
+  const Bytes buffer = memory.bytes().first(storage::round_up_to_block(flush_bytes));
   std::size_t position = 0;
   std::size_t flushes = 0;
   const auto start = BenchClock::now();
   while (BenchClock::now() - start < kTrial) {
     if (position + buffer.size() > BaselineDisk::kFileBytes) position = 0;
-    TRY(file->write_at(position, buffer.bytes()));
+    TRY(file->write_at(position, buffer));
     TRY(file->sync());
     position += buffer.size();
     ++flushes;
@@ -212,7 +221,7 @@ Result<void> BaselineDisk::flush(FileQueue& queue, const std::vector<Write>& wri
   std::size_t bytes = 0;
   for (const Write& write : writes) bytes += write.bytes.size();
   if (storage::round_up_to_block(bytes) > queue.buffer.size()) {
-    queue.buffer = storage::AlignedBuffer(std::max(bytes * 2, kFillBytes));
+    queue.buffer = flush_buffer(bytes);
   }
   std::size_t filled = 0;
   for (const Write& write : writes) {
