@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
+#include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::net {
@@ -104,6 +105,20 @@ class Encoder {
   peer::PeerHeader& out_;
   std::vector<Payload>& payload_;
 };
+
+// Derives the checksum of a message's payload from those of its entries, so that a leader does not
+// read each batch again for each follower. Returns nothing if reading the payload is faster.
+std::optional<std::uint32_t> known_payload_crc(const peer::PeerHeader& header) {
+  const auto& entries = header.append_entries().entries();
+  std::size_t bytes = 0;
+  for (const peer::EntryHeader& entry : entries) bytes += entry.payload_bytes();
+  if (bytes <= kCrcCombineBytesMin * static_cast<std::size_t>(entries.size())) return std::nullopt;
+  std::uint32_t crc = 0;
+  for (const peer::EntryHeader& entry : entries) {
+    crc = crc32c_combine(crc, entry.payload_crc(), entry.payload_bytes());
+  }
+  return crc;
+}
 
 void put_gossip(const NodeGossip& gossip, peer::NodeGossip& out) {
   CHECK(gossip.addresses.size() <= NodeGossip::kAddressesMax);
@@ -283,7 +298,7 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   } else {
     encode_non_raft_message(message, header, encoded.payload);
   }
-  append_message(encoded.head, header, encoded.payload);
+  append_message(encoded.head, header, encoded.payload, known_payload_crc(header));
   return encoded;
 }
 

@@ -30,7 +30,7 @@ constexpr std::size_t kCrcAt = 16;
 }  // namespace
 
 void append_message(std::vector<std::byte>& out, const google::protobuf::MessageLite& header,
-                    std::span<const Payload> payload) {
+                    std::span<const Payload> payload, std::optional<std::uint32_t> payload_crc) {
   const std::size_t header_bytes = header.ByteSizeLong();
   std::size_t payload_bytes = 0;
   for (const Payload& slice : payload) payload_bytes += slice.size();
@@ -49,7 +49,11 @@ void append_message(std::vector<std::byte>& out, const google::protobuf::Message
       reinterpret_cast<std::uint8_t*>(message.data() + kPrefixBytes));
   std::uint32_t crc = crc32c(Bytes(message).first(kCrcAt));
   crc = crc32c(Bytes(message).subspan(kPrefixBytes), crc);
-  for (const Payload& slice : payload) crc = crc32c(slice.bytes(), crc);
+  if (payload_crc) {
+    crc = crc32c_combine(crc, *payload_crc, payload_bytes);
+  } else {
+    for (const Payload& slice : payload) crc = crc32c(slice.bytes(), crc);
+  }
   store_le<std::uint32_t>(message, kCrcAt, crc);
 }
 

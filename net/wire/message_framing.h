@@ -53,9 +53,11 @@ struct MessageLimits {
 };
 
 // Appends prefix and header of a message to `out`. The caller must send the slices of `payload`
-// after them. The lengths must fit into 31 bits (CHECKed).
+// after them. The lengths must fit into 31 bits (CHECKed). If the caller passes `payload_crc`, the
+// CRC-32C of all slices together, they are not read.
 void append_message(std::vector<std::byte>& out, const google::protobuf::MessageLite& header,
-                    std::span<const Payload> payload);
+                    std::span<const Payload> payload,
+                    std::optional<std::uint32_t> payload_crc = std::nullopt);
 // Like append_message(), but returns a new buffer.
 [[nodiscard]] std::vector<std::byte> encode_message(const google::protobuf::MessageLite& header,
                                                     std::span<const Payload> payload);

@@ -3,12 +3,48 @@
 #include <isa-l/crc.h>
 
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 
 #include "raft/base/payload.h"
 
 namespace lignum {
+
+namespace {
+
+// Multiplies two polynomials over GF(2), modulo that of CRC-32C. As in a checksum, the highest bit
+// is the coefficient of x^0.
+constexpr std::uint32_t crc_product(std::uint32_t left, std::uint32_t right) {
+  constexpr std::uint32_t kPolynomial = 0x82F63B78;
+  std::uint32_t product = 0;
+  for (; left != 0; left <<= 1U) {
+    product ^= (left >> 31U) * right;
+    right = (right >> 1U) ^ ((right & 1U) * kPolynomial);
+  }
+  return product;
+}
+
+// Element i is x^(8 * 2^i), the factor that moves a checksum past 2^i bytes.
+constexpr auto kCrcShifts = [] {
+  std::array<std::uint32_t, 64> shifts{std::uint32_t{1} << (31U - 8U)};
+  for (std::size_t i = 1; i < shifts.size(); ++i) {
+    shifts[i] = crc_product(shifts[i - 1], shifts[i - 1]);
+  }
+  return shifts;
+}();
+
+}  // namespace
+
+// A CRC is linear, so crc(a b) = crc(a) * x^(bits of b) + crc(b). The inversion at the end of a
+// cancels the one at the start of b. ISA-L has no such function, and zlib's has another polynomial.
+std::uint32_t crc32c_combine(std::uint32_t first, std::uint32_t second, std::size_t second_bytes) {
+  for (std::size_t rest = second_bytes; rest != 0; rest &= rest - 1) {
+    first = crc_product(first, kCrcShifts[static_cast<std::size_t>(std::countr_zero(rest))]);
+  }
+  return first ^ second;
+}
 
 std::uint32_t crc32c(Bytes bytes, std::uint32_t seed) {
   // ISA-L takes the length as an int and does not invert the value at the start and the end.

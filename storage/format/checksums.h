@@ -15,6 +15,13 @@ namespace lignum {
 // followed by b. crc32c("123456789") is 0xE3069283. Safe from any thread.
 [[nodiscard]] std::uint32_t crc32c(Bytes bytes, std::uint32_t seed = 0);
 
+// Returns the checksum of a followed by b, given `first` = crc32c(a), `second` = crc32c(b) and the
+// size of b. Safe from any thread.
+[[nodiscard]] std::uint32_t crc32c_combine(std::uint32_t first, std::uint32_t second,
+                                           std::size_t second_bytes);
+// Below about this size, reading b again is faster than crc32c_combine().
+inline constexpr std::size_t kCrcCombineBytesMin = std::size_t{8} << 10;
+
 // The two hash chains of the log. Each value is an XXH3-128 hash that covers everything before it.
 //
 // The group chain runs through all entries of a Raft group: two replicas with the same value at an

@@ -232,6 +232,12 @@ Result<BatchSummary> validate_batch(Bytes batch, const BatchLimits& limits) {
   return summary;
 }
 
+std::uint32_t crc_of_whole_batch(Bytes batch) {
+  if (batch.size() < kCrcCombineBytesMin) return crc32c(batch);
+  return crc32c_combine(crc32c(batch.first(kBatchHashedFrom)), load_be<std::uint32_t>(batch, 17),
+                        batch.size() - kBatchHashedFrom);
+}
+
 void patch_base_offset(std::span<std::byte> batch, Offset base) {
   store_be<std::uint64_t>(batch, 0, base.value());
 }

@@ -150,6 +150,10 @@ struct BatchSummary {
 //   kInvalidArgument  anything else; the message names the record and the problem
 [[nodiscard]] Result<BatchSummary> validate_batch(Bytes batch, const BatchLimits& limits = {});
 
+// Returns crc32c(batch) without reading the records of a large batch. The CRC in its header must be
+// correct, so the batch must have been validated, or built by this process.
+[[nodiscard]] std::uint32_t crc_of_whole_batch(Bytes batch);
+
 // Sets the offset of the batch's first record. `batch` must have been validated.
 void patch_base_offset(std::span<std::byte> batch, Offset base);
 

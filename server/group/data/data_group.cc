@@ -49,7 +49,6 @@
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
-#include "storage/format/checksums.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/footer_set.h"
@@ -439,7 +438,7 @@ void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply,
   entry.header.event_time_min = summary.event_time_min;
   entry.header.event_time_max = summary.event_time_max;
   entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
-  entry.header.payload_crc = crc32c(entry.payload.bytes());
+  entry.header.payload_crc = crc_of_whole_batch(entry.payload.bytes());
   const auto id = replica_.propose_at_least(request.after + Duration(1), std::move(entry));
   if (!id) return reply(refuse(id.error()));
   admission_.accepted(admission_request(request), base, *id);

@@ -190,6 +190,14 @@ TEST(RaftCodecTest, RepliesRoundTrip) {
       Index(2));
 }
 
+TEST(RaftCodecTest, ChecksumDerivedFromLargeEntriesIsAccepted) {
+  const raft::AppendEntries sent{
+      .term = Term(4),
+      .entries = {entry(1, 2, "one"), entry(2, 2, std::string(3 * kCrcCombineBytesMin, 'a')),
+                  entry(3, 3, ""), entry(4, 3, std::string(2 * kCrcCombineBytesMin + 77, 'b'))}};
+  EXPECT_EQ(back<raft::AppendEntries>(sent).entries.size(), 4U);
+}
+
 peer::PeerHeader append_header() {
   const Cut sent = cut(encode_peer_message(message(
       raft::AppendEntries{.term = Term(4), .entries = {entry(1, 2, "one"), entry(2, 3, "two")}})));

@@ -63,6 +63,17 @@ TEST(Crc32c, Composes) {
   }
 }
 
+TEST(Crc32c, CombiningEqualsReadingBothParts) {
+  std::mt19937_64 random(3);
+  const auto bytes = random_bytes(random, std::size_t{1} << 21U);
+  for (unsigned round = 0; round < 210; ++round) {
+    const Bytes first = Bytes(bytes).first(random() % 10);
+    const Bytes second = Bytes(bytes).subspan(first.size(), random() % (1U << (round % 21)));
+    ASSERT_EQ(crc32c_combine(crc32c(first), crc32c(second), second.size()),
+              crc32c(second, crc32c(first)));
+  }
+}
+
 TEST(ByteOrder, StoresAndLoads) {
   std::array<std::byte, 8> bytes{};
   store_le<std::uint32_t>(bytes, 1, 0x01020304);

@@ -141,6 +141,18 @@ TEST(RecordBatch, ReadsKafkaPythonBatches) {
   EXPECT_EQ(anonymous->producer, std::nullopt);
 }
 
+TEST(RecordBatch, CrcOfWholeBatchCoversThePatchedOffset) {
+  for (const std::size_t bytes : {std::size_t{10}, 3 * kCrcCombineBytesMin}) {
+    const std::vector<std::byte> value(bytes, std::byte{'v'});
+    BatchBuilder builder;
+    ASSERT_TRUE(builder.add({.timestamp = 1, .value = value}));
+    auto batch = builder.build(std::nullopt, Codec::kNone);
+    ASSERT_TRUE(batch);
+    patch_base_offset(*batch, Offset(4711));
+    EXPECT_EQ(crc_of_whole_batch(*batch), crc32c(*batch));
+  }
+}
+
 TEST(Payload, UnshareCopiesOnlySharedBytes) {
   const auto buffer = std::make_shared<std::array<std::byte, 8>>();
   Payload part = Payload::from_exclusive_range(buffer, std::span(*buffer).last(4));
