@@ -1,5 +1,8 @@
 #include "net/peer/peer_codec.h"
 
+#include <google/protobuf/arena.h>
+
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -26,6 +29,18 @@
 namespace lignum::net {
 
 namespace {
+
+// An empty header whose nested messages are allocated on the stack. Even an AppendEntries with one
+// entry has five of them. A header with more than about 20 entries continues on the heap.
+class StackHeader {
+ public:
+  [[nodiscard]] peer::PeerHeader& get() { return *header_; }
+
+ private:
+  alignas(std::max_align_t) std::array<char, 4096> block_;
+  google::protobuf::Arena arena_{block_.data(), block_.size()};
+  peer::PeerHeader* header_ = google::protobuf::Arena::CreateMessage<peer::PeerHeader>(&arena_);
+};
 
 // ---------------------------------------------------------------- encode
 
@@ -278,7 +293,8 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
 
 EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   EncodedPeerMessage encoded;
-  peer::PeerHeader header;
+  StackHeader memory;
+  peer::PeerHeader& header = memory.get();
   header.set_group(message.group.value());
   header.set_incarnation(message.incarnation.value());
   header.set_max_append_time_us(to_micros(message.max_append_time));
@@ -303,7 +319,8 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
 }
 
 Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
-  peer::PeerHeader header;
+  StackHeader memory;
+  peer::PeerHeader& header = memory.get();
   if (!parse_proto(header, bytes)) {
     return broken("cannot parse the header");
   }
