@@ -31,35 +31,36 @@ namespace lignum {
 }
 
 // Writes to borrowed memory from front to back. The memory must be large enough (CHECKed).
+//
+// The functions are always inlined. A single call would force the writer from registers into
+// memory, from where it must be reloaded after each stored byte. That doubles the time per record.
 class RecordWriter {
  public:
-  explicit RecordWriter(std::span<std::byte> out) : out_(out) {}
+  explicit RecordWriter(std::span<std::byte> out) : at_(out.data()), end_(at_ + out.size()) {}
 
   // True if all of the memory has been written.
-  [[nodiscard]] bool full() const { return out_.empty(); }
-  void varint(std::int64_t value) {
+  [[nodiscard]] bool full() const { return at_ == end_; }
+  [[gnu::always_inline]] void varint(std::int64_t value) {
     std::uint64_t bits = zigzag(value);
     for (; bits >= 0x80; bits >>= 7U) byte(static_cast<std::uint8_t>(bits | 0x80U));
     byte(static_cast<std::uint8_t>(bits));
   }
-  void byte(std::uint8_t value) {
-    CHECK(!out_.empty());
-    out_.front() = std::byte{value};
-    out_ = out_.subspan(1);
+  [[gnu::always_inline]] void byte(std::uint8_t value) {
+    CHECK(!full());
+    *at_++ = std::byte{value};
   }
   // Writes a length and the bytes, or only the length -1 if there are none.
-  // Inlined, because the writer would otherwise be reloaded from memory after each stored byte.
   [[gnu::always_inline]] void nullable_bytes(const std::optional<Bytes>& bytes) {
     if (!bytes) return varint(-1);
     const Bytes copied = *bytes;
     varint(static_cast<std::int64_t>(copied.size()));
-    CHECK(copied.size() <= out_.size());
-    copy_short(copied.data(), copied.size(), out_.data());
-    out_ = out_.subspan(copied.size());
+    CHECK(copied.size() <= static_cast<std::size_t>(end_ - at_));
+    at_ = copy_short(copied.data(), copied.size(), at_);
   }
 
  private:
-  std::span<std::byte> out_;
+  std::byte* at_;
+  std::byte* end_;
 };
 
 // Adds `value` as a zigzag varint to the end of `out`.
