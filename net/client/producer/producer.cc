@@ -29,6 +29,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/text/short_bytes.h"
 
 namespace lignum::net {
 
@@ -71,9 +72,6 @@ Producer::Producer(Options options)
       identity_backoff_(options.settings.backoff, seed_) {}
 
 Producer::Stream* Producer::stream_of(std::string_view name) {
-  if (last_stream_ != nullptr && last_stream_->name == name) {
-    return last_stream_;
-  }
   auto found = streams_.find(name);
   if (found == streams_.end()) {
     if (streams_.size() >= kStreamsMax) {
@@ -128,7 +126,7 @@ Result<void> Producer::check_capacity(std::size_t bytes) const {
 }
 
 Result<void> Producer::append(std::string_view stream, const BorrowedRecord& record,
-                              AppendWaiter waiter, Now now) {
+                              AppendWaiter&& waiter, Now now) {
   if (stopped_) {
     return fail(Errc::kCancelled, "the client is closed");
   }
@@ -139,7 +137,8 @@ Result<void> Producer::append(std::string_view stream, const BorrowedRecord& rec
   }
   const std::size_t bytes = bytes_of(record);
   TRY(check_capacity(bytes));
-  Stream* const found = stream_of(stream);
+  const bool as_before = last_stream_ != nullptr && equal_short(last_stream_->name, stream);
+  Stream* const found = as_before ? last_stream_ : stream_of(stream);
   if (found == nullptr) {
     return std::unexpected(too_many_streams());
   }
@@ -174,16 +173,21 @@ Result<ProducerShard*> Producer::shard_for(Stream& stream, const BorrowedRecord&
     want_stream(stream);
     return std::unexpected(no_such_shard(stream.name, count));
   }
-  if (!record.key || options_.settings.keep_key_shards) {
-    const auto own_key = identity_key(*first_id_);
-    return stream.shards.at(
-        shard_of_key(record.key.value_or(Bytes(own_key)), stream.first_shards).value());
+  if (!record.key) {
+    if (stream.keyless_shard == nullptr) {
+      stream.keyless_shard =
+          stream.shards.at(shard_of_key(identity_key(*first_id_), stream.first_shards).value());
+    }
+    return stream.keyless_shard;
+  }
+  if (options_.settings.keep_key_shards) {
+    return stream.shards.at(shard_of_key(*record.key, stream.first_shards).value());
   }
   stream.has_keys = true;
   return stream.shards.at(shard_of_key(*record.key, stream.key_shards).value());
 }
 
-Result<void> Producer::add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
+Result<void> Producer::add(Stream& stream, const BorrowedRecord& record, AppendWaiter&& waiter,
                            std::size_t bytes, Now now) {
   TRY_ASSIGN(shard, shard_for(stream, record));
   TRY(shard->append(input_of(record, now.wall), std::move(waiter), bytes, now.moment));
@@ -194,7 +198,7 @@ Result<void> Producer::add(Stream& stream, const BorrowedRecord& record, AppendW
   return {};
 }
 
-Result<void> Producer::stage(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
+Result<void> Producer::stage(Stream& stream, const BorrowedRecord& record, AppendWaiter&& waiter,
                              std::size_t bytes, Now now) {
   // Encode the record once to check it now, so that append() returns the same errors as for a known
   // stream.
@@ -431,6 +435,7 @@ void Producer::drop_shards(Stream& stream, const Error& error) {
     identity_.reset();
     known_.erase(stream.id.value());
   }
+  stream.keyless_shard = nullptr;
   for (ProducerShard* shard : std::exchange(stream.shards, {})) {
     shard->fail_all(error, output_);
     std::erase(active_, shard);

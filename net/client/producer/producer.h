@@ -82,7 +82,7 @@ class Producer {
   // call itself fails, with kOverloaded (the buffer is full), kTooLarge or kInvalidArgument, the
   // record was not accepted.
   [[nodiscard]] Result<void> append(std::string_view stream, const BorrowedRecord& record,
-                                    AppendWaiter waiter, Now now);
+                                    AppendWaiter&& waiter, Now now);
   // Appends the records only if `expected` is the shard's next offset. `waiter` gets the single
   // outcome. The stream must have been resolved: otherwise the call fails with kNotFound, or with
   // kOverloaded if there are too many streams.
@@ -162,6 +162,8 @@ class Producer {
     std::uint32_t key_shards = 0;
     // The number of shards when the stream became known. Records without a key keep their shard.
     std::uint32_t first_shards = 0;
+    // The shard of the records without a key. Null until the first such record has selected it.
+    ProducerShard* keyless_shard = nullptr;
     // True once a key has selected one of the key_shards.
     bool has_keys = false;
     std::vector<Staged> staged;
@@ -189,10 +191,10 @@ class Producer {
   [[nodiscard]] Result<void> check_capacity(std::size_t bytes) const;
   // True if a record can go straight to its shard, without waiting in Stream::staged.
   [[nodiscard]] bool direct(const Stream& stream) const;
-  [[nodiscard]] Result<void> add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
-                                 std::size_t bytes, Now now);
+  [[nodiscard]] Result<void> add(Stream& stream, const BorrowedRecord& record,
+                                 AppendWaiter&& waiter, std::size_t bytes, Now now);
   [[nodiscard]] Result<void> stage(Stream& stream, const BorrowedRecord& record,
-                                   AppendWaiter waiter, std::size_t bytes, Now now);
+                                   AppendWaiter&& waiter, std::size_t bytes, Now now);
   void unstage(Stream& stream, Now now);
   // Passes staged records to their shard. Fails as append() and append_expecting().
   [[nodiscard]] Result<void> release(Stream& stream, Staged& staged, Now now);

@@ -94,7 +94,7 @@ Record to_owned_record(const BorrowedRecord& record, TimeMs wall) {
   return owned;
 }
 
-void AppendWaiters::add(AppendWaiter waiter) {
+void AppendWaiters::add(AppendWaiter&& waiter) {
   if (waiter.listener == nullptr) {
     waiter.tag = callbacks_.size();
     callbacks_.push_back(std::move(waiter.callback));

@@ -48,7 +48,7 @@ struct AppendWaiter {
 // records share a listener.
 class AppendWaiters {
  public:
-  void add(AppendWaiter waiter);
+  void add(AppendWaiter&& waiter);
   [[nodiscard]] std::size_t size() const { return tags_.size(); }
   // Calls every receiver. Must be called without any lock of the library, because callbacks may
   // append.

@@ -105,7 +105,7 @@ ProducerBatch& ProducerShard::open_batch(MonotonicTime now) {
   return queue_.back();
 }
 
-Result<void> ProducerShard::append(const RecordInput& record, AppendWaiter waiter,
+Result<void> ProducerShard::append(const RecordInput& record, AppendWaiter&& waiter,
                                    std::size_t accounted_bytes, MonotonicTime now) {
   ProducerBatch* batch = &open_batch(now);
   Result<void> added = batch->builder.add(record);

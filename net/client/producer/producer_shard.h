@@ -121,7 +121,7 @@ class ProducerShard {
   // Encodes the record into the open batch, the one that still accepts records. `waiter` gets the
   // outcome. `accounted_bytes` is what the owner has counted against its buffer limit for the
   // record. Fails with kTooLarge or kInvalidArgument, and then changes nothing.
-  [[nodiscard]] Result<void> append(const RecordInput& record, AppendWaiter waiter,
+  [[nodiscard]] Result<void> append(const RecordInput& record, AppendWaiter&& waiter,
                                     std::size_t accounted_bytes, MonotonicTime now);
   // Appends the records as a separate batch, which the server refuses unless `expected` is the
   // shard's next offset. `waiter` gets the single outcome. Later batches wait until this one has
