@@ -44,10 +44,20 @@ class Budget::Pool {
   [[nodiscard]] std::size_t largest_grant() const { return options.units - options.units / 8; }
 
   [[nodiscard]] AccountState& open(const Account& account) REQUIRES(mutex) {
-    const auto [found, added] = account_states.try_emplace(account);
-    if (added) found->second.account = account;
+    auto found = account_states.find(account);
+    if (found == account_states.end()) {
+      found = account_states.emplace(account, AccountState{.account = account}).first;
+    }
+    if (idle == &found->second) idle = nullptr;
     ++found->second.grants;
     return found->second;
+  }
+
+  // Ends a grant that has returned its units.
+  void close(AccountState& account_state) REQUIRES(mutex) {
+    if (--account_state.grants > 0) return;
+    if (idle != nullptr) account_states.erase(account_states.find(idle->account));
+    idle = &account_state;
   }
 
   // The most that a grant which holds `own` units may add now.
@@ -94,6 +104,9 @@ class Budget::Pool {
   const Options options;
   mutable Mutex mutex;
   std::map<Account, AccountState> account_states GUARDED_BY(mutex);
+  // The only account that is kept without grants, or null. A client with one request at a time
+  // would otherwise have its account created and deleted for each of them.
+  AccountState* idle GUARDED_BY(mutex) = nullptr;
   // The accounts that have waiting grants.
   std::vector<AccountState*> queued GUARDED_BY(mutex);
   std::size_t held GUARDED_BY(mutex) = 0;
@@ -207,13 +220,15 @@ std::size_t Budget::take_peak() const {
 
 Grant::Grant() = default;
 
-Grant::~Grant() { release(); }
+Grant::~Grant() {
+  if (pool_) release();
+}
 
 Grant::Grant(Grant&& other) noexcept { *this = std::move(other); }
 
 Grant& Grant::operator=(Grant&& other) noexcept {
   if (this == &other) return *this;
-  release();
+  if (pool_) release();
   pool_ = std::move(other.pool_);
   account_state_ = std::exchange(other.account_state_, nullptr);
   units_ = std::exchange(other.units_, 0);
@@ -282,7 +297,6 @@ void Grant::shrink(std::size_t units) {
 
 void Grant::release() {
   const std::shared_ptr<Budget::Pool> owner = std::move(pool_);
-  if (!owner) return;
   Budget::Pool& pool = *owner;
   // Both are destroyed without the lock, because they may own other grants.
   Budget::Pool::Wakes wakes;
@@ -293,8 +307,7 @@ void Grant::release() {
     if (cancelled && account_state_->waiters.empty()) std::erase(pool.queued, account_state_);
     // A cancelled grant returns no units, but may have blocked the waiters after it.
     wakes = pool.give_back(*account_state_, cancelled ? 0 : units_);
-    if (--account_state_->grants == 0)
-      pool.account_states.erase(pool.account_states.find(account_state_->account));
+    pool.close(*account_state_);
   }
   for (Budget::Wake& wake : wakes) wake();
 }

@@ -142,6 +142,7 @@ class Grant {
 
  private:
   friend class Budget;
+  // Requires a pool. The callers check that, because most grants end by being moved from.
   void release();
 
   std::shared_ptr<Budget::Pool> pool_;

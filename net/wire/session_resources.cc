@@ -14,7 +14,7 @@
 namespace lignum::net {
 
 SessionResources::SessionResources(const Budgets& budgets, std::function<void()> wake)
-    : budgets_(budgets), wake_(std::move(wake)) {}
+    : budgets_(budgets), wake_(std::make_shared<std::function<void()>>(std::move(wake))) {}
 
 Result<void> SessionResources::set_identity(Identity identity) {
   if (identity == identity_) return {};
@@ -42,7 +42,7 @@ Result<bool> SessionResources::reserve(Account::Direction direction, std::size_t
       grant.overdraw(bytes);
       request_ = std::move(grant);
     } else {
-      TRY_ASSIGN(grant, pool.acquire(account, bytes, [wake = wake_] { wake(); }));
+      TRY_ASSIGN(grant, pool.acquire(account, bytes, [wake = wake_] { (*wake)(); }));
       request_ = std::move(grant);
     }
   }

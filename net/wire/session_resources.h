@@ -105,7 +105,8 @@ class SessionResources {
   };
 
   const Budgets& budgets_;
-  const std::function<void()> wake_;
+  // Shared with the pool, so that a reservation need not allocate a copy.
+  const std::shared_ptr<const std::function<void()>> wake_;
   Identity identity_;
   Grant connection_;
   std::optional<Grant> request_;

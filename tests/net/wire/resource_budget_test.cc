@@ -48,6 +48,14 @@ TEST_F(BudgetTest, GreedyAccountGetsHalfAndTheNextHalfOfTheRest) {
   EXPECT_TRUE(acquire("ada", 100).ready());
 }
 
+TEST_F(BudgetTest, ReusedAccountSurvivesWhenAnotherBecomesIdle) {
+  EXPECT_TRUE(acquire("eve", 1).ready());
+  const Grant held = acquire("eve", 400);
+  EXPECT_TRUE(acquire("ada", 1).ready());
+  EXPECT_FALSE(pool.try_acquire({.name = "eve"}, 1).has_value());
+  EXPECT_EQ(pool.usage(2).largest.size(), 1U);
+}
+
 TEST_F(BudgetTest, OnlyGrantOfAnAccountMayTakeAllButAnEighth) {
   Grant grant = acquire("eve", 600);
   EXPECT_EQ(grant.grow_up_to(kUnits), 100U);
