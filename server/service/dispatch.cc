@@ -74,7 +74,7 @@ Respond with_search_stats(const ServiceContext& context, const Call& call, Respo
       };
 }
 
-void call_service(const ServiceContext& context, Call call, Respond respond) {
+void call_service(const ServiceContext& context, Call&& call, Respond respond) {
   call.search = Search::of(context, call);
   respond = with_search_stats(context, call, std::move(respond));
   const Router& router = context.router;
@@ -146,7 +146,7 @@ void call_service(const ServiceContext& context, Call call, Respond respond) {
   respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
 }
 
-void serve(const ServiceContext& context, Call call, Respond respond) {
+void serve(const ServiceContext& context, Call&& call, Respond respond) {
   if (const auto formed = check_formed(context.router, call.request); !formed)
     return respond(failure(formed.error()));
   if (is_for_another_node(context, call))
@@ -228,7 +228,8 @@ Result<void> charge_query(const ServiceContext& context, const Call& call) {
   return call.memory->grow(query::Query::memory_bound(text));
 }
 
-void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
+void serve_safely(const ServiceContext& context, Call&& call,
+                  const std::shared_ptr<Respond>& back) {
   if (auto refused = enforce_rate_quota(context, call)) return (*back)(*std::move(refused));
   if (auto refused = enforce_quota(context, call)) return (*back)(*std::move(refused));
   if (const auto charged = charge_query(context, call); !charged)
