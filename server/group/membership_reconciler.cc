@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "net/routing/routing_table.h"
@@ -106,6 +107,7 @@ DesiredMembers desired_members(const net::RoutingTable* table, GroupId group) {
   if (table == nullptr) return wanted;
   const auto route = table->group_routes().find(group);
   if (route == table->group_routes().end()) return wanted;
+  wanted.voters.reserve(route->second.replicas.size());
   for (const ReplicaId& replica : route->second.replicas) {
     const bool known = std::ranges::any_of(table->nodes(), [&](const net::NodeRoute& node) {
       return node.replica.node == replica.node && !node.address.empty();
@@ -126,7 +128,13 @@ DesiredMembers desired_members(const net::RoutingTable* table, GroupId group) {
 
 bool MembershipReconciler::complete() const {
   const raft::Membership& members = replica_.core().membership();
-  const DesiredMembers wanted = keep_members(metadata_.wanted(), members, replica_.core().peers());
+  DesiredMembers wanted = metadata_.wanted();
+  // The timer of a busy group fires hundreds of times per second, so the usual case must be cheap.
+  if (!members.joint() && std::ranges::is_permutation(members.voters, wanted.voters) &&
+      std::ranges::is_permutation(members.learners, wanted.learners)) {
+    return true;
+  }
+  wanted = keep_members(std::move(wanted), members, replica_.core().peers());
   const auto contained = [&](const ReplicaId& replica) { return members.contains(replica); };
   if (!std::ranges::all_of(wanted.voters, contained)) return false;
   if (!std::ranges::all_of(wanted.learners, contained)) return false;
