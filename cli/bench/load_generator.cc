@@ -147,7 +147,7 @@ Result<RunResult> AppendLoad::run(const ServerCpu& cpu, const std::atomic<bool>&
   if (workload_.rate) {
     schedule.emplace(*workload_.rate, start_time);
   } else {
-    start_all();
+    start_first();
   }
   Schedule* const on_schedule = schedule ? &*schedule : nullptr;
   go_on_until(clock.begin(), on_schedule, interrupted);
@@ -170,17 +170,16 @@ Result<RunResult> AppendLoad::run(const ServerCpu& cpu, const std::atomic<bool>&
   return result;
 }
 
-void AppendLoad::start_all() {
-  std::vector<std::uint64_t> slots;
+// The callback of this append fills the window, so that the records form the same batches as in the
+// baseline. From here they would race with the client's thread, which may send the first few alone.
+// A closed loop keeps such a split, and would need twice as many flushes in some runs.
+void AppendLoad::start_first() {
   {
     const MutexLock lock(mutex_);
-    slots = std::exchange(free_, {});
-    outstanding_ = slots.size();
+    std::erase(free_, 0U);
+    outstanding_ = 1;
   }
-  std::size_t shard = 0;
-  for (const std::uint64_t slot : slots) {
-    start(slot, shard++ % streams_.size(), BenchClock::now(), starters_value_);
-  }
+  start(0, 0, BenchClock::now(), starters_value_);
 }
 
 void AppendLoad::go_on_until(BenchClock::time_point deadline, Schedule* schedule,
@@ -246,6 +245,7 @@ void AppendLoad::start(std::uint64_t slot, std::size_t shard, BenchClock::time_p
 void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) {
   const auto now = BenchClock::now();
   bool restart = !workload_.rate && first.has_value() && !ending_;
+  std::vector<std::uint64_t> unused;
   {
     const MutexLock lock(mutex_);
     restart = restart && now < stats_.end();
@@ -260,7 +260,10 @@ void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<A
         if (verifier_ != nullptr) verifier_->acknowledged(slot.shard, offset++, slot.number);
       }
     }
-    if (!restart) {
+    if (restart) {
+      unused.swap(free_);
+      outstanding_ += unused.size();
+    } else {
       outstanding_ -= tags.size();
       // With a schedule, the starting thread needs a wakeup only if it is waiting for a slot.
       const bool awaited = free_.empty() || ending_;
@@ -274,6 +277,8 @@ void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<A
   for (const std::uint64_t tag : tags) {
     start(tag, (slots_[tag].shard + step) % streams_.size(), now, callbacks_value_);
   }
+  for (const std::uint64_t slot : unused)
+    start(slot, slot % streams_.size(), now, callbacks_value_);
 }
 
 namespace {

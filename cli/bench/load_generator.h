@@ -130,7 +130,7 @@ class AppendLoad final : public AppendListener {
 
   // Appends a record with this slot. After an error the slot is free again, and the run ends.
   void start(std::uint64_t slot, std::size_t shard, BenchClock::time_point due, BenchValue& value);
-  void start_all();
+  void start_first();
   // Runs until the deadline, an interruption or a failure. Starts the records of `schedule`, which
   // is null in a closed loop.
   void go_on_until(BenchClock::time_point deadline, Schedule* schedule,
