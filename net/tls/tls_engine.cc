@@ -30,6 +30,13 @@ constexpr std::byte kHandshake{0x16};
 // Node certificates have about 300 bytes.
 constexpr long kPeerCertificateMax = 4096;
 
+// SSL_get_error() requires that the thread's error queue was empty before the call that it
+// explains. The queue almost always is, and ERR_clear_error() would still reset each of its 16
+// slots.
+void clear_tls_errors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+}
+
 }  // namespace
 
 // OpenSSL's end of the buffers. Its functions have the signatures that OpenSSL requires.
@@ -172,7 +179,7 @@ void TlsEngine::commit(std::size_t bytes) {
 
 bool TlsEngine::handshake() {
   if (handshake_done_ || error_) return handshake_done_;
-  ERR_clear_error();
+  clear_tls_errors();
   const int result = SSL_do_handshake(ssl_);
   if (result == 1) {
     handshake_done_ = true;
@@ -191,10 +198,12 @@ std::size_t TlsEngine::read(std::span<std::byte> space) {
   while (filled < space.size() && readable()) {
     const std::span<std::byte> rest = space.subspan(filled);
     std::size_t bytes = 0;
-    ERR_clear_error();
+    clear_tls_errors();
     const int result = SSL_read_ex(ssl_, rest.data(), rest.size(), &bytes);
     if (result != 1) on_stop(result);
     filled += bytes;
+    // Another call would allocate a record buffer only to find that there is no input.
+    if (received_ == received_end_ && SSL_has_pending(ssl_) == 0) readable_ = false;
   }
   return filled;
 }
@@ -227,7 +236,7 @@ std::size_t TlsEngine::write(std::span<const Bytes> buffers) {
 void TlsEngine::encrypt(Bytes record) {
   if (error_) return;
   std::size_t bytes = 0;
-  ERR_clear_error();
+  clear_tls_errors();
   const int result = SSL_write_ex(ssl_, record.data(), record.size(), &bytes);
   // The output buffer accepts everything, so OpenSSL never requests a retry.
   if (result != 1 || bytes != record.size()) error_ = explain();
@@ -235,7 +244,7 @@ void TlsEngine::encrypt(Bytes record) {
 
 void TlsEngine::close() {
   if (std::exchange(closed_, true) || error_ || !handshake_done_) return;
-  ERR_clear_error();
+  clear_tls_errors();
   if (SSL_shutdown(ssl_) < 0) ERR_clear_error();
 }
 
