@@ -20,6 +20,14 @@
 
 namespace lignum::net {
 
+namespace {
+
+// The unsent encrypted bytes of a connection to another node. A producer's full batch of 256 KiB
+// fits with its headers, so it is replicated with one system call instead of four or five.
+constexpr std::size_t kLinkOutputMax = std::size_t{320} << 10;
+
+}  // namespace
+
 TlsSession::TlsSession(std::unique_ptr<TlsEngine> engine, MakeSession make,
                        std::move_only_function<void(const Error&)> on_error)
     : engine_(std::move(engine)), make_(std::move(make)), on_error_(std::move(on_error)) {}
@@ -148,7 +156,7 @@ SessionFactory TlsClient::sessions(SessionFactory inner,
     // The client sends the first message.
     to_wake();
     return std::make_unique<TlsSession>(
-        engine_of.dial(),
+        engine_of.dial(kLinkOutputMax),
         [make, info = about, wake = std::move(to_wake)](bool has_token) mutable {
           info.encrypted = true;
           info.has_token = has_token;
