@@ -68,6 +68,7 @@ lignum_library(lignum_rpc
     rpc/event_loop_pool.cc
     rpc/rpc_server.cc
     rpc/stall_watch.cc
+    rpc/reactor_queue.cc
     rpc/fair_cpu_scheduler.cc
     tls/tls_server.cc
     rpc/listener.cc

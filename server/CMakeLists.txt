@@ -307,7 +307,7 @@ lignum_library(lignum_process FRONT_END
     process/node_clock.cc
     process/logging.cc
     process/work_pool.cc
-  PUBLIC lignum_options Boost::headers Threads::Threads
+  PUBLIC lignum_options lignum_rpc Boost::headers Threads::Threads
   PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
 target_compile_definitions(lignum_process PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
 

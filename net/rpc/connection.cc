@@ -4,10 +4,7 @@
 
 #include <array>
 #include <atomic>
-#include <boost/asio/as_tuple.hpp>
-#include <boost/asio/awaitable.hpp>
 #include <boost/asio/buffer.hpp>
-#include <boost/asio/co_spawn.hpp>
 #include <boost/asio/error.hpp>
 #include <boost/asio/execution/context.hpp>
 #include <boost/asio/execution_context.hpp>
@@ -15,11 +12,9 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/query.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <boost/system/error_code.hpp>
 #include <chrono>
 #include <cstddef>
-#include <exception>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -29,9 +24,9 @@
 #include <utility>
 
 #include "net/rpc/fair_cpu_scheduler.h"
+#include "net/rpc/reactor_queue.h"
 #include "net/wire/session.h"
 #include "net/wire/unauthenticated_limits.h"
-#include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -42,11 +37,6 @@ using asio::ip::tcp;
 using boost::system::error_code;
 
 namespace {
-
-constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
-
-// The completion handler of a loop. Only allocation failures throw, and they terminate the process.
-void end_loop(const std::exception_ptr& thrown) { CHECK(thrown == nullptr); }
 
 MonotonicTime steady_moment() {
   const auto now = std::chrono::steady_clock::now().time_since_epoch();
@@ -59,7 +49,8 @@ bool has_peer_closed(tcp::socket& socket) {
   return ::poll(&polled, 1, 0) > 0;
 }
 
-// The scheduler of a reactor, which its io_context owns.
+// The scheduler of a reactor, which its io_context owns. It bypasses the ReactorQueue, because the
+// sockets must be polled between any two of its rounds.
 class TurnService final : public asio::execution_context::service {
  public:
   // NOLINTNEXTLINE(*-identifier-naming,*-non-const-global-variables): as Asio requires.
@@ -74,11 +65,11 @@ class TurnService final : public asio::execution_context::service {
   FairCpuScheduler scheduler;
 };
 
-FairCpuScheduler& scheduler_of(tcp::socket& socket) {
+asio::io_context& reactor_of(tcp::socket& socket) {
   asio::execution_context& context = asio::query(socket.get_executor(), asio::execution::context);
   // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): every reactor is an
   // io_context.
-  return asio::use_service<TurnService>(static_cast<asio::io_context&>(context)).scheduler;
+  return static_cast<asio::io_context&>(context);
 }
 
 }  // namespace
@@ -86,7 +77,7 @@ FairCpuScheduler& scheduler_of(tcp::socket& socket) {
 Connection::Connection(tcp::socket socket, ConnectionInfo info, const SessionFactory& make_session,
                        ConnectionCounters& counters, std::move_only_function<void()> on_closed)
     : socket_(std::move(socket)),
-      turns_(scheduler_of(socket_)),
+      turns_(asio::use_service<TurnService>(reactor_of(socket_)).scheduler),
       closed_(std::make_shared<std::atomic<bool>>(false)),
       info_(std::move(info)),
       make_session_(make_session),
@@ -106,8 +97,8 @@ Connection::~Connection() {
 
 void Connection::start() {
   // A session calls this only before close(), which the destructor calls: this object still exists.
-  session_ = make_session_(info_, [this] {
-    asio::post(socket_.get_executor(), [weak = weak_from_this()] {
+  session_ = make_session_(info_, [this, &tasks = ReactorQueue::of(reactor_of(socket_))] {
+    tasks.post([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->pump();
     });
   });
@@ -191,33 +182,28 @@ void Connection::resume_reading() {
   const bool wanted = lingering_ || (!pump_posted_ && session_->wants_read());
   if (reading_ || closed() || !wanted) return;
   reading_ = true;
-  asio::co_spawn(socket_.get_executor(), run_reading(shared_from_this()), end_loop);
+  if (lingering_ || session_->holds_buffer()) return read();
+  // An idle connection owns no buffer: it takes one when there is something to read.
+  socket_.async_wait(tcp::socket::wait_read, [self = shared_from_this()](const error_code& error) {
+    if (!error && !self->closed()) return self->read();
+    if (error != asio::error::operation_aborted) self->close();
+    self->reading_ = false;
+    self->resume_reading();
+  });
 }
 
-asio::awaitable<void> Connection::run_reading(std::shared_ptr<Connection> self) {
-  tcp::socket& socket = self->socket_;
-  while (!self->closed() && !self->lingering_ && !self->pump_posted_ &&
-         self->session_->wants_read()) {
-    if (!self->session_->holds_buffer()) {
-      // An idle connection owns no buffer: it takes one when there is something to read.
-      const auto [error] = co_await socket.async_wait(tcp::socket::wait_read, kAwait);
-      if (error) {
-        if (error != asio::error::operation_aborted) self->close();
-        continue;
-      }
-    }
-    const std::span<std::byte> space = self->session_->prepare();
-    const auto [error, bytes] =
-        co_await socket.async_read_some(asio::buffer(space.data(), space.size()), kAwait);
-    self->on_read(error, bytes);
-  }
-  std::array<std::byte, 1024> discarded{};
-  while (!self->closed() && self->lingering_) {
-    const auto [error, bytes] =
-        co_await socket.async_read_some(asio::buffer(discarded.data(), discarded.size()), kAwait);
-    if (error && error != asio::error::operation_aborted) self->close();
-  }
-  self->reading_ = false;
+void Connection::read() {
+  // These bytes are never examined, so the lingering connections of a reactor share them.
+  thread_local std::array<std::byte, 1024> discarded;
+  const std::span<std::byte> space = lingering_ ? discarded : session_->prepare();
+  // A coroutine would allocate a frame for each read, because Asio's cache of frames does not
+  // survive from one io_context::run_one() to the next.
+  socket_.async_read_some(asio::buffer(space.data(), space.size()),
+                          [self = shared_from_this()](const error_code& error, std::size_t bytes) {
+                            self->on_read(error, bytes);
+                            self->reading_ = false;
+                            self->resume_reading();
+                          });
 }
 
 void Connection::on_read(const error_code& error, std::size_t bytes) {
@@ -298,7 +284,12 @@ void Connection::flush(bool more) {
     linger();
   } else if (std::array<Bytes, 1> rest; session_->output(rest) > 0) {
     writing_ = true;
-    asio::co_spawn(socket_.get_executor(), run_writing(shared_from_this()), end_loop);
+    socket_.async_wait(tcp::socket::wait_write,
+                       [self = shared_from_this()](const error_code& error) {
+                         self->writing_ = false;
+                         if (error && error != asio::error::operation_aborted) self->close();
+                         self->pump();
+                       });
   }
 }
 
@@ -320,13 +311,6 @@ bool Connection::write_some() {
   counters_.bytes_sent.fetch_add(bytes, std::memory_order_relaxed);
   session_->sent(bytes);
   return true;
-}
-
-asio::awaitable<void> Connection::run_writing(std::shared_ptr<Connection> self) {
-  const auto [error] = co_await self->socket_.async_wait(tcp::socket::wait_write, kAwait);
-  self->writing_ = false;
-  if (error && error != asio::error::operation_aborted) self->close();
-  self->pump();
 }
 
 void Connection::linger() {

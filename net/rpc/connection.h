@@ -6,7 +6,6 @@
 // (fair_cpu_scheduler.h).
 
 #include <atomic>
-#include <boost/asio/awaitable.hpp>
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/system/error_code.hpp>
@@ -25,10 +24,10 @@
 namespace lignum::net {
 
 // Created by a ListenerReactor, and also kept alive by its own pending operations. All methods are
-// called on the reactor. There are at most two coroutines: run_reading runs while the session wants
-// to read, and run_writing while the socket's send buffer is full. Output is written immediately,
-// with as few system calls as possible. The session checks deadlines at each tick. Closing the
-// socket cancels all waits.
+// called on the reactor. At most two operations are pending: a read while the session wants to
+// read, and a wait while the socket's send buffer is full. Output is written immediately, with as
+// few system calls as possible. The session checks deadlines at each tick. Closing the socket
+// cancels all waits.
 //
 // The peer must still receive the last bytes of a finished session, so it is sent a FIN and has
 // kLingerDeadline to read them. A plain close() could cause a reset that discards them.
@@ -66,11 +65,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   [[nodiscard]] bool misses_login(MonotonicTime now, const LoginSlots& logins, bool requires_login);
   // Charges the buffers to the login slot or the client. Closes the connection if they do not fit.
   void charge_buffers();
-  // The loops keep the connection alive.
-  static boost::asio::awaitable<void> run_reading(std::shared_ptr<Connection> self);
-  static boost::asio::awaitable<void> run_writing(std::shared_ptr<Connection> self);
 
+  // Starts a read, unless one is pending or the session accepts no input.
   void resume_reading();
+  void read();
   void on_read(const boost::system::error_code& error, std::size_t bytes);
   // Calls take_turn(), now or when the session's user is next given time on the reactor.
   void pump();

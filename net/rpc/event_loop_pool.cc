@@ -4,7 +4,6 @@
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/system/error_code.hpp>
 #include <chrono>
@@ -15,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/rpc/reactor_queue.h"
 #include "net/rpc/stall_watch.h"
 #include "raft/base/check.h"
 #include "raft/base/time.h"
@@ -28,16 +28,19 @@ struct EventLoopPool::Reactor {
   // The argument tells Asio that only one thread runs the loop, which is faster.
   asio::io_context io{1};
   asio::executor_work_guard<asio::io_context::executor_type> work = asio::make_work_guard(io);
+  ReactorQueue& tasks = ReactorQueue::of(io);
   std::thread thread;
 
   // Runs one task at a time, because Asio has no hook between the tasks of io.run().
   void run(const ReactorsOptions& options, const std::string& name) {
     StallWatch::WatchedThread watched(options.stall_watch, name);
+    tasks.set_watched_thread(&watched);
     while (!io.stopped()) {
       if (options.spin > Duration::zero()) poll(options.spin, watched);
       io.run_one();
       watched.end_turn();
     }
+    tasks.set_watched_thread(nullptr);
   }
 
   void poll(Duration spin, StallWatch::WatchedThread& watched) {
@@ -72,7 +75,8 @@ EventLoopPool::~EventLoopPool() { stop(); }
 std::size_t EventLoopPool::count() const { return reactors_.size(); }
 
 void EventLoopPool::post(std::size_t reactor, Task task) {
-  asio::post(context(reactor), std::move(task));
+  CHECK(reactor < reactors_.size());
+  reactors_[reactor]->tasks.post(std::move(task));
 }
 
 void EventLoopPool::post_after(std::size_t reactor, Duration delay, Task task) {

@@ -12,7 +12,6 @@
 #include <boost/asio/detail/socket_option.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/system/error_code.hpp>
@@ -29,6 +28,7 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/rpc/connection.h"
+#include "net/rpc/reactor_queue.h"
 #include "net/wire/session.h"
 #include "net/wire/unauthenticated_limits.h"
 #include "raft/base/check.h"
@@ -308,14 +308,15 @@ void Peers::send(std::size_t reactor, const net::PeerMessage& message) {
 
 void Peers::greet(NodeId node) {
   ReactorLinks& first = reactors_.front();
-  boost::asio::post(first.deps->reactor, [&first, node] {
+  net::ReactorQueue::of(first.deps->reactor).post([&first, node] {
     if (PeerLink* const link = link_to(first, node)) link->greet();
   });
 }
 
 void Peers::stop() {
   for (ReactorLinks& reactor : reactors_) {
-    boost::asio::post(reactor.deps->reactor, [&reactor] {
+    // The groups' last messages are written by tasks of the same queue, and thus before this one.
+    net::ReactorQueue::of(reactor.deps->reactor).post([&reactor] {
       reactor.stopped = true;
       for (const auto& [node, link] : reactor.links) link->close();
     });

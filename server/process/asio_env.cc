@@ -2,17 +2,18 @@
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/system/error_code.hpp>
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <new>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "net/peer/peer_message.h"
+#include "net/rpc/reactor_queue.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -36,11 +37,22 @@ Result<void> run_work(Pool pool, Work& work) {
   }
 }
 
+// The state of one call of run_for(). The closures hold only a pointer to it, so that they fit into
+// a std::move_only_function without allocations of their own.
+struct PoolJob {
+  Pool pool;
+  Work work;
+  WorkDone done;
+  boost::asio::executor_work_guard<boost::asio::io_context::executor_type> guard;
+  Result<void> outcome{};
+};
+
 }  // namespace
 
 AsioEnv::AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
                  Logging& logging, std::function<void(net::PeerMessage&)> send)
     : reactor_(reactor),
+      tasks_(net::ReactorQueue::of(reactor)),
       pools_(pools),
       clock_(clock),
       flushes_(*pools.flush),
@@ -53,7 +65,7 @@ AsioEnv::~AsioEnv() { ++*generation_; }
 
 Now AsioEnv::now() const { return clock_.now(); }
 
-void AsioEnv::post(Task task) { boost::asio::post(reactor_, std::move(task)); }
+void AsioEnv::post(Task task) { tasks_.post(std::move(task)); }
 
 bool AsioEnv::submit(Pool pool, WorkPool::Item& item, const std::string& account) {
   switch (pool) {
@@ -79,39 +91,49 @@ void AsioEnv::run(Pool pool, Work work, WorkDone done) {
 
 void AsioEnv::run_for(const std::string& account, Pool pool, Work work, WorkDone done) {
   // Shared by the two paths: a pool thread runs the work, or it is refused here.
-  auto completion = std::make_shared<WorkDone>(std::move(done));
-  auto guard = boost::asio::make_work_guard(reactor_);
-  WorkPool::Item item = [this, work = std::move(work), completion, guard = std::move(guard),
-                         pool]() mutable {
+  auto job = std::make_shared<PoolJob>(pool, std::move(work), std::move(done),
+                                       boost::asio::make_work_guard(reactor_));
+  WorkPool::Item item = [this, job]() mutable {
+    const bool is_flush = job->pool == Pool::kFlush;
     const MonotonicTime started = read_clocks().monotonic;
-    Result<void> outcome = run_work(pool, work);
-    if (pool == Pool::kFlush) pools_.flush_times->add(to_micros(read_clocks().monotonic - started));
-    work = nullptr;
+    job->outcome = run_work(job->pool, job->work);
+    if (is_flush) pools_.flush_times->add(to_micros(read_clocks().monotonic - started));
+    job->work = nullptr;
     // Report on this thread, so that nothing else happens after a failed sync.
-    if (!outcome && pool == Pool::kFlush) disk_failed(outcome.error().describe());
-    boost::asio::post(reactor_,
-                      [completion = std::move(completion), outcome = std::move(outcome)]() mutable {
-                        (*completion)(std::move(outcome));
-                      });
+    if (!job->outcome && is_flush) disk_failed(job->outcome.error().describe());
+    // The pointer is moved, because the captures of `done` must be destroyed on the reactor.
+    tasks_.post([job = std::move(job)] { job->done(std::move(job->outcome)); });
   };
   if (submit(pool, item, account)) return;
   CHECK(pool != Pool::kFlush);
-  boost::asio::post(reactor_, [completion] {
-    (*completion)(fail(Errc::kOverloaded, "the disk work queue is full"));
-  });
+  job->work = nullptr;
+  tasks_.post([job] { job->done(fail(Errc::kOverloaded, "the disk work queue is full")); });
 }
 
 void AsioEnv::on_wake(std::function<void()> callback) { on_wake_ = std::move(callback); }
 
 void AsioEnv::wake_at(MonotonicTime monotonic) {
+  if (waking_) {
+    next_wake_ = monotonic;
+    return;
+  }
   const std::uint64_t generation = ++*generation_;
   timer_.expires_at(std::chrono::steady_clock::time_point(monotonic.time_since_epoch()));
   timer_.async_wait(
       [this, current = generation_, generation](const boost::system::error_code& error) {
         // The timer was reset or destroyed in the meantime, so `this` must not be accessed.
         if (error || *current != generation) return;
-        on_wake_();
+        on_timer();
       });
+}
+
+// The callback goes through its deadlines, and calls wake_at() for each that is earlier than those
+// before it. Only the last call counts, and each could cost a system call.
+void AsioEnv::on_timer() {
+  waking_ = true;
+  on_wake_();
+  waking_ = false;
+  if (const auto next = std::exchange(next_wake_, std::nullopt)) wake_at(*next);
 }
 
 void AsioEnv::send(net::PeerMessage message) { send_(message); }

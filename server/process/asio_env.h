@@ -10,9 +10,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "net/peer/peer_message.h"
+#include "net/rpc/reactor_queue.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/latencies.h"
@@ -65,8 +67,10 @@ class AsioEnv final : public Env {
 
  private:
   [[nodiscard]] bool submit(Pool pool, WorkPool::Item& item, const std::string& account);
+  void on_timer();
 
   boost::asio::io_context& reactor_;
+  net::ReactorQueue& tasks_;
   Pools pools_;
   const NodeClock& clock_;
   SerialQueue flushes_;
@@ -76,6 +80,9 @@ class AsioEnv final : public Env {
   std::function<void()> on_wake_;
   // Changes when the timer is set again, so that a handler that was already queued does nothing.
   std::shared_ptr<std::uint64_t> generation_;
+  // While on_wake_ runs, wake_at() only stores its argument in next_wake_.
+  bool waking_ = false;
+  std::optional<MonotonicTime> next_wake_;
 };
 
 }  // namespace lignum::server

@@ -61,7 +61,7 @@ lignum_library(lignum_raw_client FRONT_END SOURCES raw_client.cc PUBLIC lignum_w
 
 lignum_test(rpc_server_tests
   SOURCES rpc/event_loop_pool_test.cc rpc/hostile_client_test.cc rpc/rpc_server_test.cc
-    rpc/fair_cpu_scheduler_test.cc rpc/stall_watch_test.cc
+    rpc/fair_cpu_scheduler_test.cc rpc/stall_watch_test.cc rpc/reactor_queue_test.cc
   LIBRARIES lignum_raw_client lignum_client lignum_rpc lignum_formats fmt::fmt
   LABELS unit threads)
 

@@ -80,6 +80,7 @@ lignum_test(server_app_tests
   LABELS server threads)
 lignum_test(server_work_pool_tests
   SOURCES process/cpu_limiter_test.cc process/internal_client_test.cc process/work_pool_test.cc
+    process/asio_env_test.cc
   LIBRARIES lignum_app lignum_client LABELS server threads)
 lignum_test(server_backup_tests
   SOURCES backup/backup_test.cc backup/restore_test.cc
