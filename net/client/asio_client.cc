@@ -411,14 +411,18 @@ void AsioClient::on_tail_turn_requested(const std::shared_ptr<TailState>& state)
 
 void AsioClient::turn_tail(OpenTail& tail, MonotonicTime now) {
   std::vector<TailRequest> requests;
+  bool wakes_reader = false;
   {
     const MutexLock lock(tail.state->mutex);
     tail.state->turn_requested = false;
     tail.state->core.turn(now);
     requests = tail.state->core.take_requests();
     tail.wakeup = tail.state->core.next_wakeup();
-    tail.state->changed.notify_all();
+    // Many replies only advance a closed time, or have no match for the query.
+    wakes_reader = !tail.state->reading || !tail.state->core.is_blocked();
   }
+  // Under the lock, the reader would wake up only to wait for it.
+  if (wakes_reader) tail.state->changed.notify_all();
   for (TailRequest& request : requests) {
     Call call;
     call.request = std::move(request.request);

@@ -68,7 +68,9 @@ Result<void> BlockingTail::wait_for_start_position(const std::function<Result<vo
 Result<Tail::Item> BlockingTail::next(std::chrono::milliseconds wait) {
   const auto deadline = std::chrono::steady_clock::now() + wait;
   const MutexLock lock(state_->mutex);
-  bool in_time = true;
+  state_->reading = true;
+  // A wait of zero would still cost a system call, and sleep for the timer slack.
+  bool in_time = wait > std::chrono::milliseconds::zero();
   while (true) {
     if (state_->stopped) {
       return Item(End{});

@@ -30,6 +30,8 @@ struct TailState {
   bool stopped GUARDED_BY(mutex) = false;
   // The user has destroyed the Tail, so AsioClient must remove it.
   bool abandoned GUARDED_BY(mutex) = false;
+  // The user has called next(), and so no longer waits for the start position.
+  bool reading GUARDED_BY(mutex) = false;
 };
 
 // The Tail that the user holds. Its thread waits for the condition variable in the state and never

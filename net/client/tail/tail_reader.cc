@@ -274,7 +274,7 @@ Result<std::optional<Tail::Item>> TailReader::next() {
       return Tail::Item(Tail::End{});
     }
     if (step.kind == MergeStep::Kind::kBlocked) {
-      wants_turn_ |= finished_batches_ != 0;
+      on_blocked(step);
       return std::optional<Tail::Item>();
     }
     if (step.kind == MergeStep::Kind::kGap) {
@@ -289,6 +289,18 @@ Result<std::optional<Tail::Item>> TailReader::next() {
     return std::unexpected(*error_);
   }
   return std::optional<Tail::Item>();
+}
+
+void TailReader::on_blocked(const MergeStep& step) {
+  if (std::exchange(finished_batches_, 0) == 0) return;
+  // Long polls are repeated when their replies arrive. Unless a closed time is needed, a turn would
+  // wake the client's thread only to report the memory.
+  if (!long_polls() || step.target || settings_.until || !report_memory()) wants_turn_ = true;
+}
+
+bool TailReader::is_blocked() const {
+  return !error_ && phase_ == Phase::kReading && !current_ && !has_counts() &&
+         next_step().kind == MergeStep::Kind::kBlocked;
 }
 
 bool TailReader::has_counts() const {
@@ -327,7 +339,7 @@ std::optional<Tail::Item> TailReader::take_record(Current& current) {
   }
   current_.reset();
   returned_bytes_ = 0;
-  if (++finished_batches_ >= kSmallBatchesPerTurn || options_.tail.follow) wants_turn_ = true;
+  if (++finished_batches_ >= kSmallBatchesPerTurn && !long_polls()) wants_turn_ = true;
   return std::nullopt;
 }
 
@@ -365,9 +377,10 @@ Result<void> TailReader::open(TailShard& shard) {
   }
   TailShard::Batch batch = shard.take();
   refresh(shard);
-  if (!reader || shard.head() == nullptr || batch.bytes.size() > kSmallBatchBytes ||
-      phase_ != Phase::kReading)
-    wants_turn_ = true;
+  const bool needs_read = long_polls()
+                              ? shard.wants_read()
+                              : shard.head() == nullptr || batch.bytes.size() > kSmallBatchBytes;
+  if (!reader || needs_read || phase_ != Phase::kReading) wants_turn_ = true;
   if (!cursor_ranges_.empty()) {
     std::erase_if(ahead_, [&](const auto& each) { return each.second < batch.append_time; });
     WallTime& ahead = ahead_[shard.index()];

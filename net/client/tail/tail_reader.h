@@ -112,6 +112,8 @@ class TailReader {
 
   // True if turn() should be called, because next() has freed memory or run out of batches.
   [[nodiscard]] bool wants_turn() const { return wants_turn_; }
+  // True if the tail is reading, and next() has nothing to return until another reply arrives.
+  [[nodiscard]] bool is_blocked() const;
   // True if the start positions of all shards are known, or the tail has failed.
   [[nodiscard]] bool settled() const { return phase_ == Phase::kReading || error_; }
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
@@ -240,6 +242,12 @@ class TailReader {
   [[nodiscard]] Result<void> count_batch(TailShard& shard);
 
   [[nodiscard]] bool has_counts() const;
+  // True if the tail follows its shards with one long poll each.
+  [[nodiscard]] bool long_polls() const {
+    return phase_ == Phase::kReading && options_.tail.follow && !groups_;
+  }
+  // Called when next() is blocked by `step`. Asks for a turn if one is needed.
+  void on_blocked(const MergeStep& step);
   // Requires has_counts(). Calls fail() if it fails.
   [[nodiscard]] Result<Tail::Item> take_counts();
   // Opens the first batch of the shard. Skips it if no record in it can match.

@@ -204,6 +204,25 @@ TEST_P(TailTest, CursorOfLastBeforeUntilResumesInEveryShard) {
   EXPECT_THAT(world.read_all(rest), ElementsAre("7", "8", "9"));
 }
 
+TEST_P(TailTest, ReadingLiveRecordsNeedsNoTurnWhilePollIsInFlight) {
+  TailFixture world(3);
+  const StreamId single = world.world.cluster.create("single", 1, 3);
+  for (const char* value : {"a", "b", "c"}) world.append(single, 0, value);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.streams = {"single"};
+  options.follow = true;
+  world.open(options);
+  world.read(0);
+  world.world.run([] { return false; }, world.world.now() + kSecond);
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_FALSE(world.tail->is_blocked());
+    EXPECT_TRUE(world.tail->next().value());
+  }
+  EXPECT_FALSE(world.tail->next().value());
+  EXPECT_TRUE(world.tail->is_blocked());
+  EXPECT_EQ(world.tail->wants_turn(), GetParam() == tail_world::Width::kWide);
+}
+
 TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
   TailFixture world(3);
   world.append(world.app, 0, "a");
