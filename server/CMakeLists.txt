@@ -53,6 +53,7 @@ lignum_library(lignum_group
     group/data/retention_manager.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc
+    group/data/tail_pacer.cc
     group/data/trimmer.cc
     group/compaction_queue.cc
     group/disk_limit.cc

@@ -51,6 +51,7 @@ enum class Buggify : std::uint8_t {
   kServerWaitersFull,
   kServerReadsFull,
   kServerParkFull,
+  kServerTailPaced,
   kServerShortRead,
   kServerProducerBlock,
   kServerEntriesDropped,
@@ -74,7 +75,7 @@ struct BuggifyPoint {
 // a tail is a client that reads several shards in time order. A sync marker records in the log how
 // far the log was flushed. To clean a segment is to remove its deleted records. A checkpoint writes
 // a Raft group's state to LevelDB.
-inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
+inline constexpr std::array<BuggifyPoint, 41> kBuggifyPoints = {{
     {.point = Buggify::kRaftShortFetch,
      .name = "raft-short-fetch",
      .what = "the leader fetches one entry at a time"},
@@ -165,6 +166,9 @@ inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
     {.point = Buggify::kServerParkFull,
      .name = "server-park-full",
      .what = "a read that could wait returns an empty reply"},
+    {.point = Buggify::kServerTailPaced,
+     .name = "server-tail-paced",
+     .what = "a long poll is held as if its shard had many readers"},
     {.point = Buggify::kServerShortRead,
      .name = "server-short-read",
      .what = "a read returns only one batch"},

@@ -135,6 +135,13 @@ class Env {
 
   // Logs a message for the operator. Never blocks for long; never fails.
   virtual void report(Severity severity, std::string text) = 0;
+
+  // Reserves a period of `length` that begins at `earliest` or later, and returns its start. The
+  // periods of all groups on one reactor do not overlap, so together they keep to one rate of paced
+  // work (TailPacer). An Env that does not share its reactor has nothing to coordinate.
+  [[nodiscard]] virtual MonotonicTime reserve_slice(MonotonicTime earliest, Duration /*length*/) {
+    return earliest;
+  }
 };
 
 }  // namespace lignum::server

@@ -172,6 +172,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
         // With records of an older section to read, there is nothing to wait for.
         if (request.from == parts_[index].next) request.deadline = deadline_;
         request.bounds_only = true;
+        // The group does not pace a consumer that is behind by a full reply.
+        request.bytes_max = std::min(parts_[index].capacity, limit_);
         request.canceled = wait_cancelled_;
         reads.emplace_back(std::move(request),
                            job_.back<Read>([this, index](const std::optional<Read>& read) {
@@ -200,10 +202,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       std::vector<ShardKey> shards;
       shards.reserve(indexes.size());
       for (const std::size_t index : indexes) shards.push_back(parts_[index].shard);
-      static_cast<void>(
-          job_.router().on_group(group, [shards = std::move(shards)](DataGroup& data) {
-            for (const ShardKey shard : shards) data.wake_reads(shard);
-          }));
+      static_cast<void>(job_.router().on_group(
+          group, [shards = std::move(shards)](DataGroup& data) { data.wake_reads(shards); }));
     }
   }
 

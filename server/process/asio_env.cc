@@ -1,5 +1,6 @@
 #include "server/process/asio_env.h"
 
+#include <algorithm>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/system/error_code.hpp>
@@ -144,5 +145,13 @@ void AsioEnv::disk_failed(std::string text) {
 }
 
 void AsioEnv::report(Severity severity, std::string text) { logging_.write(severity, text); }
+
+MonotonicTime AsioEnv::reserve_slice(MonotonicTime earliest, Duration length) {
+  // Each reactor is one thread.
+  thread_local MonotonicTime reserved_until;
+  const MonotonicTime start = std::max(earliest, reserved_until);
+  reserved_until = start + length;
+  return start;
+}
 
 }  // namespace lignum::server

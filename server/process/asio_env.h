@@ -64,6 +64,7 @@ class AsioEnv final : public Env {
   void send(net::PeerMessage message) override;
   void disk_failed(std::string text) override;
   void report(Severity severity, std::string text) override;
+  [[nodiscard]] MonotonicTime reserve_slice(MonotonicTime earliest, Duration length) override;
 
  private:
   [[nodiscard]] bool submit(Pool pool, WorkPool::Item& item, const std::string& account);

@@ -19,7 +19,8 @@ namespace lignum::jepsen {
 namespace {
 
 // These points draw their rates from separate streams, so that existing seeds are unchanged.
-constexpr std::array kNewerPoints = {Buggify::kStorageSmallStateFile, Buggify::kStorageSmallChunk};
+constexpr std::array kNewerPoints = {Buggify::kStorageSmallStateFile, Buggify::kStorageSmallChunk,
+                                     Buggify::kServerTailPaced};
 // Likewise, but reached so rarely that they need higher rates.
 constexpr std::array kLowRatePoints = {Buggify::kRaftForceSnapshot,
                                        Buggify::kServerFreshSnapshotFile};

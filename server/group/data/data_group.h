@@ -17,6 +17,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -130,8 +131,8 @@ class DataGroup final : public Group {
   void search(SearchRequest request, Reply<SearchOutcome> reply) {
     reader_.search(std::move(request), std::move(reply));
   }
-  // Replies to the canceled reads that wait for new records of a shard (ReadRequest::canceled).
-  void wake_reads(ShardKey shard) { reader_.wake(shard); }
+  // Replies to the canceled reads that wait for new records of `shards` (ReadRequest::canceled).
+  void wake_reads(std::span<const ShardKey> shards) { reader_.wake_canceled(shards); }
   // Replies with the offset range of a shard. If the request names a time or an offset, also finds
   // the first retained record at or after it.
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "net/routing/shard_moves.h"
 #include "raft/base/buggify.h"
@@ -12,6 +13,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/data/tail_pacer.h"
 #include "server/group/requests.h"
 
 namespace lignum::server {
@@ -27,17 +29,56 @@ WatchOutcome ShardChangeNotifier::changes(const WatchRequest& request) {
   const auto known = std::ranges::lower_bound(journal_, request.since, {}, &Change::append_time);
   outcome.reset = known == journal_.end() || known->append_time != request.since;
   if (outcome.reset) return outcome;
+  std::optional<ShardKey> previous;
   for (auto change = std::next(known); change != journal_.end(); ++change) {
     const std::optional<ShardKey>& shard = change->shard;
-    if (shard && request.wanted(shard->stream)) outcome.changed.push_back(*shard);
+    if (shard && shard != std::exchange(previous, shard)) outcome.changed.push_back(*shard);
   }
   std::ranges::sort(outcome.changed);
   const auto repeated = std::ranges::unique(outcome.changed);
   outcome.changed.erase(repeated.begin(), repeated.end());
+  // This checks permissions, so it runs once for each shard instead of each entry.
+  std::erase_if(outcome.changed, [&](ShardKey shard) { return !request.wanted(shard.stream); });
   return outcome;
 }
 
 void ShardChangeNotifier::watch(WatchRequest request, Reply<WatchOutcome> reply) {
+  if (must_hold(request)) {
+    if (auto slot = slots_.try_acquire({.name = request.account}, 1)) {
+      return hold({.request = std::move(request),
+                   .reply = std::move(reply),
+                   .slot = *std::move(slot),
+                   .arrival = env_.now().monotonic});
+    }
+  }
+  evaluate(std::move(request), std::move(reply));
+}
+
+bool ShardChangeNotifier::must_hold(const WatchRequest& request) {
+  if (stopping_ || request.is_canceled() || request.deadline <= env_.now().monotonic) return false;
+  const WallTime closed_time = position();
+  const bool has_backlog = journal_.size() > kHeldEntriesMax &&
+                           request.since < journal_[journal_.size() - kHeldEntriesMax].append_time;
+  return request.since < closed_time && !has_backlog &&
+         !reader_.pacer().admit(std::nullopt, closed_time);
+}
+
+void ShardChangeNotifier::hold(Parked watch) {
+  // A reader that asks for a closed time already has records that it cannot return yet.
+  const Duration collect_time = watch.request.close ? Duration::zero() : TailPacer::kCollectTime;
+  TailPacer::Poll poll{.collect_until = watch.arrival + collect_time,
+                       .deadline = watch.request.deadline,
+                       .account = watch.request.account,
+                       .canceled = watch.request.canceled,
+                       .slot = std::move(watch.slot)};
+  poll.resume = [this, request = std::move(watch.request),
+                 reply = std::move(watch.reply)]() mutable {
+    evaluate(std::move(request), std::move(reply));
+  };
+  reader_.pacer().hold(std::move(poll));
+}
+
+void ShardChangeNotifier::evaluate(WatchRequest request, Reply<WatchOutcome> reply) {
   WatchOutcome outcome = changes(request);
   const Now now = env_.now();
   const bool closed = request.close && outcome.closed_time >= *request.close;
@@ -57,8 +98,10 @@ void ShardChangeNotifier::watch(WatchRequest request, Reply<WatchOutcome> reply)
     request.since = outcome.closed_time;
     earliest_deadline_ =
         parked_.empty() ? request.deadline : std::min(earliest_deadline_, request.deadline);
-    parked_.push_back(
-        {.request = std::move(request), .reply = std::move(reply), .slot = *std::move(slot)});
+    parked_.push_back({.request = std::move(request),
+                       .reply = std::move(reply),
+                       .slot = *std::move(slot),
+                       .arrival = now.monotonic});
     replica_.wake_by(earliest_deadline_);
   }
   if (close) reader_.request_closed_time(*close);
@@ -69,6 +112,7 @@ void ShardChangeNotifier::on_applied(WallTime append_time, std::optional<ShardKe
   if (journal_.size() == kEntriesMax) journal_.pop_front();
   if (changed) changed = net::shard_of(*changed);
   journal_.push_back({.append_time = append_time, .shard = changed});
+  ++entries_since_resume_;
   schedule_wake();
 }
 
@@ -78,18 +122,27 @@ void ShardChangeNotifier::on_restored() {
 }
 
 void ShardChangeNotifier::schedule_wake() {
-  if (parked_.empty() || std::exchange(wake_posted_, true)) return;
-  env_.post(lifetime_.guard([this] {
+  const bool has_work = !parked_.empty() || entries_since_resume_ >= kHeldEntriesMax;
+  if (!has_work || std::exchange(wake_posted_, true)) return;
+  post_after_acknowledgments(env_, lifetime_, [this] {
     wake_posted_ = false;
     wake();
-  }));
+  });
 }
 
 void ShardChangeNotifier::wake() {
+  if (entries_since_resume_ >= kHeldEntriesMax) {
+    entries_since_resume_ = 0;
+    reader_.pacer().resume_if([](const TailPacer::Poll& poll) { return !poll.subject; });
+  }
   for (Parked& parked : std::exchange(parked_, {})) {
+    if (must_hold(parked.request)) {
+      hold(std::move(parked));
+      continue;
+    }
     // Release the place first, or an account at its limit could not park the watch again.
     parked.slot = {};
-    watch(std::move(parked.request), std::move(parked.reply));
+    evaluate(std::move(parked.request), std::move(parked.reply));
   }
 }
 

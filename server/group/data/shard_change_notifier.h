@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -65,6 +66,9 @@ class ShardChangeNotifier {
  public:
   // Maximum journal length, at 32 bytes per entry. Older entries are dropped.
   static constexpr std::size_t kEntriesMax = 8192;
+  // A watch is paced only if it is behind by at most this many entries, and only for as many more.
+  // If its position left the journal, its reader would have to read all its shards again.
+  static constexpr std::size_t kHeldEntriesMax = kEntriesMax * 3 / 8;
   // Maximum number of waiting watches of one account. All accounts share twice as many places by
   // the rule of net::Budget. A watch that gets no place is answered immediately.
   static constexpr std::size_t kWatchesMax = 1024;
@@ -90,7 +94,7 @@ class ShardChangeNotifier {
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all watches.
   void stop();
-  // The number of waiting watches.
+  // The number of waiting watches, without those that the pacer holds.
   [[nodiscard]] std::size_t parked() const { return parked_.size(); }
 
  private:
@@ -103,9 +107,17 @@ class ShardChangeNotifier {
     Reply<WatchOutcome> reply;
     // One unit of slots_.
     net::Grant slot;
+    MonotonicTime arrival{};
   };
 
   [[nodiscard]] WatchOutcome changes(const WatchRequest& request);
+  // True if the group has applied entries since `request.since`, but the watch has to wait for its
+  // turn before it may look at them.
+  [[nodiscard]] bool must_hold(const WatchRequest& request);
+  // Passes a watch to the group's TailPacer.
+  void hold(Parked watch);
+  // Implements watch() without pacing.
+  void evaluate(WatchRequest request, Reply<WatchOutcome> reply);
   // Posts wake(), unless it is posted already.
   void schedule_wake();
   // Repeats all parked watches. Those that must still wait are parked again.
@@ -124,6 +136,8 @@ class ShardChangeNotifier {
   MonotonicTime next_cancel_scan_;
   bool wake_posted_ = false;
   bool stopping_ = false;
+  // The entries that were applied since wake() last resumed all held watches.
+  std::uint32_t entries_since_resume_ = 0;
   Lifetime lifetime_;
 };
 

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <ranges>
@@ -24,6 +25,7 @@
 #include "server/base/env.h"
 #include "server/group/data/compacted_log_reader.h"
 #include "server/group/data/search_job.h"
+#include "server/group/data/tail_pacer.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
@@ -116,6 +118,14 @@ bool is_read_abandoned(const ReadRequest& request) {
   return request.abandoned && *request.abandoned;
 }
 
+bool is_read_canceled(const ReadRequest& request) { return request.canceled && *request.canceled; }
+
+bool may_read_wait(const ReadRequest& request, MonotonicTime now) {
+  return request.deadline > now && !is_read_canceled(request);
+}
+
+bool any_read(const ReadRequest& /*request*/) { return true; }
+
 template <typename T>
 Result<T> unless_abandoned(const ReadRequest& request, Result<T> result) {
   if (!is_read_abandoned(request)) return result;
@@ -185,7 +195,45 @@ ShardReader::ShardReader(Replica& replica, Env& env, BoundsOf bounds_of,
       is_compacted_(std::move(is_compacted)) {}
 
 void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
+  const MonotonicTime now = env_.now().monotonic;
+  if (is_live_tail(request, now) && !pacer_.admit(request.shard, replica_.closed_time())) {
+    if (auto slot = slots_.try_acquire({.name = request.account}, 1)) {
+      return hold({.request = request, .reply = std::move(reply), .slot = *std::move(slot)},
+                  now + TailPacer::kCollectTime);
+    }
+  }
   try_read(request, std::move(reply), {});
+}
+
+bool ShardReader::is_live_tail(const ReadRequest& request, MonotonicTime now) const {
+  if (stopping_ || !may_read_wait(request, now)) return false;
+  const auto bounds = bounds_of_(request.shard);
+  if (!bounds || bounds->successor || request.from >= bounds->next ||
+      request.from < std::max(bounds->start, bounds->dirty_from())) {
+    return false;
+  }
+  const std::size_t backlog = std::clamp<std::size_t>(request.bytes_max, 1, kBacklogBytes);
+  const auto plan = replica_.log().read_shard(
+      request.shard, {.from = request.from, .below = bounds->next, .bytes_max = backlog});
+  if (!plan->in_memory()) return false;
+  const auto batches = plan->run();
+  if (!batches) return false;
+  std::size_t bytes = 0;
+  for (const Entry& batch : *batches) bytes += batch.payload.size();
+  return bytes < backlog;
+}
+
+void ShardReader::hold(ParkedRead read, MonotonicTime collect_until) {
+  TailPacer::Poll poll{.subject = read.request.shard,
+                       .collect_until = collect_until,
+                       .deadline = read.request.deadline,
+                       .account = read.request.account,
+                       .canceled = read.request.canceled,
+                       .slot = std::move(read.slot)};
+  poll.resume = [this, request = std::move(read.request), reply = std::move(read.reply)]() mutable {
+    try_read(request, std::move(reply), {});
+  };
+  pacer_.hold(std::move(poll));
 }
 
 void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
@@ -249,7 +297,7 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
                                     Reply<ReadOutcome> reply) {
   const Now now = env_.now();
   const bool closed = request.close && replica_.closed_time() >= *request.close;
-  const bool over = request.from < bounds.next || (request.canceled && *request.canceled);
+  const bool over = request.from < bounds.next || is_read_canceled(request);
   const bool grew = request.known_shards > 0 && bounds.stream_shards > request.known_shards;
   const bool waits = !closed && !over && !grew && request.deadline > now.monotonic;
   if (auto refusal = waits ? wait_refusal(request.close, now) : std::nullopt) {
@@ -324,8 +372,10 @@ void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply, net
   if (request.close) {
     lowest_close_ = lowest_close_ ? std::min(*lowest_close_, *request.close) : *request.close;
   }
-  parked_[request.shard].push_back(
-      {.request = request, .reply = std::move(reply), .slot = std::move(slot)});
+  parked_[request.shard].push_back({.request = request,
+                                    .reply = std::move(reply),
+                                    .slot = std::move(slot),
+                                    .arrival = env_.now().monotonic});
   ++parked_count_;
   replica_.wake_by(earliest_deadline_);
 }
@@ -436,7 +486,7 @@ void ShardReader::fetch_matches(ReadRequest request, Reply<ReadOutcome> reply) {
     if (!outcome) return reply(std::unexpected(std::move(outcome).error()));
     if (auto& found = outcome->front()) return reply(*std::move(found));
     if (stopping_) return reply(shutting_down());
-    read(request, std::move(reply));
+    try_read(request, std::move(reply), {});
   });
 }
 
@@ -674,14 +724,14 @@ void ShardReader::on_bounds_changed(ShardKey shard) {
 }
 
 void ShardReader::on_restored() {
-  closed_moved_ = true;
+  ready_ = parked_shards();
   schedule_wake();
 }
 
 void ShardReader::schedule_wake() {
   if (wake_posted_) return;
   wake_posted_ = true;
-  env_.post(lifetime_.guard([this] { wake_ready(); }));
+  post_after_acknowledgments(env_, lifetime_, [this] { wake_ready(); });
 }
 
 std::vector<ShardKey> ShardReader::parked_shards() const {
@@ -694,54 +744,71 @@ std::vector<ShardKey> ShardReader::parked_shards() const {
 
 void ShardReader::wake_ready() {
   wake_posted_ = false;
-  std::vector<ShardKey> shards = std::exchange(ready_, {});
-  if (std::exchange(closed_moved_, false)) {
-    lowest_close_.reset();
-    shards = parked_shards();
-  }
-  for (const ShardKey shard : shards) wake(shard);
+  for (const ShardKey shard : std::exchange(ready_, {})) wake(shard, any_read);
+  if (!std::exchange(closed_moved_, false)) return;
+  lowest_close_.reset();
+  const auto is_closed = [this](const ReadRequest& request) {
+    if (!request.close) return false;
+    if (*request.close <= replica_.closed_time()) return true;
+    lowest_close_ = std::min(lowest_close_.value_or(WallTime::max()), *request.close);
+    return false;
+  };
+  for (const ShardKey shard : parked_shards()) wake(shard, is_closed);
 }
 
-void ShardReader::wake(ShardKey shard) {
+void ShardReader::wake(ShardKey shard, const std::function<bool(const ReadRequest&)>& selects) {
   const auto found = parked_.find(shard);
   if (found == parked_.end()) return;
-  std::vector<ParkedRead> all = std::move(found->second);
-  parked_.erase(found);
-  parked_count_ -= all.size();
-  for (ParkedRead& parked : all) {
+  std::list<ParkedRead> woken;
+  for (auto next = found->second.begin(); next != found->second.end();) {
+    const auto each = next++;
+    if (selects(each->request)) woken.splice(woken.end(), found->second, each);
+  }
+  if (woken.empty()) return;
+  if (found->second.empty()) parked_.erase(found);
+  parked_count_ -= woken.size();
+  const MonotonicTime now = env_.now().monotonic;
+  const auto bounds = bounds_of_(shard);
+  for (ParkedRead& parked : woken) {
+    const ReadRequest& request = parked.request;
+    const bool has_records = bounds && request.from < bounds->next;
+    const bool closed = request.close && *request.close <= replica_.closed_time();
+    if ((has_records || closed) && !stopping_ && may_read_wait(request, now) &&
+        !pacer_.admit(shard, replica_.closed_time())) {
+      // A reader that needs only the closed time already has records that it cannot return yet.
+      const MonotonicTime until = has_records ? parked.arrival + TailPacer::kCollectTime : now;
+      hold(std::move(parked), until);
+      continue;
+    }
     // Release the place first, or an account at its limit could not park the read again.
     parked.slot = {};
-    read(parked.request, std::move(parked.reply));
+    try_read(request, std::move(parked.reply), {});
   }
 }
 
-void ShardReader::wake_canceled() {
-  const auto is_canceled = [](const ParkedRead& parked) {
-    return parked.request.canceled && *parked.request.canceled;
-  };
-  std::vector<ShardKey> shards;
-  for (const auto& [shard, parked] : parked_) {
-    if (std::ranges::any_of(parked, is_canceled)) shards.push_back(shard);
-  }
-  // The order of replies must not depend on hashing.
-  std::ranges::sort(shards);
-  for (const ShardKey shard : shards) wake(shard);
+void ShardReader::wake_canceled(std::span<const ShardKey> shards) {
+  for (const ShardKey shard : shards) wake(shard, is_read_canceled);
+  pacer_.resume_canceled();
 }
 
 std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
   if (next_cancel_scan_ <= now.monotonic) {
     next_cancel_scan_ = now.monotonic + kCancelScanSpacing;
-    wake_canceled();
+    wake_canceled(parked_shards());
   }
   if (parked_count_ > 0 && earliest_deadline_ <= now.monotonic) {
-    // Repeating the reads completes the expired ones and parks the rest, which recomputes the
-    // earliest deadline.
     earliest_deadline_ = MonotonicTime::max();
-    for (const ShardKey shard : parked_shards()) wake(shard);
+    const auto has_expired = [this, &now](const ReadRequest& request) {
+      // A replica that has lost its leader or its leadership sends the other readers away, too.
+      if (request.deadline <= now.monotonic || wait_refusal(request.close, now)) return true;
+      earliest_deadline_ = std::min(earliest_deadline_, request.deadline);
+      return false;
+    };
+    for (const ShardKey shard : parked_shards()) wake(shard, has_expired);
   }
   if (requested_closed_time_ && next_close_at_ <= now.monotonic) try_advance_closed_time(now);
-  std::optional<MonotonicTime> next;
-  if (parked_count_ > 0) next = earliest_deadline_;
+  std::optional<MonotonicTime> next = pacer_.on_timer(now.monotonic);
+  if (parked_count_ > 0) next = next ? std::min(*next, earliest_deadline_) : earliest_deadline_;
   if (requested_closed_time_) next = next ? std::min(*next, next_close_at_) : next_close_at_;
   return next;
 }
@@ -781,7 +848,8 @@ void ShardReader::try_advance_closed_time(const Now& now) {
 void ShardReader::stop() {
   stopping_ = true;
   for (const auto& [ticket, queued] : std::exchange(queued_searches_, {})) admit_search(queued);
-  for (const ShardKey shard : parked_shards()) wake(shard);
+  for (const ShardKey shard : parked_shards()) wake(shard, any_read);
+  pacer_.resume_if([](const TailPacer::Poll& /*poll*/) { return true; });
 }
 
 }  // namespace lignum::server

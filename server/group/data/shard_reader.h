@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -27,6 +28,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/group/data/tail_pacer.h"
 #include "server/group/footer_loader.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
@@ -57,6 +59,7 @@ namespace lignum::server {
 // until its shard has new records, the requested closed time is reached, or its deadline passes. If
 // a reader needs a later closed time, the leader commits a closed-time entry. Such entries are
 // committed only on demand, at most kClosedTimeEntriesPerSecond per second (invariant F2).
+// If many readers follow a shard, a TailPacer delays their long polls.
 class ShardReader {
  public:
   // Limit for the parked reads of one account. All accounts share twice as many places by the rule
@@ -67,6 +70,8 @@ class ShardReader {
   // Limit for the batches in one reply. Each takes 30 to 50 bytes of the message's header, which is
   // limited (net::MessageLimits::header_bytes_max).
   static constexpr std::size_t kReadBatchesMax = 4096;
+  // A reader that is behind by this many bytes, or by a full reply, has a backlog and is not paced.
+  static constexpr std::size_t kBacklogBytes = std::size_t{256} << 10;
   static constexpr std::int64_t kClosedTimeEntriesPerSecond = 20;
   // Number of closed-time entries that may be proposed without a pause.
   static constexpr std::int64_t kClosedTimeEntryBurst = 10;
@@ -121,8 +126,8 @@ class ShardReader {
   // allows.
   void request_closed_time(WallTime time);
 
-  // Repeats all reads parked on `shard`. Those that must still wait are parked again.
-  void wake(ShardKey shard);
+  // Replies to the canceled reads that wait on `shards`.
+  void wake_canceled(std::span<const ShardKey> shards);
   // Reports an applied entry. Wakes the reads that wait for its shard or its append time.
   void on_applied(const Entry& entry);
   // A shard was dropped, trimmed or sealed. Checks its parked reads again.
@@ -134,8 +139,10 @@ class ShardReader {
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all parked reads and waiting searches.
   void stop();
-  // The number of parked reads.
-  [[nodiscard]] std::size_t parked() const { return parked_count_; }
+  // The number of parked reads, and of the polls that the pacer holds.
+  [[nodiscard]] std::size_t parked() const { return parked_count_ + pacer_.size(); }
+  // Also paces the group's watches. on_timer() and stop() drive it.
+  [[nodiscard]] TailPacer& pacer() { return pacer_; }
 
  private:
   struct ParkedRead {
@@ -143,12 +150,17 @@ class ShardReader {
     Reply<ReadOutcome> reply;
     // One unit of slots_.
     net::Grant slot;
+    MonotonicTime arrival{};
   };
 
   struct PendingSearch;
   using SearchPtr = std::shared_ptr<PendingSearch>;
 
-  // Implements read(), with the footers that earlier attempts have loaded.
+  // True for a long poll that one small reply would bring up to the watermark.
+  [[nodiscard]] bool is_live_tail(const ReadRequest& request, MonotonicTime now) const;
+  // Passes a read to the pacer.
+  void hold(ParkedRead read, MonotonicTime collect_until);
+  // Implements read() without pacing, with the footers that earlier attempts have loaded.
   void try_read(const ReadRequest& request, Reply<ReadOutcome> reply, storage::FooterSet footers);
   // Continues search() once the positions of the readers have been compared with the log.
   void admit_search(const SearchPtr& search);
@@ -200,8 +212,9 @@ class ShardReader {
   // Posts wake_ready(), unless it is posted already.
   void schedule_wake();
   void wake_ready();
-  // Wakes the shards that have a canceled read.
-  void wake_canceled();
+  // Repeats the reads parked on `shard` that `selects` accepts, now or when the pacer resumes them.
+  // Those that must still wait are parked again.
+  void wake(ShardKey shard, const std::function<bool(const ReadRequest&)>& selects);
   void try_advance_closed_time(const Now& now);
 
   Replica& replica_;
@@ -211,7 +224,7 @@ class ShardReader {
   // The applied state has everything that was committed before this time.
   MonotonicTime current_at_ = MonotonicTime::min();
   net::Budget slots_ = net::Budget({.name = "parked read", .units = 2 * kParkedMax});
-  std::unordered_map<ShardKey, std::vector<ParkedRead>> parked_;
+  std::unordered_map<ShardKey, std::list<ParkedRead>> parked_;
   std::size_t parked_count_ = 0;
   // Jobs that wait for the search pool. The limits of the connections bound their number.
   std::map<std::uint64_t, SearchPtr> queued_searches_;
@@ -230,6 +243,7 @@ class ShardReader {
   // Rate limiter state: the time until which the closed-time entries so far use up
   // kClosedTimeEntriesPerSecond.
   MonotonicTime close_budget_until_;
+  TailPacer pacer_{env_, [this](MonotonicTime time) { replica_.wake_by(time); }};
   FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
