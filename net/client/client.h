@@ -355,8 +355,9 @@ struct TailOptions {
   // Called for each reply to a search request, unless the node runs version 1.0. Runs under the
   // same rules as `on_memory`.
   std::function<void(const SearchWork&)> on_search = {};
-  // With `query` and without `count`: LogQL stages, whose rejected records the nodes may skip.
-  std::string logql = {};
+  // With `query` and without `count`: pipeline or LogQL stages, whose rejected records the nodes
+  // may skip.
+  std::string filter_stages = {};
 };
 
 // A merged reader over several streams. Records are ordered by (append time, stream, shard,

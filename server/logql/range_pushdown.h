@@ -6,8 +6,8 @@
 // Counts::state, as docs/wire_protocol.md describes. A node returns the records that it does not
 // summarize. That includes a line that fails the query, so the handler reports the error.
 //
-// A log query travels in TailOptions::logql. The nodes use it only to omit records, and the handler
-// runs the stages again on the others.
+// A log query travels in TailOptions::filter_stages. The nodes use it only to omit records, and the
+// handler runs the stages again on the others.
 
 #include <functional>
 #include <optional>
@@ -39,7 +39,7 @@ namespace lignum::server::logql {
 // `memory` refuses a charge. The meter and the function must outlive the sinks.
 [[nodiscard]] query::SinkFactory range_sinks(std::string_view stages, net::MemoryMeter& memory);
 
-// Returns TailOptions::logql for a log query, which is empty if no stage can reject a line.
+// Returns TailOptions::filter_stages for a log query, which is empty if no stage can reject a line.
 [[nodiscard]] std::string line_request(const LokiQuery& lines);
 // Returns the rows that pass the stages. Fails like the methods of the block.
 using RowFilter = std::function<Result<query::Selection>(query::RowBlock&, query::Selection)>;

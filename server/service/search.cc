@@ -173,10 +173,11 @@ ScanOptions Search::scan_options(net::MemoryMeter& memory) const {
   if (read_.level_mask() != 0) options.scope.level_mask = read_.level_mask();
   if (count_spec(read_).has_since_us())
     options.scope.since = wall_time(count_spec(read_).since_us());
-  if (!net::is_count(read_) && !read_.logql().empty()) {
+  if (!net::is_count(read_) && !read_.filter_stages().empty()) {
     options.row_filter = query::make_stage_filter(
-        read_.logql(), [&memory](std::size_t bytes) { return memory.add(bytes); });
-    if (!options.row_filter) options.row_filter = logql::make_line_filter(read_.logql(), memory);
+        read_.filter_stages(), [&memory](std::size_t bytes) { return memory.add(bytes); });
+    if (!options.row_filter)
+      options.row_filter = logql::make_line_filter(read_.filter_stages(), memory);
   }
   // Jobs that were queued before their user ran out of CPU time do as little as they can.
   if (charge_search_cpu(context_, account_.name, Duration::zero()) > Duration::zero()) {

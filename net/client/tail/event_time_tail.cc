@@ -34,7 +34,8 @@ constexpr TimeMs kEventTimeMin = -kEventTimeMax;
 constexpr TimeMs kHistogramBars = 1024;
 constexpr std::uint64_t kPassRecordsMin = 100;
 constexpr std::uint64_t kPassRecordsMax = 25'000;
-// The counts ignore TailOptions::logql, so the nodes may send only a few of the records of a pass.
+// The counts ignore TailOptions::filter_stages, so the nodes may send only a few of the records of
+// a pass.
 constexpr std::uint64_t kFilteredPassRecordsMax = 400'000;
 // A slice with more than this many times the wanted records is divided before it is read.
 constexpr std::uint64_t kExcessMax = 4;
@@ -86,7 +87,8 @@ EventTimeTail::EventTimeTail(Client& client, TailOptions options, Order order)
       order_(std::move(order)),
       remaining_(order_.limit.value_or(std::numeric_limits<std::uint64_t>::max())),
       pass_records_(std::clamp(order_.limit.value_or(0), kPassRecordsMin, kPassRecordsMax)),
-      pass_records_max_(options_.logql.empty() ? kPassRecordsMax : kFilteredPassRecordsMax) {}
+      pass_records_max_(options_.filter_stages.empty() ? kPassRecordsMax
+                                                       : kFilteredPassRecordsMax) {}
 
 Result<std::unique_ptr<Tail>> EventTimeTail::open(Client& client, TailOptions options, Order order,
                                                   WallTime now) {

@@ -184,9 +184,9 @@ void push_down_stages(const ReadPlan& plan, const query::Pipeline& pipeline, Rea
     tail.count = query::pushdown_request(pipeline, source.zone);
   }
   if (tail.count || plan.follow || plan.to_offset || source.needs_all_records) return;
-  tail.logql = query::stage_filter_request(pipeline);
+  tail.filter_stages = query::stage_filter_request(pipeline);
   // Only a search can omit records. This query matches all of them.
-  if (!tail.logql.empty() && tail.query.empty()) tail.query = "_line:*";
+  if (!tail.filter_stages.empty() && tail.query.empty()) tail.query = "_line:*";
 }
 
 Result<std::unique_ptr<Tail>> open_in_order(Client& client, const ReadPlan& plan,

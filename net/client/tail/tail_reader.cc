@@ -58,7 +58,7 @@ Result<void> TailReader::report_memory() {
   if (!options_.tail.on_memory) return {};
   const std::size_t shards = std::max(shards_.size(), resolved_shards_);
   // Each read in flight has a copy of the query and of the names to count by.
-  std::size_t read_bytes = options_.tail.query.size() + options_.tail.logql.size();
+  std::size_t read_bytes = options_.tail.query.size() + options_.tail.filter_stages.size();
   if (const std::optional<CountBy>& by = options_.tail.count) {
     read_bytes += by->field.size() + by->second_field.size() + by->of.size() + by->stages.size();
   }

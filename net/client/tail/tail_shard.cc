@@ -173,7 +173,7 @@ void TailShard::Settings::describe_read(wire::ReadRequest& request,
                                         std::optional<Offset> end) const {
   if (level_mask != 0xFFFFFFFFU) request.set_level_mask(level_mask);
   if (!query.empty()) request.set_query(query);
-  if (!count && !logql.empty()) request.set_logql(logql);
+  if (!count && !filter_stages.empty()) request.set_filter_stages(filter_stages);
   request.set_with_stats(with_stats);
   if (!count) return;
   const CountBy& by = *count;

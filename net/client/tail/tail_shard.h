@@ -88,7 +88,7 @@ class TailShard {
     Backoff::Options backoff;
     // As in ReadRequest.
     bool with_stats = false;
-    std::string logql = {};
+    std::string filter_stages = {};
 
     // Sets the parts of a read that all shards of the tail share. A count ends before `end`.
     void describe_read(wire::ReadRequest& request, std::optional<Offset> end = {}) const;

@@ -208,7 +208,7 @@ void TailReader::begin_streams(std::vector<TailStream> streams, MonotonicTime no
                .until = tail.until,
                .backoff = options_.backoff,
                .with_stats = tail.on_search != nullptr,
-               .logql = tail.logql};
+               .filter_stages = tail.filter_stages};
   if (tail.start.kind == TailStart::Kind::kTime) {
     settings_.since = tail.start.time;
     if (tail.start.by_event_time) event_since_ = tail.start.time;

@@ -130,7 +130,7 @@ Result<void> LokiReader::each_line(const logql::LokiQuery& query, const Selectio
                                    const std::function<bool(LokiLine)>& visit) {
   TRY_ASSIGN(options, loki_tail_options(client_, query, event_times_of(selection.range)));
   if (options.streams.empty()) return {};
-  options.logql = logql::line_request(query);
+  options.filter_stages = logql::line_request(query);
   const auto nanos = [&](const ReadRecord& record) -> std::optional<std::uint32_t> {
     const TimeNs time = loki_timestamp(record);
     const bool wanted = time >= selection.range.start && time < selection.range.end &&
