@@ -60,10 +60,11 @@ inline constexpr std::size_t kReservedFiles = 4096;
 // The memory limits of the process and its components. limits.memory covers the whole process and
 // is divided once, at startup:
 //
-//     fixed         code, threads, the state database, tables that locate log entries, write
-//     buffers scratch       batches that the I/O threads decompress for validation cache the newest
-//     records of every group, for tailing readers search_index  the column file that is being
-//     written column_cache  metadata and batches that were recently decoded from column files
+//     fixed         code, threads, the state database, tables that locate entries, write buffers
+//     scratch       batches that the I/O threads decompress for validation
+//     cache         the newest records of every group, for tailing readers
+//     search_index  the column file that is being written
+//     column_cache  metadata and batches that were recently decoded from column files
 //     logins        connections that have not authenticated (net::LoginSlots)
 //     internal      requests of internal clients (net::Budgets::internal_memory)
 //     callers       the rest: requests, replies and connection buffers (net::Budgets::memory)
