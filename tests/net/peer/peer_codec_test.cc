@@ -66,9 +66,8 @@ struct Cut {
   std::vector<std::byte> header;
   Payload payload;
 };
-// Splits a message into header and payload, as the receiver's MessageReader does.
-Cut cut(const EncodedPeerMessage& encoded) {
-  MessageReader reader(kPeerLimits);
+
+void deliver_to(MessageReader& reader, const EncodedPeerMessage& encoded) {
   const auto put = [&reader](Bytes bytes) {
     while (!bytes.empty()) {
       const auto space = reader.prepare();
@@ -80,6 +79,12 @@ Cut cut(const EncodedPeerMessage& encoded) {
   };
   put(encoded.head);
   for (const Payload& slice : encoded.payload) put(slice.bytes());
+}
+
+// Splits a message into header and payload, as the receiver's MessageReader does.
+Cut cut(const EncodedPeerMessage& encoded) {
+  MessageReader reader(kPeerLimits);
+  deliver_to(reader, encoded);
   auto received = reader.next();
   EXPECT_TRUE(received && *received);
   return {.header = {(*received)->header.begin(), (*received)->header.end()},
@@ -196,6 +201,18 @@ TEST(RaftCodecTest, ChecksumDerivedFromLargeEntriesIsAccepted) {
       .entries = {entry(1, 2, "one"), entry(2, 2, std::string(3 * kCrcCombineBytesMin, 'a')),
                   entry(3, 3, ""), entry(4, 3, std::string(2 * kCrcCombineBytesMin + 77, 'b'))}};
   EXPECT_EQ(back<raft::AppendEntries>(sent).entries.size(), 4U);
+}
+
+// A checksum that the sender computed from the damaged bytes would pass the reader.
+TEST(RaftCodecTest, DerivedChecksumRevealsDamageInTheSendersMemory) {
+  Entry damaged = entry(1, 2, std::string(2 * kCrcCombineBytesMin, 'a'));
+  damaged.payload.unshare().back() ^= std::byte{1};
+  const raft::AppendEntries sent{.term = Term(4), .entries = {damaged}};
+  MessageReader reader(kPeerLimits);
+  deliver_to(reader, encode_peer_message(message(sent)));
+  const auto received = reader.next();
+  ASSERT_FALSE(received);
+  EXPECT_EQ(received.error().code(), Errc::kCorrupt);
 }
 
 peer::PeerHeader append_header() {
