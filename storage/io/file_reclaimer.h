@@ -38,9 +38,11 @@ class FileReclaimer {
   explicit FileReclaimer(const FileReclaimerOptions& options = {}) : options_(options) {}
 
   // Calls `unlink`, which removes or replaces `name` in the open `directory`, and returns its
-  // result. Takes over the file that had this name, if that is safe and worthwhile.
+  // result. Takes over the file that had this name, if that is safe and worthwhile. For a
+  // replacement, `sync` is Directory::sync(), which is called before a large file loses any block.
   Result<void> adopt(DiskPacer& pacer, int directory, const std::string& name,
-                     const std::function<Result<void>()>& unlink) EXCLUDES(mutex_);
+                     const std::function<Result<void>()>& unlink,
+                     const std::function<Result<void>()>& sync) EXCLUDES(mutex_);
   // The number of adopted files that wait for a step.
   [[nodiscard]] std::size_t pending() const EXCLUDES(mutex_);
 

@@ -327,13 +327,14 @@ class PosixDirectory final : public Directory {
   Result<void> rename(std::string_view from, std::string_view to) override {
     TRY(check_name(from));
     TRY(check_name(to));
-    return unlink_with(to, [&]() -> Result<void> {
+    const auto replace = [&]() -> Result<void> {
       if (::renameat(descriptor_.get(), std::string(from).c_str(), descriptor_.get(),
                      std::string(to).c_str()) != 0) {
         return failed(errno, "rename to " + std::string(to), path_of(from));
       }
       return {};
-    });
+    };
+    return unlink_with(to, replace, [this] { return sync(); });
   }
 
   Result<void> remove(std::string_view name) override {
@@ -435,9 +436,10 @@ class PosixDirectory final : public Directory {
     return {};
   }
 
-  Result<void> unlink_with(std::string_view name, const std::function<Result<void>()>& unlink) {
+  Result<void> unlink_with(std::string_view name, const std::function<Result<void>()>& unlink,
+                           const std::function<Result<void>()>& then_sync = {}) {
     if (!reclaimer_) return unlink();
-    return reclaimer_->adopt(*pacer_, descriptor_.get(), std::string(name), unlink);
+    return reclaimer_->adopt(*pacer_, descriptor_.get(), std::string(name), unlink, then_sync);
   }
 
   [[nodiscard]] std::string path_of(std::string_view name) const {

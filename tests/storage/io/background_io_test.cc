@@ -82,13 +82,14 @@ class BackgroundIoTest : public testing::Test {
     return std::ranges::equal(bytes, Bytes(content_).subspan(from));
   }
 
-  // Syncs on a thread on which sync_file_range fails with `error`. Returns nothing without seccomp.
-  static std::optional<Result<void>> sync_with_error(File& file, std::uint32_t error) {
+  // Runs a background job for which the system call fails. Returns nothing without seccomp.
+  static std::optional<Result<void>> with_error(std::uint32_t call, std::uint32_t error,
+                                                const auto& job) {
     std::optional<Result<void>> outcome;
     std::thread([&] {
       std::array<sock_filter, 4> filter{{
           {.code = BPF_LD | BPF_ABS, .k = offsetof(seccomp_data, nr)},
-          {.code = BPF_JMP | BPF_JEQ, .jf = 1, .k = SYS_sync_file_range},
+          {.code = BPF_JMP | BPF_JEQ, .jf = 1, .k = call},
           {.code = BPF_RET, .k = SECCOMP_RET_ERRNO | error},
           {.code = BPF_RET, .k = SECCOMP_RET_ALLOW},
       }};
@@ -96,7 +97,7 @@ class BackgroundIoTest : public testing::Test {
       if (::prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0) return;
       if (::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) != 0) return;
       const BackgroundIo background;
-      outcome = file.sync();
+      outcome = job();
     }).join();
     return outcome;
   }
@@ -119,8 +120,9 @@ TEST_F(BackgroundIoTest, PiecesAddUpToTheWholeFile) {
 }
 
 TEST_F(BackgroundIoTest, FailedPieceFailsTheSyncUnlessTheCallIsForbidden) {
-  const auto failed = sync_with_error(*create("a"), ENOSPC);
-  const auto forbidden = sync_with_error(*create("b"), EPERM);
+  const auto sync = [file = create("a")] { return file->sync(); };
+  const auto failed = with_error(SYS_sync_file_range, ENOSPC, sync);
+  const auto forbidden = with_error(SYS_sync_file_range, EPERM, sync);
   if (!failed || !forbidden) GTEST_SKIP() << "needs seccomp";
   EXPECT_EQ(errc_of(*failed), Errc::kIo);
   EXPECT_TRUE(*forbidden);
@@ -154,6 +156,15 @@ TEST_F(BackgroundIoTest, ReaderKeepsAReplacedFileWithoutBlockingOthers) {
   for (int i = 0; i < 3; ++i) reclaimer_->step();
   EXPECT_EQ(reclaimer_->pending(), 0U);
   EXPECT_TRUE(intact(**directory_->open("a", OpenMode::kRead)));
+}
+
+TEST_F(BackgroundIoTest, ReplacedFileIsNotTruncatedUnlessTheRenameIsDurable) {
+  for (const char* name : {"a", "b"}) create(name);
+  const auto renamed = with_error(SYS_fsync, EIO, [this] { return directory_->rename("b", "a"); });
+  if (!renamed) GTEST_SKIP() << "needs seccomp";
+  EXPECT_TRUE(*renamed);
+  EXPECT_EQ(reclaimer_->pending(), 0U);
+  EXPECT_EQ(errc_of(directory_->sync()), Errc::kIo);
 }
 
 TEST_F(BackgroundIoTest, FileThatStillHasANameIsNotAdopted) {
