@@ -1,7 +1,10 @@
 #include "storage/io/file_reclaimer.h"
 
 #include <fcntl.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
 #include <signal.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -9,10 +12,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <functional>
 #include <string>
 #include <utility>
@@ -31,6 +36,20 @@ namespace {
 std::size_t pending_files_max() {
   rlimit limit{};
   return ::getrlimit(RLIMIT_NOFILE, &limit) == 0 ? std::min<rlim_t>(limit.rlim_cur / 64, 1024) : 0;
+}
+
+// True if the end of a file exists only in the page cache, and has no blocks yet.
+bool ends_in_page_cache(int descriptor, std::uint64_t size) {
+  auto request = fiemap();
+  request.fm_start = size - 1;
+  request.fm_length = 1;
+  request.fm_extent_count = 1;
+  fiemap_extent extent{};
+  alignas(fiemap) std::array<std::byte, sizeof(request) + sizeof(extent)> buffer{};
+  std::memcpy(buffer.data(), &request, sizeof(request));
+  if (::ioctl(descriptor, FS_IOC_FIEMAP, buffer.data()) != 0) return false;
+  std::memcpy(&extent, &buffer[sizeof(request)], sizeof(extent));
+  return (extent.fe_flags & FIEMAP_EXTENT_DELALLOC) != 0;
 }
 
 enum class OtherUsers : std::uint8_t { kNone, kSome, kUnknown };
@@ -72,12 +91,15 @@ Result<void> FileReclaimer::adopt(DiskPacer& pacer, int directory, const std::st
   // An operator may have copied the directory with hard links. A file without any link cannot get
   // a new one.
   if (file.get() < 0 || ::fstat(file.get(), &status) != 0 || status.st_nlink != 0) return {};
+  const auto size = static_cast<std::uint64_t>(status.st_size);
+  // Closing a scratch file drops its dirty pages, whereas XFS would write them all to truncate it.
+  if (ends_in_page_cache(file.get(), size)) return {};
   const std::size_t files_max = pending_files_max();
   const MutexLock lock(mutex_);
   if (stopped_ || files_.size() >= files_max) return {};
   files_.push_back({.descriptor = std::move(file),
                     .pacer = &pacer,
-                    .size = static_cast<std::uint64_t>(status.st_size),
+                    .size = size,
                     .removed = DiskPacer::Clock::now()});
   changed_.notify_one();
   return {};

@@ -74,6 +74,7 @@ class BackgroundIoTest : public testing::Test {
   std::unique_ptr<File> create(const std::string& name) {
     auto file = *directory_->open(name, OpenMode::kCreate);
     EXPECT_TRUE(file->write_at(0, content_));
+    EXPECT_TRUE(file->sync());
     return file;
   }
   [[nodiscard]] bool intact(const File& file, std::size_t from = 0) const {
@@ -112,7 +113,7 @@ class BackgroundIoTest : public testing::Test {
 
 TEST_F(BackgroundIoTest, PiecesAddUpToTheWholeFile) {
   const BackgroundIo background;
-  ASSERT_TRUE(create("a")->sync());
+  create("a");
   for (const OpenMode mode : {OpenMode::kRead, OpenMode::kWriteDirect}) {
     EXPECT_TRUE(intact(**directory_->open("a", mode)));
     EXPECT_TRUE(intact(**directory_->open("a", mode), kPiece - 1));
@@ -165,6 +166,17 @@ TEST_F(BackgroundIoTest, ReplacedFileIsNotTruncatedUnlessTheRenameIsDurable) {
   EXPECT_TRUE(*renamed);
   EXPECT_EQ(reclaimer_->pending(), 0U);
   EXPECT_EQ(errc_of(directory_->sync()), Errc::kIo);
+}
+
+TEST_F(BackgroundIoTest, FileThatWasNeverWrittenBackIsNotAdopted) {
+  // Another process may sync the file system at any time.
+  for (int attempt = 0; attempt < 10; ++attempt) {
+    open();
+    ASSERT_TRUE((*directory_->open("a", OpenMode::kCreate))->write_at(0, content_));
+    ASSERT_TRUE(directory_->remove("a"));
+    if (reclaimer_->pending() == 0) break;
+  }
+  EXPECT_EQ(reclaimer_->pending(), 0U);
 }
 
 TEST_F(BackgroundIoTest, FileThatStillHasANameIsNotAdopted) {
