@@ -459,7 +459,8 @@ class PosixDirectory final : public Directory {
       // The kernel looks up the name before it counts the file as open. If the file was removed in
       // between, the reclaimer may have truncated it.
       TRY_ASSIGN(links, link_count(file.get(), path_of(name)));
-      if (links != 0) return file;
+      // A removed file stays at its path if it is bind-mounted there.
+      if (links != 0 || check_at_path(file, path_of(name))) return file;
     }
   }
 

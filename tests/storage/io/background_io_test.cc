@@ -6,6 +6,8 @@
 #include <linux/filter.h>
 #include <linux/prctl.h>
 #include <linux/seccomp.h>
+#include <sched.h>
+#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -177,6 +179,21 @@ TEST_F(BackgroundIoTest, FileThatWasNeverWrittenBackIsNotAdopted) {
     if (reclaimer_->pending() == 0) break;
   }
   EXPECT_EQ(reclaimer_->pending(), 0U);
+}
+
+TEST_F(BackgroundIoTest, OpensABindMountOfARemovedFile) {
+  for (const char* name : {"a", "b"}) create(name);
+  bool mounted = false;
+  std::thread([&] {
+    mounted = ::unshare(CLONE_NEWNS) == 0 &&
+              ::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+              ::mount(path("a").c_str(), path("b").c_str(), nullptr, MS_BIND, nullptr) == 0;
+    if (!mounted) return;
+    open();
+    std::filesystem::remove(path("a"));
+    EXPECT_TRUE(directory_->open("b", OpenMode::kRead));
+  }).join();
+  if (!mounted) GTEST_SKIP() << "needs permission to mount";
 }
 
 TEST_F(BackgroundIoTest, FileThatStillHasANameIsNotAdopted) {
