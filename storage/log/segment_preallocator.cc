@@ -25,6 +25,9 @@ namespace lignum::storage {
 namespace {
 
 constexpr std::uint64_t kShareOfRest = 4;
+// Without flushes, zeros collect in the disk's write cache, and the next flush of any log has to
+// wait for all of them. They are therefore synced in portions of this size.
+constexpr std::size_t kZerosPerSyncBytes = std::size_t{2} << 20;
 
 // Returns the size of a segment that holds `needed` bytes of entries.
 std::size_t bytes_for(std::size_t needed) { return kFramesStart + needed + 2 * kSegmentReserve; }
@@ -103,7 +106,12 @@ void SegmentPreallocator::continue_with(std::size_t chunk) {
   const std::size_t from = filled_;
   const std::size_t bytes = std::min(chunk, plan_.bytes - filled_);
   filled_ += bytes;
-  run([this, from, bytes] { return write_zeros(from, bytes); });
+  const bool sync = !flushing_ && !expedited_ && filled_ < plan_.bytes &&
+                    from / kZerosPerSyncBytes != filled_ / kZerosPerSyncBytes;
+  run([this, from, bytes, sync]() -> Result<void> {
+    TRY(write_zeros(from, bytes));
+    return sync ? file_->sync() : Result<void>();
+  });
 }
 
 Result<void> SegmentPreallocator::reserve_space() {

@@ -95,6 +95,18 @@ TEST(SegmentPreallocator, IdleLogPreallocatesInSmallChunks) {
   EXPECT_NE(bench.preparation->take_reader(), nullptr);
 }
 
+TEST(SegmentPreallocator, IdleLogSyncsItsZerosInPortions) {
+  Bench bench;
+  bench.preparation->start(false);
+  bench.run_all();
+  std::size_t unsynced = 0;
+  for (const jepsen::DiskCall& call : bench.disk().calls()) {
+    if (call.path != "1.seg") continue;
+    unsynced = call.op == jepsen::DiskOp::kSync ? 0 : unsynced + call.bytes;
+    ASSERT_LE(unsynced, std::size_t{2} << 20);
+  }
+}
+
 TEST(SegmentPreallocator, BusyLogWritesOneChunkPerFlush) {
   Bench bench;
   bench.preparation->start(true);
