@@ -4,9 +4,11 @@
 
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <linux/futex.h>
 #include <pthread.h>
 #include <signal.h>  // NOLINT(modernize-deprecated-headers): sigtimedwait and signal sets
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <sys/types.h>
 #include <unistd.h>
@@ -14,13 +16,14 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <cstdarg>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <ctime>
 
 // The names and signatures are glibc's, which declares some of the types in private headers.
-// NOLINTBEGIN(*-reserved-identifier,cert-dcl*,readability-identifier-naming,*-parameter-name,misc-include-cleaner)
+// NOLINTBEGIN(*-identifier*,cert-dcl*,*-parameter-name,misc-include-cleaner)
 
 namespace {
 
@@ -131,6 +134,29 @@ int sigtimedwait(const sigset_t* signals, siginfo_t* info, const timespec* timeo
   return kReal(signals, info, &slow);
 }
 
+// std::future waits with this. Its deadlines would otherwise soon lie in the real past, so requests
+// would time out at once, and a loop around wait_for() would never sleep.
+long syscall(long number, ...) noexcept {
+  static auto* const kReal = real<decltype(syscall)>("syscall");
+  // Like glibc, this passes on six words whatever the call. Their names are those of futex().
+  std::va_list words;
+  va_start(words, number);
+  const long address = va_arg(words, long);
+  const long operation = va_arg(words, long);
+  const long value = va_arg(words, long);
+  const timespec* deadline = va_arg(words, const timespec*);
+  const long second_address = va_arg(words, long);
+  const long mask = va_arg(words, long);
+  va_end(words);
+  timespec slow{};
+  if (number == SYS_futex && deadline != nullptr &&
+      (static_cast<int>(operation) & ~FUTEX_PRIVATE_FLAG) == FUTEX_WAIT_BITSET) {
+    slow = stretched(*deadline, true);
+    deadline = &slow;
+  }
+  return kReal(number, address, operation, value, deadline, second_address, mask);
+}
+
 }  // extern "C"
 
-// NOLINTEND(*-reserved-identifier,cert-dcl*,readability-identifier-naming,*-parameter-name,misc-include-cleaner)
+// NOLINTEND(*-identifier*,cert-dcl*,*-parameter-name,misc-include-cleaner)
