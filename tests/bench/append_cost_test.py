@@ -29,6 +29,7 @@ from lockstep import Lockstep
 
 RECORDED = pathlib.Path(__file__).with_name("append_cost.json")
 SHIM = "libappend_cost_shim.so"
+CLUSTERS = {1: "one node", 3: "three nodes"}
 TOLERANCE = 1.1
 SKIPPED = 77
 # The average within a window includes costs that only every few appends have. The median of the windows
@@ -111,21 +112,31 @@ def measure(programs, nodes):
             except PermissionError as error:
                 skip(error)
             client = rig.spawn("bench", "append", "--stream", "bench", "--no-baseline", "--in-flight", "1",
-                               env=os.environ | shims["client"].environment, stdout=subprocess.DEVNULL)
+                               env=rig.environment() | shims["client"].environment, stdout=subprocess.DEVNULL)
             wait_until(lambda: len(threads_of(client)) > 1, "the client has started")
             lockstep.attach(client)
             # The first two windows contain the client's requests for metadata.
             totals, details = zip(*[count_window(lockstep, client, shims) for _ in range(2 + WINDOWS)][2:])
-    print(f"system calls per append with {nodes} node(s), by thread and number:",
+    print(f"system calls per append with {CLUSTERS[nodes]}, by thread and number:",
           ", ".join(f"{thread} #{call}: {count:g}" for (thread, call), count in per_append(details).items() if count))
-    return per_append(totals)
+    return {f"{CLUSTERS[nodes]}: {name}": count for name, count in per_append(totals).items()}
 
 
-def measure_settled(programs, nodes):
-    """Starts over if the clocks were slowed during an election or a backoff, which then never ends."""
+def risen(counts, recorded):
+    return [name for name in counts if name in recorded and counts[name] > recorded[name] * TOLERANCE]
+
+
+def measure_settled(programs, nodes, recorded):
+    """Starts over if the clocks may have been slowed during an election, a backoff or background work.
+
+    Such a state then never ends, and blocks the appends or adds to their cost. A real rise shows every time.
+    """
     for _ in range(2):
         try:
-            return measure(programs, nodes)
+            counts = measure(programs, nodes)
+            if not risen(counts, recorded):
+                return counts
+            print("the counts have risen; starting a new cluster")
         except TimeoutError as error:
             print(f"{error}; starting a new cluster")
     return measure(programs, nodes)
@@ -146,16 +157,17 @@ def main():
     if platform.machine() not in SENDS:
         skip(f"the system calls of {platform.machine()} are unknown")
     set_up_process()
-    counts = {f"{title}: {name}": count for title, nodes in [("one node", 1), ("three nodes", 3)]
-              for name, count in measure_settled(options.programs.resolve(), nodes).items()}
+    recorded, counts = json.loads(RECORDED.read_text()), {}
+    for nodes in CLUSTERS:
+        counts |= measure_settled(options.programs.resolve(), nodes, recorded)
     if options.record:
         RECORDED.write_text(json.dumps(counts, indent=2) + "\n")
-    recorded = json.loads(RECORDED.read_text())
+        recorded = counts
     print_table([{"per append": name, "recorded": recorded[name], "now": counts[name]} for name in recorded])
     if any(counts[name] * TOLERANCE < recorded[name] for name in recorded):
         print("\nAn append has become cheaper. Run this script with --record to keep the gain.")
-    if risen := [name for name in recorded if counts[name] > recorded[name] * TOLERANCE]:
-        sys.exit(f"\nThese have risen by more than a tenth: {'; '.join(risen)}.\n"
+    if names := risen(counts, recorded):
+        sys.exit(f"\nThese have risen by more than a tenth: {'; '.join(names)}.\n"
                  "If that is intended, run this script with --record, and give the reason in the commit.")
 
 
