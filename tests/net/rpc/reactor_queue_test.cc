@@ -8,6 +8,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
+#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -48,6 +49,20 @@ TEST(ReactorQueue, LongChainYieldsToOtherHandlers) {
   boost::asio::post(io, [&] { EXPECT_LE(steps, ReactorQueue::kRoundsMax); });
   io.run();
   EXPECT_EQ(steps, 100);
+}
+
+TEST(ReactorQueue, SlowStepYieldsBeforeTheNextOne) {
+  boost::asio::io_context io(1);
+  ReactorQueue& tasks = ReactorQueue::of(io);
+  std::string order;
+  tasks.post([&] {
+    const auto end = std::chrono::steady_clock::now() + ReactorQueue::kChainTimeMax;
+    while (std::chrono::steady_clock::now() < end) std::this_thread::yield();
+    tasks.post([&] { order += "step "; });
+  });
+  boost::asio::post(io, [&] { order += "read "; });
+  io.run();
+  EXPECT_EQ(order, "read step ");
 }
 
 TEST(ReactorQueue, ConcurrentPostsAllRunInTheOrderOfTheirThread) {
