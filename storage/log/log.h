@@ -558,6 +558,10 @@ class Log {
     FooterSet none;
     return shard_bytes_below(shard, offset, none).bytes;
   }
+  // Returns what read_shard() would read if those entries are in memory, and otherwise nullopt.
+  // Unlike the planning of a read from disk, it does not visit every segment.
+  [[nodiscard]] virtual std::optional<std::vector<Entry>> read_cached(
+      ShardKey shard, const ShardReadOptions& options) = 0;
 };
 
 // How long a log must be idle before a sync marker is written.

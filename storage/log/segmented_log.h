@@ -169,6 +169,10 @@ class SegmentedLog final : public Log {
                                                      const ShardReadOptions& options) override {
     return contents_.read_shard(shard, options);
   }
+  [[nodiscard]] std::optional<std::vector<Entry>> read_cached(
+      ShardKey shard, const ShardReadOptions& options) override {
+    return contents_.cache.read(shard, options);
+  }
   [[nodiscard]] SearchPlan search_shards(std::span<const SearchedShard> shards,
                                          const SearchOptions& options) override {
     idle_.on_search();

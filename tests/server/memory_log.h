@@ -45,6 +45,10 @@ class MemoryLog final : public storage::Log {
   storage::SpaceStatus housekeeping_now = storage::SpaceStatus::kReady;
   // An entry that shard reads skip, as if an index had lost it.
   std::optional<Index> lost;
+  // If false, read_cached() finds nothing.
+  bool cached = true;
+  // The number of calls of read_shard().
+  std::size_t shard_reads = 0;
 
   [[nodiscard]] Index first_index() const override { return Index(1); }
   [[nodiscard]] LogId last() const override {
@@ -122,8 +126,14 @@ class MemoryLog final : public storage::Log {
       return storage::search_entries(all, options, *collector);
     };
   }
+  [[nodiscard]] std::optional<std::vector<Entry>> read_cached(
+      ShardKey shard, const storage::ShardReadOptions& options) override {
+    if (!cached) return std::nullopt;
+    return read_shard(shard, options)->run().value();
+  }
   [[nodiscard]] std::unique_ptr<storage::ReadPlan> read_shard(
       ShardKey shard, const storage::ShardReadOptions& options) override {
+    ++shard_reads;
     auto plan = std::make_unique<Plan>();
     std::size_t bytes = 0;
     for (const Entry& entry : entries_) {

@@ -213,10 +213,9 @@ bool ShardReader::is_live_tail(const ReadRequest& request, MonotonicTime now) co
     return false;
   }
   const std::size_t backlog = std::clamp<std::size_t>(request.bytes_max, 1, kBacklogBytes);
-  const auto plan = replica_.log().read_shard(
+  // A Kafka fetch gets here for all of its partitions in one task, although it reads only a few.
+  const auto batches = replica_.log().read_cached(
       request.shard, {.from = request.from, .below = bounds->next, .bytes_max = backlog});
-  if (!plan->in_memory()) return false;
-  const auto batches = plan->run();
   if (!batches) return false;
   std::size_t bytes = 0;
   for (const Entry& batch : *batches) bytes += batch.payload.size();

@@ -21,6 +21,7 @@
 #include "server/group/requests.h"
 #include "tests/server/batches.h"
 #include "tests/server/manual_env.h"
+#include "tests/server/memory_log.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
@@ -175,6 +176,18 @@ TEST_F(TailPacingTest, BacklogAndReadsWithoutWaitAreNotPaced) {
   request.deadline = {};
   follow(1, request, other);
   EXPECT_EQ(other.batches, 20U);
+}
+
+TEST_F(TailPacingTest, PollForWatermarkPlansNoReadFromDisk) {
+  append_batches(1);
+  testing::MemoryLog& log = *logs.at(GroupId(1));
+  log.cached = false;
+  log.shard_reads = 0;
+  ReadRequest request = poll();
+  request.bounds_only = true;
+  follow(kCrowd, request, crowd);
+  EXPECT_EQ(crowd.replies, kCrowd);
+  EXPECT_EQ(log.shard_reads, 0U);
 }
 
 TEST_F(TailPacingTest, AccountsTakeTurns) {
