@@ -11,6 +11,8 @@
 #include <span>
 #include <vector>
 
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -223,6 +225,22 @@ TEST_F(TailPacingTest, CancelEndsOnlyTheCanceledRead) {
   group->wake_reads(std::span(&shard, 1));
   EXPECT_EQ(other.replies, 1U);
   EXPECT_EQ(crowd.replies, kUnpaced);
+}
+
+TEST_F(TailPacingTest, HeldReadDoesNotReturnRecordsThatWereTrimmedMeanwhile) {
+  append_batches(1);
+  follow(kUnpaced, poll(), crowd);
+  group->read(poll(), [this](const std::expected<ReadOutcome, Refusal>& outcome) {
+    ++other.replies;
+    ASSERT_FALSE(outcome);
+    EXPECT_EQ(outcome.error().error.code(), Errc::kTrimmed);
+  });
+  wire::Request trim;
+  trim.mutable_trim()->set_stream(shard.stream.value());
+  trim.mutable_trim()->set_before_offset(1);
+  ASSERT_TRUE(node->call(trim));
+  node->world.advance(TailPacer::kCollectTime);
+  EXPECT_EQ(other.replies, 1U);
 }
 
 TEST_F(TailPacingTest, StopAnswersHeldPolls) {
