@@ -52,6 +52,11 @@ Duration CpuBucket::charge(Duration cpu_time, double cores, MonotonicTime now) {
   }
 }
 
+Duration CpuShare::charge(Duration cpu_time, double cores, int threads, MonotonicTime now) {
+  return std::min(common_.charge(cpu_time, cores, now),
+                  own_.charge(cpu_time, cores / threads, now));
+}
+
 // The limited threads share the ownership, because a backup thread that hangs is detached.
 struct CpuLimiter::Shared {
   // The controller's decisions. `limit` is set before `active`.
@@ -64,6 +69,11 @@ struct CpuLimiter::Shared {
   std::atomic<std::int64_t> yielded_us = 0;
   std::atomic<std::int64_t> throttled_us = 0;
   CpuBucket bucket;
+  // The number of the current window, and how many threads have charged the bucket in it and in the
+  // previous one.
+  std::atomic<std::uint64_t> window = 0;
+  std::atomic<int> threads = 0;
+  std::atomic<int> previous_threads = 0;
 };
 
 class CpuLimiter::LimitedThread final : public YieldHandler {
@@ -99,11 +109,17 @@ class CpuLimiter::LimitedThread final : public YieldHandler {
     shared_->used_us += to_micros(used);
     if (kind_ == Kind::kYieldOnly) return Duration::zero();
     if (kind_ == Kind::kSearch) shared_->searched = true;
-    return shared_->bucket.charge(used, shared_->limit, now);
+    const std::uint64_t window = shared_->window;
+    if (std::exchange(window_, window) != window) ++shared_->threads;
+    const int threads = std::max({1, shared_->threads.load(), shared_->previous_threads.load()});
+    return share_.charge(used, shared_->limit, threads, now);
   }
 
   const std::shared_ptr<Shared> shared_;
   const Kind kind_;
+  CpuShare share_{shared_->bucket};
+  // The last window in which this thread was counted.
+  std::uint64_t window_ = 0;
   MonotonicTime resumed_;
   // The thread's CPU clock at the last charge; valid if is_charging_.
   Duration cpu_time_{};
@@ -155,6 +171,8 @@ void CpuLimiter::run() {
     stats_.delay_us += to_micros(sample.delay);
     stats_.throttled_us += shared_->throttled_us.exchange(0);
     stats_.limit_cores = controller.limit();
+    shared_->previous_threads = shared_->threads.exchange(0);
+    ++shared_->window;
     shared_->limit = controller.limit();
     shared_->yields = controller.yields();
     shared_->active = controller.active();

@@ -39,6 +39,22 @@ class CpuBucket {
   std::atomic<MonotonicTime> paid_at_{MonotonicTime()};
 };
 
+// One thread's claim to an equal part of a CpuBucket's rate. The bucket alone lets the threads take
+// turns, so one whose yield points are far apart, as with an expensive pattern, would get nearly
+// all of the rate.
+class CpuShare {
+ public:
+  // `common` must outlive this.
+  explicit CpuShare(CpuBucket& common) : common_(common) {}
+
+  // Like CpuBucket::charge(), but a thread that stays within `cores / threads` does not sleep.
+  [[nodiscard]] Duration charge(Duration cpu_time, double cores, int threads, MonotonicTime now);
+
+ private:
+  CpuBucket& common_;
+  CpuBucket own_;
+};
+
 // Owned by App. A thread that outlives it is no longer limited. Thread-safe.
 class CpuLimiter {
  public:

@@ -8,6 +8,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <vector>
 
@@ -129,6 +130,31 @@ TEST(CpuBucket, ThreadsShareTheRate) {
 TEST(CpuBucket, LongStepCausesABoundedSleep) {
   CpuBucket bucket;
   EXPECT_EQ(bucket.charge(kSecond, 0.1, MonotonicTime(kMinute)), CpuBucket::kSleepMax);
+}
+
+TEST(CpuShare, LongStepsOfOtherThreadsDoNotStarveAThread) {
+  constexpr Duration kShortStep{100};
+  constexpr int kThreads = 5;
+  struct Thread {
+    Thread(CpuBucket& bucket, Duration length) : share(bucket), step(length) {}
+    CpuShare share;
+    Duration step;
+    MonotonicTime step_end{kMinute};
+    double used_seconds = 0;
+  };
+  for (const Duration step : {kShortStep, 2 * kMillisecond, 25 * kMillisecond}) {
+    CpuBucket bucket;
+    std::list<Thread> threads;
+    for (int i = 0; i < kThreads; ++i) threads.emplace_back(bucket, i == 0 ? kShortStep : step);
+    while (threads.front().step_end < MonotonicTime(kMinute + kSecond)) {
+      Thread& next = *std::ranges::min_element(threads, {}, &Thread::step_end);
+      next.used_seconds += std::chrono::duration<double>(next.step).count();
+      next.step_end += next.share.charge(next.step, 0.5, kThreads, next.step_end) + next.step;
+    }
+    EXPECT_GT(threads.front().used_seconds, 0.09) << step.count();
+    // It can get more than its 0.1 cores, because the bucket drops the debt of a long step.
+    EXPECT_LT(threads.front().used_seconds, 0.2) << step.count();
+  }
 }
 
 TEST(CpuLimiter, PoolThreadsHandleTheirYieldPoints) {
