@@ -34,12 +34,6 @@ void CpuController::update(const CpuSample& sample) {
                                   limit_ * (1 - std::min(kLimitCutMax, kLimitCutPerDelay * delay)));
   const double rise = cores_ * fraction_of(sample.elapsed, kLimitRiseTime);
   limit_ = active() ? std::clamp(lowered + rise, floor, cores_) : cores_;
-
-  // A reactor returns a yielded core within microseconds, but a busy process keeps it for its whole
-  // time slice. Beside such processes, threads that always yield get only 5 % of the cores.
-  const bool starved =
-      used < floor / 2 && used < kFloorShare * fraction_of(sample.yielded, sample.elapsed);
-  yield_pause_ = starved ? kYieldPause : std::max(yield_pause_ - sample.elapsed, Duration::zero());
 }
 
 double CpuController::update_floor(const CpuSample& sample) {

@@ -21,9 +21,8 @@ struct CpuSample {
   bool searched = false;
   // How long a thread with the priority of a reactor was kept from running.
   Duration delay{};
-  // Sums over the limited threads: their CPU time, and their waits for a core after yielding it.
+  // The CPU time of all limited threads.
   Duration used{};
-  Duration yielded{};
 };
 
 // Lowers the limit in proportion to the delay, and raises it at a constant rate. Not thread-safe.
@@ -38,8 +37,6 @@ class CpuController {
   static constexpr Duration kDeferralMax = 10 * kSecond;
   // Nothing is limited once the node has not flushed for this long.
   static constexpr Duration kQuietAfter = 300 * kMillisecond;
-  // How long the threads stop yielding after it has starved them.
-  static constexpr Duration kYieldPause = 500 * kMillisecond;
 
   // `cores` is the number that the process may use; at least 1.
   explicit CpuController(std::size_t cores) : cores_(static_cast<double>(cores)), limit_(cores_) {}
@@ -50,18 +47,15 @@ class CpuController {
   [[nodiscard]] bool active() const { return quiet_ < kQuietAfter; }
   // The CPU time that the limited threads may use together, in cores.
   [[nodiscard]] double limit() const { return limit_; }
-  // True if they should offer their cores to other threads.
-  [[nodiscard]] bool yields() const { return active() && yield_pause_ == Duration::zero(); }
 
  private:
   [[nodiscard]] double update_floor(const CpuSample& sample);
 
   const double cores_;
   double limit_;
-  // The time since the last flush, the used part of kDeferralMax, and the rest of kYieldPause.
+  // The time since the last flush, and the used part of kDeferralMax.
   Duration quiet_ = kQuietAfter;
   Duration deferred_{};
-  Duration yield_pause_{};
 };
 
 }  // namespace lignum::server

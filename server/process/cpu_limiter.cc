@@ -57,16 +57,24 @@ Duration CpuShare::charge(Duration cpu_time, double cores, int threads, Monotoni
                   own_.charge(cpu_time, cores / threads, now));
 }
 
+void YieldGate::on_yielded(Duration used, Duration waited, MonotonicTime now) {
+  // Threads that only yield to each other wait less than this, even with nine of them on one core.
+  constexpr int kWaitPerUseMax = 10;
+  used_ += used;
+  waited_ += waited;
+  if (used_ + waited_ < kControlWindow) return;
+  if (waited_ > kWaitPerUseMax * used_) opens_at_ = now + kPause;
+  used_ = waited_ = Duration::zero();
+}
+
 // The limited threads share the ownership, because a backup thread that hangs is detached.
 struct CpuLimiter::Shared {
   // The controller's decisions. `limit` is set before `active`.
   std::atomic<double> limit = 0;
   std::atomic<bool> active = false;
-  std::atomic<bool> yields = false;
   // What the threads have done in the current window.
   std::atomic<bool> searched = false;
   std::atomic<std::int64_t> used_us = 0;
-  std::atomic<std::int64_t> yielded_us = 0;
   std::atomic<std::int64_t> throttled_us = 0;
   CpuBucket bucket;
   // The number of the current window, and how many threads have charged the bucket in it and in the
@@ -89,23 +97,23 @@ class CpuLimiter::LimitedThread final : public YieldHandler {
     }
     const MonotonicTime now = limiter_clock();
     if (now - resumed_ < kYieldInterval) return;
-    const Duration sleep = charge(now);
-    if (sleep > Duration::zero()) {
-      interruptible_sleep(std::chrono::floor<std::chrono::milliseconds>(sleep));
-    } else if (shared_->yields) {
-      ::sched_yield();
-    }
-    resumed_ = limiter_clock();
-    (sleep > Duration::zero() ? shared_->throttled_us : shared_->yielded_us) +=
-        to_micros(resumed_ - now);
-  }
-
-  // Charges the CPU time since the last call, and returns how long to sleep.
-  Duration charge(MonotonicTime now) {
+    resumed_ = now;
     const Duration before = std::exchange(cpu_time_, thread_cpu_time());
     // What the thread used while the node had no appends is free.
-    if (!std::exchange(is_charging_, true)) return Duration::zero();
-    const Duration used = cpu_time_ - before;
+    const Duration used = std::exchange(is_charging_, true) ? cpu_time_ - before : Duration::zero();
+    if (const Duration sleep = charge(used, now); sleep > Duration::zero()) {
+      interruptible_sleep(std::chrono::floor<std::chrono::milliseconds>(sleep));
+      resumed_ = limiter_clock();
+      shared_->throttled_us += to_micros(resumed_ - now);
+    } else if (gate_.is_open(now)) {
+      ::sched_yield();
+      resumed_ = limiter_clock();
+      gate_.on_yielded(used, resumed_ - now, resumed_);
+    }
+  }
+
+  // Charges `used` of CPU time, and returns how long to sleep.
+  Duration charge(Duration used, MonotonicTime now) {
     shared_->used_us += to_micros(used);
     if (kind_ == Kind::kYieldOnly) return Duration::zero();
     if (kind_ == Kind::kSearch) shared_->searched = true;
@@ -120,6 +128,7 @@ class CpuLimiter::LimitedThread final : public YieldHandler {
   CpuShare share_{shared_->bucket};
   // The last window in which this thread was counted.
   std::uint64_t window_ = 0;
+  YieldGate gate_;
   MonotonicTime resumed_;
   // The thread's CPU clock at the last charge; valid if is_charging_.
   Duration cpu_time_{};
@@ -164,8 +173,7 @@ void CpuLimiter::run() {
                            .flushed = flushes != earlier_flushes,
                            .searched = shared_->searched.exchange(false),
                            .delay = has_work ? delay : Duration::zero(),
-                           .used = Duration(shared_->used_us.exchange(0)),
-                           .yielded = Duration(shared_->yielded_us.exchange(0))};
+                           .used = Duration(shared_->used_us.exchange(0))};
     controller.update(sample);
     has_work = sample.used > Duration::zero();
     stats_.delay_us += to_micros(sample.delay);
@@ -174,7 +182,6 @@ void CpuLimiter::run() {
     shared_->previous_threads = shared_->threads.exchange(0);
     ++shared_->window;
     shared_->limit = controller.limit();
-    shared_->yields = controller.yields();
     shared_->active = controller.active();
   }
 }

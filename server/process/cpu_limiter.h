@@ -55,6 +55,24 @@ class CpuShare {
   CpuBucket own_;
 };
 
+// Stops one thread's yields while they starve it. A reactor returns a yielded core within
+// microseconds, but a busy process or a long match keeps it for a whole time slice. Not
+// thread-safe.
+class YieldGate {
+ public:
+  static constexpr Duration kPause = 500 * kMillisecond;
+
+  [[nodiscard]] bool is_open(MonotonicTime now) const { return now >= opens_at_; }
+  // Records a yield that followed `used` of CPU time, took `waited`, and ended at `now`.
+  void on_yielded(Duration used, Duration waited, MonotonicTime now);
+
+ private:
+  MonotonicTime opens_at_;
+  // Sums since the last decision.
+  Duration used_{};
+  Duration waited_{};
+};
+
 // Owned by App. A thread that outlives it is no longer limited. Thread-safe.
 class CpuLimiter {
  public:

@@ -41,9 +41,9 @@ TEST(CpuController, LimitsNothingWithoutAppends) {
   CpuController controller(8);
   EXPECT_FALSE(controller.active());
   feed(controller, kSecond, kDelayedBySearch);
-  EXPECT_TRUE(controller.yields());
+  EXPECT_TRUE(controller.active());
   feed(controller, CpuController::kQuietAfter, {.searched = true, .delay = kSampleWindow});
-  EXPECT_FALSE(controller.yields());
+  EXPECT_FALSE(controller.active());
   EXPECT_EQ(controller.limit(), 8);
 }
 
@@ -92,21 +92,21 @@ TEST(CpuController, SearchEndsTheDeferral) {
   EXPECT_EQ(controller.limit(), 0.5);
 }
 
-TEST(CpuController, PausesYieldsOnlyIfTheyStarveTheThreads) {
-  CpuController controller(2);
-  const auto yields_after = [&](double used, double yielded) {
-    controller.update({.elapsed = kSampleWindow,
-                       .flushed = true,
-                       .searched = true,
-                       .used = windows(used),
-                       .yielded = windows(yielded)});
-    return controller.yields();
+TEST(YieldGate, ClosesOnlyIfYieldsStarveTheThread) {
+  constexpr Duration kStep{100};
+  YieldGate gate;
+  MonotonicTime now(kMinute);
+  const auto stays_open = [&](int yields, Duration wait) {
+    for (int i = 0; i < yields && gate.is_open(now); ++i) {
+      now += kStep + wait;
+      gate.on_yielded(kStep, wait, now);
+    }
+    return gate.is_open(now);
   };
-  EXPECT_TRUE(yields_after(0.05, 0.01)) << "there is little work";
-  EXPECT_TRUE(yields_after(1.5, 6.5)) << "the threads yield to each other";
-  EXPECT_FALSE(yields_after(0.1, 4));
-  feed(controller, CpuController::kYieldPause, kDelayedBySearch);
-  EXPECT_TRUE(controller.yields());
+  EXPECT_TRUE(stays_open(1, 10 * kMillisecond)) << "one wait is long";
+  EXPECT_TRUE(stays_open(10'000, 8 * kStep)) << "the threads yield to each other";
+  EXPECT_FALSE(stays_open(70, 3 * kMillisecond));
+  EXPECT_TRUE(gate.is_open(now + YieldGate::kPause));
 }
 
 TEST(CpuBucket, ThreadsShareTheRate) {
