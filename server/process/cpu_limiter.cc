@@ -69,6 +69,8 @@ void YieldGate::on_yielded(Duration used, Duration waited, MonotonicTime now) {
 
 // The limited threads share the ownership, because a backup thread that hangs is detached.
 struct CpuLimiter::Shared {
+  // In cores; constant once there are limited threads.
+  double search_floor = 0;
   // The controller's decisions. `limit` is set before `active`.
   std::atomic<double> limit = 0;
   std::atomic<bool> active = false;
@@ -116,11 +118,16 @@ class CpuLimiter::LimitedThread final : public YieldHandler {
   Duration charge(Duration used, MonotonicTime now) {
     shared_->used_us += to_micros(used);
     if (kind_ == Kind::kYieldOnly) return Duration::zero();
-    if (kind_ == Kind::kSearch) shared_->searched = true;
+    double limit = shared_->limit;
+    if (kind_ == Kind::kSearch) {
+      shared_->searched = true;
+      // The controller ends a deferral only with the window, which is too late for a short search.
+      limit = std::max(limit, shared_->search_floor);
+    }
     const std::uint64_t window = shared_->window;
     if (std::exchange(window_, window) != window) ++shared_->threads;
     const int threads = std::max({1, shared_->threads.load(), shared_->previous_threads.load()});
-    return share_.charge(used, shared_->limit, threads, now);
+    return share_.charge(used, limit, threads, now);
   }
 
   const std::shared_ptr<Shared> shared_;
@@ -141,6 +148,7 @@ CpuLimiter::CpuLimiter(std::size_t cores, std::function<std::int64_t()> flushes,
       flushes_(std::move(flushes)),
       stats_(stats),
       shared_(std::make_shared<Shared>()) {
+  shared_->search_floor = CpuController::kFloorShare * static_cast<double>(cores);
   stats_.limit_cores = static_cast<double>(cores);
   WorkPool::Item item = [this] { run(); };
   CHECK(thread_.submit(item));
