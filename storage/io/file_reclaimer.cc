@@ -78,16 +78,18 @@ Result<void> FileReclaimer::adopt(DiskPacer& pacer, int directory, const std::st
                                   const std::function<Result<void>()>& sync) {
   struct stat status{};
   if (::fstatat(directory, name.c_str(), &status, AT_SYMLINK_NOFOLLOW) != 0 ||
-      !S_ISREG(status.st_mode) || std::cmp_less_equal(status.st_size, DiskPacer::kPieceBytes)) {
+      !S_ISREG(status.st_mode)) {
     return unlink();
   }
+  const bool is_small = std::cmp_less_equal(status.st_size, DiskPacer::kPieceBytes);
+  if (is_small && !sync) return unlink();
   Descriptor file(
       ::openat(directory, name.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   TRY(unlink());
   // Without a journal, ext4 may store that the blocks are free before it stores a rename. After a
   // power failure, the name would then lead to the remains of the old file. The name has changed
   // even if the sync fails, so that error is left to the directory's next sync.
-  if ((sync && !sync()) || !may_defer(pacer, directory)) return {};
+  if ((sync && !sync()) || is_small || !may_defer(pacer, directory)) return {};
   // An operator may have copied the directory with hard links. A file without any link cannot get
   // a new one.
   if (file.get() < 0 || ::fstat(file.get(), &status) != 0 || status.st_nlink != 0) return {};

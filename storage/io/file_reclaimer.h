@@ -18,8 +18,8 @@ namespace lignum::storage {
 
 // When a file is freed at once instead. Only tests change these.
 struct FileReclaimerOptions {
-  // If the file system has less free space. This is far more than all writers reserve at a time, so
-  // none of them finds the disk full because of pending files.
+  // If the file system has less free space. This is far more than appends and compression reserve
+  // at a time, so they never find the disk full because of pending files.
   std::uint64_t free_bytes_min = std::uint64_t{2} << 30;
   // If the file was removed this long ago. It may contain erased records.
   std::chrono::seconds delay_max{30};
@@ -39,7 +39,7 @@ class FileReclaimer {
 
   // Calls `unlink`, which removes or replaces `name` in the open `directory`, and returns its
   // result. Takes over the file that had this name, if that is safe and worthwhile. For a
-  // replacement, `sync` is Directory::sync(), which is called before a large file loses any block.
+  // replacement, `sync` is Directory::sync(), which is called before the old file loses any block.
   Result<void> adopt(DiskPacer& pacer, int directory, const std::string& name,
                      const std::function<Result<void>()>& unlink,
                      const std::function<Result<void>()>& sync) EXCLUDES(mutex_);

@@ -196,6 +196,13 @@ TEST_F(BackgroundIoTest, OpensABindMountOfARemovedFile) {
   if (!mounted) GTEST_SKIP() << "needs permission to mount";
 }
 
+TEST_F(BackgroundIoTest, ReplacingASmallFileSyncsTheDirectoryToo) {
+  for (const char* name : {"a", "b"}) ASSERT_TRUE(directory_->open(name, OpenMode::kCreate));
+  const auto renamed = with_error(SYS_fsync, EIO, [this] { return directory_->rename("b", "a"); });
+  if (!renamed) GTEST_SKIP() << "needs seccomp";
+  EXPECT_EQ(errc_of(directory_->sync()), Errc::kIo);
+}
+
 TEST_F(BackgroundIoTest, FileThatStillHasANameIsNotAdopted) {
   create("a");
   EXPECT_EQ(errc_of(directory_->rename("missing", "a")), Errc::kNotFound);
