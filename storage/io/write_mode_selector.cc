@@ -40,9 +40,10 @@ void WriteModeSelector::on_flushed(WriteMode taken, std::size_t bytes,
     cached_cost_ = cost;
     return;
   }
-  if (cost < std::exchange(cached_cost_, -1)) ++direct_wins_;
+  if (std::exchange(cached_cost_, -1) < cost) ++cached_wins_;
   if (++pairs_ < kTrialPairs) return;
-  winner_ = 2 * std::exchange(direct_wins_, 0) > pairs_ ? WriteMode::kDirect : WriteMode::kCached;
+  winner_ =
+      std::exchange(cached_wins_, 0) >= kCachedWinsMin ? WriteMode::kCached : WriteMode::kDirect;
   pairs_ = 0;
   flushes_left_ = kSettledFlushes;
 }

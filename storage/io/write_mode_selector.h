@@ -17,13 +17,17 @@ enum class WriteMode : std::uint8_t { kCached, kDirect };
 // That depends on the machine. A single-queue disk is faster with the cache, because the sync then
 // issues the data and the flush together. If page allocation is expensive, as in many virtual
 // machines, direct I/O is faster (docs/design/0002-segmented-log.md). Flushes therefore alternate
-// between the modes for kTrialPairs pairs, and the mode that was faster per byte in most pairs is
-// used for the next kSettledFlushes. Both modes are equally durable.
+// between the modes for kTrialPairs pairs, and the winner is used for the next kSettledFlushes.
+// Both modes are equally durable.
 //
 // Reads no clock; the caller measures. Used by one thread at a time.
 class WriteModeSelector {
  public:
   static constexpr int kTrialPairs = 15;
+  // The cache wins only if it was faster per byte in this many pairs, which happens by chance in
+  // 6 % of trials between equal modes. Single flushes vary too much for a simple majority. In doubt
+  // direct I/O is better, because it neither copies the bytes nor displaces cached pages.
+  static constexpr int kCachedWinsMin = 11;
   static constexpr int kSettledFlushes = 1000;
 
   // Returns the mode for the next large flush.
@@ -37,7 +41,7 @@ class WriteModeSelector {
   // Flushes until the next trial; 0 during a trial.
   int flushes_left_ = 0;
   int pairs_ = 0;
-  int direct_wins_ = 0;
+  int cached_wins_ = 0;
   // Nanoseconds per byte of the pair's first flush; negative until it has been measured.
   double cached_cost_ = -1;
 };

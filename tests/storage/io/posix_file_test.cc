@@ -246,5 +246,19 @@ TEST(WriteModeSelector, UsesFasterModeUntilNextTrial) {
   EXPECT_EQ(winner_of(trial, 600, 900), WriteMode::kCached);
 }
 
+TEST(WriteModeSelector, CacheNeedsMoreThanASimpleMajority) {
+  const auto winner_after = [](int cached_wins) {
+    WriteModeSelector trial;
+    for (int pair = 0; pair < WriteModeSelector::kTrialPairs; ++pair) {
+      trial.on_flushed(WriteMode::kCached, 1000,
+                       std::chrono::microseconds(pair < cached_wins ? 400 : 600));
+      trial.on_flushed(WriteMode::kDirect, 1000, std::chrono::microseconds(500));
+    }
+    return trial.write_mode();
+  };
+  EXPECT_EQ(winner_after(10), WriteMode::kDirect);
+  EXPECT_EQ(winner_after(11), WriteMode::kCached);
+}
+
 }  // namespace
 }  // namespace lignum::storage
