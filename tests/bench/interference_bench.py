@@ -106,6 +106,22 @@ def evict_from_page_cache(directory):
             os.posix_fadvise(segment.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+def wait_for_calm_disk(directory):
+    """Returns once no sync has stalled for a while, or after 15 s on a disk that is always slow.
+
+    Preparing a run frees hundreds of megabytes of the page cache. A virtual machine with free page
+    reporting returns a part of them to its host every two seconds, which can stop its disk for 100 ms.
+    """
+    with tempfile.TemporaryFile(dir=directory) as probe:
+        begun = stalled = time.monotonic()
+        while (now := time.monotonic()) < min(stalled + 2.3, begun + 15):
+            os.pwrite(probe.fileno(), b"x", 0)
+            os.fdatasync(probe.fileno())
+            if time.monotonic() - now > 0.01:
+                stalled = time.monotonic()
+            time.sleep(0.002)
+
+
 def io_bytes(process, name):
     return int(re.search(rf"{name}: (\d+)", pathlib.Path(f"/proc/{process.pid}/io").read_text())[1])
 
@@ -275,6 +291,7 @@ def measure(options, programs, title):
         os.sync()
         if row.begin is not searches:
             evict_from_page_cache(rig.directory)
+        wait_for_calm_disk(rig.directory)
         rig.start(options.nodes)
         create_live_stream(rig)
         work = row.begin(rig, *map(int, title.split(":")[1:]))
