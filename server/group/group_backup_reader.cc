@@ -191,9 +191,12 @@ void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBat
   }
   const Index to = replica_.applied().index;
   if (first > to) return finish(request, {}, to, std::move(reply));
+  // Sending and receiving kBytesMax at once would occupy a core for milliseconds. Even smaller
+  // replies would slow a distant backup, which waits a round trip for each one.
+  constexpr std::size_t kBatchesBytes = std::size_t{1} << 20;
   using Items = Result<std::vector<storage::RetainedItem>>;
   env_.run<Items>(Pool::kRead,
-                  replica_.log().read_retained(Index(first.value() - 1), to, kBytesMax),
+                  replica_.log().read_retained(Index(first.value() - 1), to, kBatchesBytes),
                   [this, alive = lifetime_.flag(), request, to,
                    reply = std::move(reply)](Result<Items> items) mutable {
                     if (!items) return reply(refuse(items.error()));
