@@ -308,7 +308,12 @@ Resources::Resources(const Options& options, Logging& logging)
 }
 
 void Resources::release_memory(std::uint64_t traffic) {
-  const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.retained;
+  // Compression and searches cause little traffic, but need their memory again at once. Releasing
+  // it every second would only block the allocations of appends.
+  constexpr Duration kIdleCpuTimeMax = 500 * kMillisecond;
+  const Duration earlier_cpu_time = std::exchange(cpu_time_, process_cpu_time());
+  const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.retained &&
+                    cpu_time_ - earlier_cpu_time < kIdleCpuTimeMax;
   // Each arena keeps what its largest request has freed, and together they can exceed the limit.
   if (idle || resident_bytes() > memory_.total / 3 * 2) trim_malloc(memory_);
 }

@@ -147,8 +147,9 @@ class Resources {
   std::size_t cores_ = 0;
   MemoryPlan memory_;
   net::Budgets budgets_;
-  // `traffic` at the last call of release_memory().
+  // `traffic` and the process's CPU time at the last call of release_memory().
   std::uint64_t traffic_ = 0;
+  Duration cpu_time_{};
 };
 
 }  // namespace lignum::server
