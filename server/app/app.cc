@@ -388,8 +388,10 @@ void App::Impl::start_threads() {
                       .name = "read",
                       .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly)});
   // One thread each: the files of a group are renamed and removed in the order of the requests.
-  background_pool_ =
-      std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .name = "background"});
+  background_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = 1,
+                      .name = "background",
+                      .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly)});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .name = "prepare"});
   // The cleaner and the disk limit wait for compression, so a busy CPU may slow this thread down,
   // but must not stop it as it would under SCHED_IDLE.

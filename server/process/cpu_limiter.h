@@ -80,8 +80,8 @@ class CpuLimiter {
     kSearch,
     // Can be deferred during a burst of appends.
     kMaintenance,
-    // Never sleeps: for reads, which replication may wait for, and for backups, which have their
-    // own rate limit.
+    // Never sleeps: for reads and incoming snapshots, which replication may wait for, and for
+    // backups, which have their own rate limit.
     kYieldOnly,
   };
 

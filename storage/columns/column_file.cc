@@ -17,6 +17,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "raft/base/yield_point.h"
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/column_cache.h"
@@ -94,6 +95,7 @@ Result<void> ColumnFile::read_frames(const Request& request) const {
 
 Result<void> ColumnFile::read_frame(const StoredFrame& stored, const Request& request) const {
   const FileRange range = stored.range();
+  yield_point(range.bytes);
   Bytes payload;
   // A read that ends within the frame's header does not need the block.
   if (stored.in_block && range.position + stored.frame.payload_at() < request.end()) {

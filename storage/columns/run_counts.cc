@@ -8,6 +8,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/yield_point.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/part_codec.h"
 
@@ -44,6 +45,7 @@ std::vector<CodeCount> count_codes(std::span<const std::uint64_t> codes) {
       std::min(kCountedCodesMax, codes.size() / kCountedRepetitionsMin);
   std::vector<CodeCount> counts;
   for (const std::uint64_t code : codes) {
+    yield_point(sizeof code);
     auto found = std::ranges::lower_bound(counts, code, {}, &CodeCount::code);
     if (found == counts.end() || found->code != code) {
       if (counts.size() == distinct_max) return {};

@@ -6,9 +6,10 @@
 
 namespace lignum::storage {
 
-// While an instance exists, this thread's direct reads, writes and syncs may be divided into small
-// pieces that wait for a gap between the flushes of the logs (storage/io/disk_pacer.h). Their
-// results and their durability are unchanged, so the simulator ignores it. Scopes nest.
+// While an instance exists, this thread's reads, writes and syncs may be divided into small pieces
+// that wait for a gap between the flushes of the logs (storage/io/disk_pacer.h). Its reads and
+// writes are also yield points (raft/base/yield_point.h). Their results and their durability are
+// unchanged, so the simulator ignores it. Scopes nest.
 //
 // Never create one on a reactor, or around a lock that a flush needs, such as the manifest's.
 class BackgroundIo {

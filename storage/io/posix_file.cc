@@ -28,6 +28,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/yield_point.h"
 #include "storage/io/background_io.h"
 #include "storage/io/disk_pacer.h"
 #include "storage/io/file.h"
@@ -153,7 +154,9 @@ class PosixFile final : public File {
     const int descriptor = cached ? cached_.get() : descriptor_.get();
     unsynced_bytes_ += data.size();
     // The page cache allocates folios as large as the write, and writes back only whole folios.
-    const std::size_t bytes_max = in_background() ? DiskPacer::kWritePieceBytes : data.size();
+    // A large write also keeps its core, even on a file system that is not paced.
+    const std::size_t bytes_max =
+        BackgroundIo::active() ? DiskPacer::kWritePieceBytes : data.size();
     while (!data.empty()) {
       const ssize_t count = uninterrupted([&] {
         return ::pwrite(descriptor, data.data(), std::min(data.size(), bytes_max),
@@ -167,6 +170,7 @@ class PosixFile final : public File {
       }
       position += static_cast<std::uint64_t>(count);
       data = data.subspan(static_cast<std::size_t>(count));
+      if (BackgroundIo::active()) yield_point(static_cast<std::uint64_t>(count));
     }
     return {};
   }
@@ -216,10 +220,12 @@ class PosixFile final : public File {
   [[nodiscard]] bool in_background() const { return pacer_ != nullptr && BackgroundIo::active(); }
 
   // Waits until a read may begin, and returns how many of `bytes` it may request. Buffered reads
-  // are left to the kernel's readahead, whose large folios cost the disk less than paced pieces
-  // did.
+  // take no turns, because the large folios of the kernel's readahead cost the disk less than paced
+  // pieces did. They are only divided: a large one keeps its core, and enlarges the readahead.
   [[nodiscard]] std::size_t admit_read(std::size_t bytes) const {
-    if (!direct_ || bytes <= DiskPacer::kPieceBytes || !in_background() ||
+    constexpr std::size_t kBufferedPieceBytes = std::size_t{128} << 10;
+    if (!direct_) return BackgroundIo::active() ? std::min(bytes, kBufferedPieceBytes) : bytes;
+    if (bytes <= DiskPacer::kPieceBytes || !in_background() ||
         !pacer_->flushed_within(DiskPacer::kIdleAfter)) {
       return bytes;
     }
@@ -239,6 +245,7 @@ class PosixFile final : public File {
         return failed(errno, "read at byte " + std::to_string(position + done), path_);
       }
       done += static_cast<std::size_t>(count);
+      if (BackgroundIo::active()) yield_point(static_cast<std::uint64_t>(count));
       // A direct read that ends off a block boundary ended at the end of the file.
       if (count == 0 || (direct_ && done % kBlockBytes != 0)) {
         break;

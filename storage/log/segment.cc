@@ -20,6 +20,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/base/yield_point.h"
 #include "raft/entry.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_file.h"
@@ -311,6 +312,7 @@ Segment::Reading Segment::read(const File& file, std::span<const Location> locat
     }
     const Payload block(buffer, Bytes(buffer.get(), bytes));
     for (; first < last; ++first) {
+      yield_point(locations[first].bytes);
       auto entry = entry_in(block, begin, locations[first]);
       if (!entry) {
         reading.error = std::move(entry).error();

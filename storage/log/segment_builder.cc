@@ -16,6 +16,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "raft/base/yield_point.h"
 #include "raft/entry.h"
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
@@ -213,6 +214,7 @@ Result<void> SegmentBuilder::encode(const RetainedItem& item, std::vector<std::b
                           .truncation = 0,
                           .flushed = 0};
   const std::size_t bytes = frame_bytes_of(item);
+  yield_point(bytes);
   frames.resize(frames.size() + bytes);
   const std::span<std::byte> frame = std::span(frames).last(bytes);
   if (const auto& to = item.skip_to) {

@@ -75,6 +75,7 @@ Result<void> follow_frame(const Frame& frame, GroupIncarnation group, SegmentRec
 Result<ColumnFilePart> read_column_file_part(const Segment& segment,
                                              const ColumnFileRequest& request,
                                              std::size_t bytes_max) {
+  const BackgroundIo background;
   TRY_ASSIGN(file, segment.open());
   const auto reader = columns_of(*file);
   if (!reader) return columns::corrupt("head");
@@ -104,6 +105,7 @@ SegmentImport::SegmentImport(Directory& directory, const SegmentedLogOptions& op
       space_(options.reservation(use)) {}
 
 Result<void> SegmentImport::add(Bytes bytes) {
+  const BackgroundIo background;
   if (!scratch_) {
     TRY(space_.ensure(directory_, file_bytes_));
     TRY_ASSIGN(file, directory_.open(scratch_file_name(id_), OpenMode::kCreate));

@@ -28,6 +28,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/yield_point.h"
 #include "storage/io/background_io.h"
 #include "storage/io/disk_pacer.h"
 #include "storage/io/file.h"
@@ -112,6 +113,23 @@ class BackgroundIoTest : public testing::Test {
   std::shared_ptr<FileReclaimer> reclaimer_;
   std::unique_ptr<Directory> directory_;
 };
+
+// Outside the scope, the thread may hold a lock that a flush needs.
+TEST_F(BackgroundIoTest, LargeReadsAndWritesYieldOnlyWithinTheScope) {
+  struct YieldCounter final : YieldHandler {
+    void on_work() override { ++calls; }
+    std::size_t calls = 0;
+  } yields;
+  EXPECT_TRUE(intact(*create("urgent")));
+  EXPECT_EQ(yields.calls, 0U);
+
+  const BackgroundIo background;
+  const auto file = create("divided");
+  EXPECT_GT(yields.calls, content_.size() / kPiece);
+  yields.calls = 0;
+  EXPECT_TRUE(intact(*file, 1));
+  EXPECT_GT(yields.calls, content_.size() / kPiece);
+}
 
 TEST_F(BackgroundIoTest, PiecesAddUpToTheWholeFile) {
   const BackgroundIo background;
