@@ -19,7 +19,7 @@
 namespace lignum::server {
 namespace {
 
-class AsioEnvTest : public testing::Test {
+class AsioEnvTest : public ::testing::Test {
  protected:
   boost::asio::io_context io_{1};
   NodeClock clock_;
