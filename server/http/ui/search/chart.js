@@ -1,19 +1,15 @@
 // The bar chart of the matching records.
 
-import {errorMessageOf, get, isZoneError, pathOf} from '../lib/api.js';
-import {colorsOf, kSeriesMax, scaleLines} from '../lib/charts.js';
+import {colorsOf, scaleLines} from '../lib/charts.js';
 import {$, make, makeSvg, updateChildren} from '../lib/dom.js';
-import {duration, formatCount, minute, plural, roundedUp, second, sum} from '../lib/format.js';
-import {
-  axisLabels, barEnd, barStart, clock, isoTime, isZoneUnknown, kSteps, markZoneUnknown, now,
-  zoneName,
-} from '../lib/time.js';
-import {canGroupBy, fieldNames, fields, labelOf, showFields} from './fields.js';
-import {addTerm, showError} from './filter.js';
-import {termsOf} from './query.js';
-import {groupOf, timeOf, valuesOf} from './records.js';
-import {refreshResult} from './result.js';
-import {addressOf, go, isLive, recordQuery, state} from './state.js';
+import {duration, formatCount, plural, roundedUp, sum} from '../lib/format.js';
+import {axisLabels, barEnd, barStart, clock} from '../lib/time.js';
+import {addTerm, go, groupBy} from '../model/actions.js';
+import {chart, kOthers, totalsOf} from '../model/counts.js';
+import {canGroupBy, fieldNames, fields} from '../model/fields.js';
+import {termsOf} from '../model/query.js';
+import {labelOf} from '../model/records.js';
+import {isLive, state, watch} from '../model/state.js';
 
 // The level groups in stacking order, bottom first: [legend label, query].
 const kGroups = {
@@ -23,151 +19,10 @@ const kGroups = {
   debug: ['debug', 'level:trace..debug'],
   none: ['no level', '-level:*'],
 };
-// A bar maps keys to counts. A key is a group of levels; or the value of a field, null for records
-// without the field, or kOthers.
-const kOthers = Symbol('others');
 
-const kBarsMax = 120;
-
-export const chart = {
-  from: 0,
-  to: 0,
-  step: second,
-  hasRange: false, // `from` and `to` match the current `state`
-  bars: new Map(), // start -> bar
-  values: null, // values with their own series; null until the server responds
-  hasOthers: false,
-  liveSince: Infinity, // later records are counted as they arrive, not by the server
-  center: null, // time of the record that `state.at` names
-  isBusy: true, // the old bars are dimmed until the new counts arrive
-  isComplete: true,
-  request: null,
-  add(time, key, count) {
-    if (this.values && typeof key === 'string' && !this.values.includes(key)) {
-      // A new value may already be included in "others", so its own count would be too low.
-      if (this.hasOthers || this.values.length >= kSeriesMax) key = kOthers;
-      else this.values.push(key);
-    }
-    this.hasOthers ||= key === kOthers;
-    const start = barStart(time, this.step);
-    if (!this.bars.has(start)) this.bars.set(start, new Map());
-    increase(this.bars.get(start), key, count);
-  },
-};
-
-export const increase = (counts, key, count = 1) => counts.set(key, (counts.get(key) || 0) + count);
-export const mostFrequentFirst = counts => [...counts].sort((a, b) => b[1] - a[1]);
-
-function totalsOf(bars) {
-  const totals = new Map();
-  for (const [, bar] of bars) for (const [key, count] of bar) increase(totals, key, count);
-  return totals;
-}
-
-function setChartRange() {
-  let length = state.span;
-  if (state.since) length = state.until - state.since;
-  else if (state.at) length = 10 * minute;
-  chart.step = kSteps.find(step => length / step <= kBarsMax) || kSteps.at(-1);
-  if (state.since) chart.to = state.until;
-  else if (state.at) chart.to = Math.min(now(), chart.center + length / 2);
-  else chart.to = barEnd(barStart(now() - 1, chart.step), chart.step);
-  chart.from = chart.to - length;
-}
-
-export function countLive(record) {
-  const time = timeOf(record);
-  const key =
-    state.by === 'level' ? groupOf(record.level) : (valuesOf(record, state.by)[0] ?? null);
-  if (time >= chart.liveSince) chart.add(time, key, 1);
-}
-
-// Called before the view changes.
-export function invalidateCounts() {
-  chart.request?.abort();
-  Object.assign(chart, {isBusy: true, hasRange: false, center: null});
-  $('chart-note').textContent = '';
-  drawChart();
-}
-
-// Adds the server's counts to those of the records that have arrived meanwhile.
-function mergeCounts({rows: counts}) {
-  const entriesOf = ({levels, values, others, none}) =>
-    levels
-      ? Object.entries(levels).map(([level, count]) => [groupOf(level), count])
-      : [...Object.entries(values), [kOthers, others], [null, none]].filter(([, count]) => count);
-  const bars = counts.map(row => [Date.parse(row.time), entriesOf(row)]);
-  const keys = mostFrequentFirst(totalsOf(bars)).map(([key]) => key);
-  const arrivals = chart.bars;
-  chart.bars = new Map();
-  chart.hasOthers = keys.includes(kOthers);
-  if (state.by !== 'level') chart.values = keys.filter(key => typeof key === 'string');
-  for (const [start, bar] of [...bars, ...arrivals]) {
-    for (const [key, count] of bar) chart.add(start, key, count);
-  }
-}
-
-export const approximationText = most =>
-  `Approximate: each value may have up to ${plural(most, 'more record')}`;
-
-export async function readCounts() {
-  chart.request?.abort();
-  const request = new AbortController();
-  const liveSince = isLive() ? now() : Infinity;
-  Object.assign(chart, {
-    request,
-    liveSince,
-    bars: new Map(),
-    values: null,
-    isBusy: true,
-    hasRange: true,
-  });
-  setChartRange();
-  drawChart();
-  const parameters = {
-    query: recordQuery(),
-    step: chart.step / second + 's',
-    tz: zoneName(),
-    since: isoTime(chart.from),
-    until: isoTime(Math.min(chart.to, liveSince)),
-  };
-  if (state.by !== 'level') Object.assign(parameters, {by: state.by, limit: kSeriesMax});
-  const pendingResponse = get(pathOf(state.streams, 'counts', parameters), request.signal);
-  refreshResult();
-  showFields();
-  const progressTimer = setTimeout(() => ($('chart-note').textContent = 'Counting …'), second);
-  let counts = {rows: [], complete: false};
-  let text = '';
-  try {
-    counts = await (await pendingResponse).json();
-    if (!counts.complete) text = 'There are too many records to count them all';
-    if (counts.error_max) text = approximationText(counts.error_max);
-  } catch (error) {
-    if (isZoneError(error) && !isZoneUnknown) {
-      markZoneUnknown();
-      if (!request.signal.aborted) readCounts();
-    } else if (error.status === 400) showError(error.message);
-    else if (![401, 403, 404].includes(error.status))
-      text = `Not counted: ${errorMessageOf(error)}`;
-  }
-  clearTimeout(progressTimer);
-  if (request.signal.aborted) return;
-  mergeCounts(counts);
-  $('chart-note').textContent = text;
-  Object.assign(chart, {isBusy: false, isComplete: counts.complete});
-  drawChart();
-}
-
-// Regroups the chart without reloading the list.
-export function groupBy(name) {
-  state.by = name;
-  history.pushState(null, '', addressOf(state));
-  if (chart.hasRange) readCounts();
-  showGroupings();
-}
 $('by').onchange = () => groupBy($('by').value);
 
-export function showGroupings() {
+function showGroupings() {
   const names = [
     ...new Set([
       ...fieldNames().filter(name => canGroupBy(name) && !fields.get(name)?.isMeasure),
@@ -234,10 +89,10 @@ function showLegend(series) {
   );
 }
 
-export function drawChart() {
+function drawChart() {
   $('chart-box').setAttribute('aria-busy', chart.isBusy);
+  $('chart-note').textContent = chart.note;
   if (chart.isBusy || $('search').hidden) return;
-  if (isLive()) setChartRange();
   const {from, to, step, bars, center} = chart;
   const width = $('chart').clientWidth;
   const height = $('chart').clientHeight;
@@ -339,3 +194,7 @@ $('chart').addEventListener('pointerup', event => {
   go({since, until, at: null});
 });
 new ResizeObserver(drawChart).observe($('chart'));
+
+watch(['counts'], drawChart);
+watch(['tick'], () => isLive() && drawChart());
+watch(['address', 'fields'], showGroupings);

@@ -1,28 +1,17 @@
 // The time range, the live button and the other controls above the records.
 
-import {$, make, makeMenu, makeSwitch, narrow} from '../lib/dom.js';
-import {day, duration, hour, minute, second} from '../lib/format.js';
-import {clock, dayOf, displayDate, isUtc, useUtc} from '../lib/time.js';
-import {chart, readCounts, showGroupings} from './chart.js';
-import {showColumns} from './columns.js';
-import {showDetail} from './detail.js';
-import {showFields} from './fields.js';
-import {showGettingStarted} from './first_record.js';
-import {following, layOut, pause, resume, selected} from './list.js';
-import {splitPipeline} from './query.js';
-import {denied, isConnected} from './reading.js';
-import {invalidateResults, showResult} from './result.js';
-import {go, isByEventTime, isLive, live, state} from './state.js';
-import {showChosenStreams} from './streams.js';
+import {$, make, makeMenu, makeSwitch} from '../lib/dom.js';
+import {formatCompact, second} from '../lib/format.js';
+import {displayDate, isUtc} from '../lib/time.js';
+import {chooseZone, go, toggleLive, useOrder} from '../model/actions.js';
+import {chart} from '../model/counts.js';
+import {splitPipeline} from '../model/query.js';
+import {arrived, isConnected} from '../model/reading.js';
+import {following, resume} from '../model/rows.js';
+import {
+  denied, isByEventTime, isLive, live, queryError, spans, state, timeText, watch,
+} from '../model/state.js';
 
-const spans = new Map([
-  [5 * minute, '5 min'],
-  [15 * minute, '15 min'],
-  [hour, '1 hour'],
-  [6 * hour, '6 hours'],
-  [day, '1 day'],
-  [7 * day, '7 days'],
-]);
 for (const [span, text] of spans) {
   const use = () => {
     $('times').hidePopover();
@@ -45,34 +34,9 @@ $('times-form').addEventListener('submit', event => {
   go({since, until: Math.max(...times, since + second), at: null});
 });
 
-export function timeText() {
-  if (state.at) return 'Around a record';
-  if (!state.since) return `Last ${spans.get(state.span) || duration(state.span)}`;
-  const isOneDay = dayOf(state.since) === dayOf(state.until);
-  const seconds = Boolean(state.since % minute || state.until % minute);
-  return `${clock(state.since, {seconds, ...(!isOneDay && {date: true})})} – ${clock(state.until, {
-    seconds,
-    date: !isOneDay,
-  })}`;
-}
+makeSwitch($('zone'), isUtc ? 'utc' : 'local', chooseZone);
 
-// A live tail cannot be ordered by event time, so selecting that order freezes the time range.
-function useOrder(order) {
-  const fixes = order === 'event-time' && (isLive() || state.at);
-  go(fixes ? {order, since: chart.from, until: chart.to, at: null} : {order});
-}
-
-makeSwitch($('zone'), isUtc ? 'utc' : 'local', value => {
-  useUtc(value === 'utc');
-  layOut();
-  invalidateResults();
-  if (chart.hasRange) readCounts();
-  showRange();
-  showControls();
-  if (!$('detail').hidden) showDetail(selected.record);
-});
-
-export function showLive() {
+function showLive() {
   const states = {
     past: ['', 'Back to live', 'Follow new records (l)'],
     refused: ['', 'Stopped', 'Invalid filter'],
@@ -83,7 +47,7 @@ export function showLive() {
   };
   let kind = following ? 'live' : 'paused';
   if (!isLive()) kind = 'past';
-  else if (!$('filter-error').hidden) kind = 'refused';
+  else if (queryError) kind = 'refused';
   else if (denied) kind = 'denied';
   else if (!isConnected) kind = 'lost';
   const [tone, text, title] = states[kind];
@@ -93,17 +57,10 @@ export function showLive() {
   $('live-text').textContent = text;
 }
 
-export function toggleLive() {
-  if (!isLive()) go(live);
-  else if (following) pause();
-  else resume();
-}
 $('live').onclick = toggleLive;
 $('pill').onclick = resume;
 
-export function showControls() {
-  // Preserve trailing whitespace, because the user continues typing after a suggestion.
-  if ($('filter').value.trim() !== state.query) $('filter').value = state.query;
+function showControls() {
   $('when-text').textContent =
     timeText() + (isUtc ? ', UTC' : '') + (isByEventTime() ? ', by event time' : '');
   makeSwitch($('order'), state.order, useOrder);
@@ -111,14 +68,6 @@ export function showControls() {
     button.setAttribute('aria-pressed', isLive() && button.dataset.span * second === state.span);
   }
   document.title = state.streams === '*' ? 'Lignum' : `${state.streams} · Lignum`;
-  $('filter').placeholder = narrow.matches ? 'Filter' : 'Filter: level:>=warn timeout';
-  showChosenStreams();
-  showLive();
-  showColumns();
-  showGroupings();
-  showFields();
-  showResult();
-  showGettingStarted();
   $('alert-link').href = alertAddress();
 }
 
@@ -137,7 +86,13 @@ function alertAddress() {
   return `#/alerts?new&${new URLSearchParams({streams: state.streams, query: query.trim()})}`;
 }
 
-$('wrap').onclick = () => {
-  $('wrap').setAttribute('aria-pressed', $('wrap').getAttribute('aria-pressed') !== 'true');
-  layOut();
-};
+let arrivedBefore = 0;
+watch(['tick'], () => {
+  const rate = arrived - arrivedBefore;
+  arrivedBefore = arrived;
+  if ($('live').dataset.state === 'live')
+    $('live-text').textContent = rate ? `Live ${formatCompact(rate)}/s` : 'Live';
+});
+watch(['zone'], showRange);
+watch(['address', 'zone'], showControls);
+watch(['address', 'status'], showLive);

@@ -3,18 +3,13 @@
 import {$, copy, iconButton, make} from '../lib/dom.js';
 import {duration, formatCount, plural, second, stripAnsi, sum} from '../lib/format.js';
 import {clock} from '../lib/time.js';
-import {canFilterBy, kFieldsMax, kValuesMax} from './fields.js';
-import {addTerm} from './filter.js';
-import {draw, list, select, selected} from './list.js';
-import {termsOf} from './query.js';
-import {jsonOf, kPosition, partsOf, positionOf, textOf, timeOf} from './records.js';
-import {activeTab, addressOf, go, live, state} from './state.js';
-
-export function choose(row) {
-  select(row);
-  if (row) showDetail(row.record);
-  else $('detail').hidden = true;
-}
+import {addTerm, go} from '../model/actions.js';
+import {kFieldsMax, kValuesMax} from '../model/fields.js';
+import {canFilterBy, termsOf} from '../model/query.js';
+import {jsonOf, kPosition, partsOf, positionOf, textOf, timeOf} from '../model/records.js';
+import {choose, isDetailOpen, selected} from '../model/rows.js';
+import {addressOf, live, state, watch} from '../model/state.js';
+import {focusRecords} from './parts.js';
 
 // A line of the record's table. `terms` are those of termsOf().
 function detailLine(name, value, terms) {
@@ -32,7 +27,7 @@ function detailLine(name, value, terms) {
 const fieldLine = ([name, value]) =>
   detailLine(name, stripAnsi(value), canFilterBy(name) ? termsOf(name, value) : null);
 
-export function showDetail(record) {
+function showDetail(record) {
   const {stream, shard, offset, level} = record;
   const time = timeOf(record);
   const late = Date.parse(record.append_time) - time;
@@ -75,15 +70,10 @@ export function showDetail(record) {
   }
   $('detail-body').scrollTop = 0;
   $('around').hidden = state.at === positionOf(record);
-  $('detail').hidden = false;
-  draw();
 }
 
-export const focusRecords = () =>
-  (activeTab() === 'records' ? list : $('result')).focus({preventScroll: true});
-
 export function closeDetail() {
-  $('detail').hidden = true;
+  choose(selected, false);
   focusRecords();
 }
 
@@ -95,3 +85,8 @@ $('copy-link').onclick = () => {
   copy(location.href.split('#')[0] + addressOf({streams: record.stream, ...around(record)}));
 };
 $('around').onclick = () => go(around(selected.record));
+
+watch(['selection', 'zone'], () => {
+  $('detail').hidden = !isDetailOpen;
+  if (isDetailOpen) showDetail(selected.record);
+});

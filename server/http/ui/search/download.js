@@ -4,15 +4,16 @@ import {errorMessageOf} from '../lib/api.js';
 import {$, make, makeMenu, makeSwitch, showToast} from '../lib/dom.js';
 import {formatCount, minute, plural} from '../lib/format.js';
 import {displayDate, isoTime, isUtc, now, offsetText} from '../lib/time.js';
-import {chart} from './chart.js';
-import {columns, followsMessage, kBuiltinColumns, shownColumns} from './columns.js';
-import {timeText} from './controls.js';
-import {kFieldsMax} from './fields.js';
-import {kCharactersMax, loadedRecords} from './list.js';
-import {current, reach} from './reading.js';
-import {messageOf, partsOf, readRecords, timeOf} from './records.js';
-import {shownTable} from './result.js';
-import {activeTab, isByEventTime, isLive, recordQuery, state} from './state.js';
+import {columns, followsMessage, kBuiltinColumns, shownColumns} from '../model/columns.js';
+import {chart} from '../model/counts.js';
+import {kFieldsMax} from '../model/fields.js';
+import {current} from '../model/reading.js';
+import {messageOf, partsOf, readRecords, timeOf} from '../model/records.js';
+import {shownTable} from '../model/results.js';
+import {kCharactersMax, loadedRecords, reach} from '../model/rows.js';
+import {
+  activeTab, isByEventTime, isLive, queryError, recordQuery, state, timeText,
+} from '../model/state.js';
 
 const kDownloadMax = 100000; // records; the user is told if there are more
 
@@ -160,7 +161,7 @@ function showDownload() {
     extent === 'list'
       ? `${plural(loaded, 'record')} in the list.${hasMore && loaded ? ' More are loaded when you scroll.' : ''}`
       : `${timeText()}: all records that match, up to ${formatCount(kDownloadMax)}.`;
-  const isPossible = $('filter-error').hidden && (extent === 'list' ? loaded : chart.hasRange);
+  const isPossible = !queryError && (extent === 'list' ? loaded : chart.hasRange);
   for (const button of $('formats').children) button.disabled = isDownloading || !isPossible;
 }
 

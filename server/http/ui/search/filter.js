@@ -1,49 +1,33 @@
 // The filter: its terms, its errors and its suggestions.
 
-import {$, make} from '../lib/dom.js';
-import {chart, mostFrequentFirst} from './chart.js';
-import {showLive} from './controls.js';
-import {focusRecords} from './detail.js';
-import {countValues, fieldNames, fields, isCountedOnServer, labelOf, showFields} from './fields.js';
-import {draw, markRowsRefused} from './list.js';
-import {
-  hasOr, hasTerm, kStageExamples, masked, quoted, quotedName, stagesOf, termsOf, withoutTerm,
-} from './query.js';
-import {current} from './reading.js';
-import {showResult} from './result.js';
-import {filterTerms, go, state, withTerms} from './state.js';
+import {$, make, narrow} from '../lib/dom.js';
+import {go} from '../model/actions.js';
+import {chart, mostFrequentFirst} from '../model/counts.js';
+import {countValues, fieldNames, fields, isCountedOnServer} from '../model/fields.js';
+import {kStageExamples, masked, quoted, quotedName, stagesOf, termsOf} from '../model/query.js';
+import {current} from '../model/reading.js';
+import {labelOf} from '../model/records.js';
+import {queryError, state, watch} from '../model/state.js';
+import {focusRecords} from './parts.js';
 
 const kSuggestionsMax = 30;
 
-// Adds a term to the filter and removes its negation.
-export function addTerm(term, opposite) {
-  if (hasTerm(filterTerms(), term)) return;
-  let query = withoutTerm(filterTerms(), opposite);
-  if (hasOr(query)) query = `(${query})`;
-  // Without AND, two values of one field would mean either, and "error:" would take the term as
-  // value.
-  const name = term.slice(0, masked(term).search(/(?<!!)=(?!~)|$/)).replace(/^"|"$/g, '');
-  const needsAnd = query.includes(name) || /[:=~<>]$/.test(query);
-  go({query: withTerms([query, term].filter(Boolean).join(needsAnd ? ' AND ' : ' ')), at: null});
-}
+watch(['status'], () => {
+  $('filter-error').hidden = !queryError;
+  $('filter-error').textContent = queryError;
+  $('filter').setAttribute('aria-invalid', Boolean(queryError));
+});
 
-export const removeTerm = term =>
-  go({query: withTerms(withoutTerm(filterTerms(), term)), at: null});
-
-// Shows a query error. The old records remain, dimmed.
-export function showError(text) {
-  markRowsRefused(text !== '');
-  $('filter-error').hidden = text === '';
-  $('filter-error').textContent = text;
-  $('filter').setAttribute('aria-invalid', text !== '');
-  showLive();
-  draw();
-  if (!text) return;
-  showFields();
-  showResult();
-}
+watch(['search'], () => {
+  suggestedValues.clear();
+  // Preserve trailing whitespace, because the user continues typing after a suggestion.
+  if ($('filter').value.trim() !== state.query) $('filter').value = state.query;
+  $('filter').placeholder = narrow.matches ? 'Filter' : 'Filter: level:>=warn timeout';
+});
 
 function applyFilter() {
+  // The filter is applied when it loses the focus, which it also does if another view opens.
+  if ($('search').hidden) return;
   const query = $('filter').value.trim();
   if (query !== state.query) go({query, at: null});
 }
@@ -68,7 +52,7 @@ const examples = {
   '| stats count() by 1m, level': 'a chart and a table',
 };
 const kLevels = ['error', 'warn', 'info', 'debug', 'trace', 'notice', 'critical', 'alert', 'fatal'];
-export const suggestedValues = new Map(); // name -> values returned by the server
+const suggestedValues = new Map(); // name -> values returned by the server
 let suggestions = []; // [{label, hint, text, begin, end}]: `text` replaces begin..end
 let active = -1; // index of the highlighted suggestion
 

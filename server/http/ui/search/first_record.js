@@ -4,11 +4,11 @@ import {cluster} from '../lib/cluster.js';
 import {$, copy, make} from '../lib/dom.js';
 import {rates} from '../lib/rates.js';
 import {me} from '../lib/session.js';
-import {rows, waiting} from './list.js';
-import {quoted} from './query.js';
-import {denied} from './reading.js';
-import {go, isLive, state} from './state.js';
-import {chosenStreams, streams} from './streams.js';
+import {go} from '../model/actions.js';
+import {quoted} from '../model/query.js';
+import {rows, waiting} from '../model/rows.js';
+import {denied, isLive, state, watch} from '../model/state.js';
+import {chosenStreams, streams} from '../model/streams.js';
 
 let way = 'curl';
 // curl asks for the key.
@@ -62,7 +62,7 @@ for (const name of Object.keys(snippets)) {
 $('first-search').onclick = () => go({streams: '*', query: quoted(state.streams)});
 $('way-copy').onclick = () => copy($('way-code').textContent);
 
-export function showGettingStarted() {
+function showGettingStarted() {
   const chosen = chosenStreams();
   // Internal streams, such as __audit, are not listed.
   const isEmpty =
@@ -97,3 +97,5 @@ export function showGettingStarted() {
   // Leave unchanged text in place, to preserve the user's selection.
   if ($('way-code').textContent !== code) $('way-code').textContent = code;
 }
+
+watch(['address', 'status', 'rows', 'rates'], showGettingStarted);

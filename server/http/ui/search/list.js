@@ -1,110 +1,25 @@
-// The records in memory, and their list.
+// The list of records.
 
-import {$, make, narrow} from '../lib/dom.js';
+import {$, iconButton, make, narrow} from '../lib/dom.js';
 import {duration, minute, plural, stripAnsi, sum} from '../lib/format.js';
-import {clock, now} from '../lib/time.js';
-import {cellOf, columns, followsMessage, showColumns, shownColumns, shownParts} from './columns.js';
-import {showLive} from './controls.js';
-import {choose} from './detail.js';
-import {fields} from './fields.js';
-import {highlightTerms, spansOf} from './highlight.js';
-import {askForHint, denied, reach, readNewer, readOlder, source} from './reading.js';
+import {clock} from '../lib/time.js';
 import {
-  groupOf, kPathFields, kPosition, messageOf, partsOf, positionOf, repeatedLength, timeOf, valuesOf,
-} from './records.js';
-import {isLive, state} from './state.js';
+  fieldsText, fitColumns, followsMessage, kBuiltinColumns, listedMessage, omitted, rest,
+  shownColumns, shownParts, toggleColumn,
+} from '../model/columns.js';
+import {fieldNames} from '../model/fields.js';
+import {askForHint, hint, readNewer, readOlder, source} from '../model/reading.js';
+import {groupOf, messageOf, positionOf, timeOf, valuesOf} from '../model/records.js';
+import {
+  choose, following, isDetailOpen, isStale, pause, reach, resume, rows, selected, takeWaiting,
+  unseen, waiting,
+} from '../model/rows.js';
+import {denied, isLive, queryError, state, watch} from '../model/state.js';
+import {spansOf, words} from '../model/words.js';
 
-export const kRowsMax = 5000; // rows in the live tail; older rows are dropped
-export const kRowsReadMax = 20000; // rows when paging through history
-export const kCharactersMax = 64e6; // total across all rows
 const kShownMax = 2000; // characters of a record in the list
 const kLinesMax = 12; // lines of a record in the list
 const kCountedMax = 64e3; // characters scanned to count a record's lines
-
-// A row is {n, size, record} or {n, size, note, tone, time}. `n` is a consecutive number that can
-// be negative; `size` is in characters. Visible rows have an `element`, and wrapped rows a
-// `height`.
-export let rows = [];
-export let waiting = []; // rows that arrived and are not in `rows` yet
-let unseen = 0; // rows that arrived since the user paused
-export let following = true; // keeps the newest record in view
-export let isStale = true; // the rows belong to the previous view
-let staleTimer;
-
-export function clearRows() {
-  isStale = false;
-  rows = [];
-  waiting = [];
-  unseen = 0;
-  if (!state.at) choose(null);
-  list.scrollTop = lastTop = 0;
-  draw();
-}
-
-// Called before the view changes. The old rows remain for up to 400 ms to avoid flicker.
-export function invalidateRows() {
-  following = isLive();
-  isStale = true;
-  waiting = [];
-  clearTimeout(staleTimer);
-  staleTimer = setTimeout(() => isStale && clearRows(), 400);
-}
-
-// Keeps the rows of the previous view, dimmed, while the filter is invalid.
-export function markRowsRefused(isRefused) {
-  if (isRefused) isStale = false;
-  list.classList.toggle('refused', isRefused);
-}
-
-// Drops the oldest rows beyond the limits. Returns true if there were any.
-function trimRows(rows, max) {
-  let keep = 0;
-  for (let size = 0; keep < Math.min(max, rows.length) && size < kCharactersMax; ++keep) {
-    size += rows[rows.length - 1 - keep].size;
-  }
-  return rows.splice(0, rows.length - keep).length > 0;
-}
-
-export const isFull = max =>
-  !isStale && (rows.length >= max || sum(rows.map(row => row.size)) > kCharactersMax);
-
-export function appendRows(added, max) {
-  if (isStale) clearRows();
-  let n = rows.length ? rows.at(-1).n : 0;
-  for (const row of added) {
-    row.n = ++n;
-    rows.push(row);
-  }
-  if (trimRows(rows, max)) reach.top = ''; // What was dropped can be read again.
-  draw();
-}
-
-// `added` is ordered newest first.
-export function prependRows(added) {
-  if (isStale) clearRows();
-  let n = rows.length ? rows[0].n : 0;
-  for (const row of added) row.n = --n;
-  rows = added.reverse().concat(rows);
-  preserveScroll(added);
-  draw();
-}
-
-// Queues rows from the live tail until the next frame, or until the user resumes.
-export function receive(added) {
-  waiting = waiting.concat(added);
-  if (!following) unseen += added.length;
-  trimRows(waiting, kRowsMax); // The page may be hidden, or paused for long.
-  draw();
-}
-
-// Inserts a notice between the records.
-export function note(text, tone = '') {
-  const last = waiting.at(-1) || rows.at(-1);
-  if (last?.note !== text) receive([{note: text, tone, time: now(), size: text.length}]);
-}
-
-export const loadedRecords = () =>
-  isStale ? [] : rows.filter(row => row.record).map(row => row.record);
 
 // Only the rows in view, and some above and below, have elements.
 export const list = $('list');
@@ -114,14 +29,13 @@ const kRowHeight = 22; // of rows that are not wrapped
 const kOverscan = 200;
 let wraps = false;
 let wrapColumns = 80; // characters in a wrapped line, roughly
-export let viewHeight = 0;
-export let viewWidth = 0;
+let viewHeight = 0;
+let viewWidth = 0;
 export let isDrawing = false;
 let drawnAt = 0;
 let lastTop = 0; // the last scroll position
-export let selected = null; // a row
 
-export function draw() {
+function draw() {
   if (!isDrawing) requestAnimationFrame(drawNow);
   isDrawing = true;
 }
@@ -136,14 +50,22 @@ function heightOf(row) {
 }
 
 const heightsOf = rows => sum(rows.map(heightOf));
-export const topOf = row => kEdge + heightsOf(rows.slice(0, row.n - rows[0].n));
+const topOf = row => kEdge + heightsOf(rows.slice(0, row.n - rows[0].n));
 
-// Preserves the scroll position when rows are prepended.
-function preserveScroll(added) {
-  if (following) return;
-  const height = heightsOf(added);
-  $('sheet').style.height = $('sheet').offsetHeight + height + 'px';
-  list.scrollTop += height;
+// Preserves the scroll position when rows are prepended, and resets it when all are replaced.
+let firstRow;
+function preserveScroll() {
+  const added = rows.indexOf(firstRow);
+  const isReplaced = !rows.length || (added < 0 && rows[0].n <= 1);
+  firstRow = rows[0];
+  if (following || !(isReplaced || added > 0)) return;
+  if (isReplaced) {
+    list.scrollTop = 0;
+  } else {
+    const height = heightsOf(rows.slice(0, added));
+    $('sheet').style.height = $('sheet').offsetHeight + height + 'px';
+    list.scrollTop += height;
+  }
   lastTop = list.scrollTop;
 }
 
@@ -151,10 +73,7 @@ function drawNow(time) {
   if (following && waiting.length) {
     // Render new records at most 20 times per second.
     if (time - drawnAt < 50) return requestAnimationFrame(drawNow);
-    const added = waiting;
-    waiting = [];
-    unseen = 0;
-    appendRows(added, kRowsMax);
+    takeWaiting();
   }
   isDrawing = false;
   drawnAt = time;
@@ -266,37 +185,7 @@ function fill(element, row) {
   element.fields.textContent = fieldsText(record);
 }
 
-// Returns the message without a prefix that the columns `parts` repeat, unless the filter matches
-// it.
-export function listedMessage(record, max, parts) {
-  const text = messageOf(record, max);
-  const length = repeatedLength(record, text, parts);
-  return spansOf(text.slice(0, length)).length ? text : text.slice(length);
-}
-
-// Formats a record's fields for the list: those that match a search term, those that vary, constant
-// ones, and last the name of the file. Long values, such as stack traces, are trimmed to the text
-// around the match.
-export function fieldsText(record) {
-  const kLong = 100;
-  const [found, varying, constant, last] = [[], [], [], []];
-  const {fields: own, inMessage} = partsOf(record);
-  for (const [name, values] of own) {
-    if (inMessage.has(name) || columns.includes(name)) continue;
-    let text = stripAnsi(values.join(', '));
-    const at = name === kPosition ? -1 : (spansOf(text)[0]?.[0] ?? -1);
-    if (at < 0 && !followsMessage(name)) continue;
-    let place = at >= 0 ? found : fields.get(name)?.isConstant ? constant : varying;
-    if (at < 0 && kPathFields.includes(name)) [place, text] = [last, text.replace(/^\/.*\//, '…/')];
-    const begin = at + 30 > kLong ? at - 30 : 0;
-    place.push(
-      `${name}=${begin ? '…' : ''}${text.slice(begin, begin + kLong).replace(/\s+/g, ' ')}`,
-    );
-  }
-  return [...found, ...varying, ...constant, ...last].slice(0, 12).join(' ');
-}
-
-export function layOut() {
+function layOut() {
   wraps = narrow.matches || $('wrap').getAttribute('aria-pressed') === 'true';
   list.classList.toggle('wrap', wraps);
   wrapColumns = Math.max(20, Math.floor((viewWidth - (narrow.matches ? 22 : 300)) / 7.6));
@@ -332,19 +221,6 @@ list.addEventListener(
   {passive: true},
 );
 
-export function pause() {
-  if (!following) return;
-  following = false;
-  unseen = waiting.length;
-  showLive();
-}
-
-export function resume() {
-  following = true;
-  showLive();
-  draw();
-}
-
 // Updates the status messages above and below the list, and the empty state.
 function showListStatus() {
   const {top, bottom} = reach;
@@ -358,9 +234,10 @@ function showListStatus() {
   $('below').textContent = (rows.length && !isLive() && below[bottom]) || '';
   $('pill').hidden = following || !unseen;
   $('pill-text').textContent = plural(unseen, 'new record');
-  if (rows.length) $('first').hidden = true;
+  list.classList.toggle('refused', Boolean(queryError));
+  $('nothing-hint').textContent = hint && `Hint: ${hint}`;
 
-  const isEmpty = !rows.length && !isStale && $('filter-error').hidden && $('first').hidden;
+  const isEmpty = !rows.length && !isStale && !queryError;
   const isConnecting = source && !source.isOpen && !denied;
   const isBusy = top === 'busy' || bottom === 'busy' || isConnecting;
   $('nothing').hidden = !isEmpty;
@@ -374,13 +251,10 @@ function showListStatus() {
   if (isEmpty && !isBusy && state.query) askForHint();
 }
 
-export function select(row) {
-  const before = selected;
-  selected = row;
-  for (const changed of [before, row]) {
-    changed?.element?.setAttribute('aria-selected', changed === row);
-  }
-  if (row) list.setAttribute('aria-activedescendant', 'row' + row.n);
+function showSelection() {
+  for (const element of rowsBox.children)
+    element.setAttribute('aria-selected', element.row === selected);
+  if (selected) list.setAttribute('aria-activedescendant', 'row' + selected.n);
   else list.removeAttribute('aria-activedescendant');
 }
 
@@ -389,10 +263,10 @@ list.addEventListener('click', event => {
   if (!row?.record || String(getSelection())) return;
   pause();
   choose(row);
-  reveal(row);
+  queueMicrotask(() => reveal(row));
 });
 
-// Scrolls the row into view. Opening the detail panel may have shrunk the list.
+// Scrolls the row into view. The callers wait for the record's panel, which may shrink the list.
 function reveal(row) {
   const top = topOf(row);
   const hiddenBelow = top + heightOf(row) + kRowHeight - list.scrollTop - list.clientHeight;
@@ -413,7 +287,72 @@ export function moveSelection(step) {
       records.findLastIndex(row => topOf(row) + kRowHeight <= bottom),
     );
   const row = records[at];
-  if ($('detail').hidden) select(row);
-  else choose(row);
-  reveal(row);
+  choose(row, isDetailOpen);
+  queueMicrotask(() => reveal(row));
 }
+
+// Search terms are marked with the CSS Custom Highlight API, which needs no extra elements.
+function highlightTerms(wanted) {
+  if (!words) return CSS.highlights?.delete('found');
+  const ranges = [];
+  const boxes = wanted.flatMap(({element}) => [
+    element.msg,
+    element.fields,
+    ...element.cells.children,
+  ]);
+  if (isDetailOpen) boxes.push(...$('detail-body').querySelectorAll('pre, dd span'));
+  for (const {firstChild: text} of boxes) {
+    for (const [startOffset, endOffset] of spansOf(text?.data || '')) {
+      ranges.push(
+        new StaticRange({startContainer: text, startOffset, endContainer: text, endOffset}),
+      );
+    }
+  }
+  CSS.highlights.set('found', new Highlight(...ranges));
+}
+
+const cellOf = ({name, width}, ...content) =>
+  make('span', {class: 'cell', 'data-field': name, style: `--width: ${width}ch`}, ...content);
+
+let shownLayout = '';
+
+function showColumns() {
+  fitColumns(viewWidth);
+  for (const name of kBuiltinColumns) {
+    const isRedundant = name === 'stream' && /^[^,*?]+$/.test(state.streams);
+    $('list-box').classList.toggle('no-' + name, omitted.has(name) || isRedundant);
+  }
+  const layout = JSON.stringify([
+    shownColumns,
+    rest,
+    [...omitted],
+    fieldNames().filter(followsMessage),
+  ]);
+  if (layout === shownLayout) return;
+  shownLayout = layout;
+  const label = text => make('span', {class: 'cut'}, text);
+  $('heads').replaceChildren(
+    ...kBuiltinColumns.map(name => make('span', {class: name}, label(name))),
+    ...shownColumns.map(column =>
+      cellOf(
+        column,
+        label(column.name),
+        iconButton('close', `Remove the column ${column.name}`, () => toggleColumn(column.name)),
+      ),
+    ),
+    make('span', {}, label('message')),
+  );
+  layOut();
+}
+
+$('wrap').onclick = () => {
+  $('wrap').setAttribute('aria-pressed', $('wrap').getAttribute('aria-pressed') !== 'true');
+  layOut();
+};
+
+watch(['rows'], preserveScroll);
+watch(['context'], () => selected && (list.scrollTop = topOf(selected) - viewHeight / 3));
+watch(['selection'], showSelection);
+watch(['address', 'fields', 'columns'], showColumns);
+watch(['zone'], layOut);
+watch(['rows', 'selection', 'status'], draw);

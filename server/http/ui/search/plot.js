@@ -2,11 +2,10 @@
 
 import {kSeriesMax, makeLineChart} from '../lib/charts.js';
 import {$, make, updateChildren} from '../lib/dom.js';
-import {labelOf} from './fields.js';
-import {hasOr, splitQuery} from './query.js';
-import {timeOf} from './records.js';
-import {shownTable} from './result.js';
-import {filterTerms} from './state.js';
+import {hasOr, splitQuery} from '../model/query.js';
+import {labelOf, timeOf} from '../model/records.js';
+import {shownTable} from '../model/results.js';
+import {filterTerms, watch} from '../model/state.js';
 
 // A table that is grouped by time is also plotted: one number column, with a line for each
 // combination of the text columns. `series` is [{label, color, points}]; `points` maps times to
@@ -41,7 +40,7 @@ function seriesOfTable({rows, columns}, measure) {
 
 const drawLines = makeLineChart($('plot'));
 
-export function drawPlot() {
+function drawPlot() {
   const table = shownTable();
   const isOverTime = table?.step && table.columns.some(({name}) => name === '_time');
   const measures = isOverTime
@@ -89,3 +88,5 @@ export function drawPlot() {
     description: `${measure} over time; the table below has the values`,
   });
 }
+
+watch(['address', 'results'], drawPlot);

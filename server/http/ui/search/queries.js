@@ -1,31 +1,15 @@
 // Saved and recent queries.
 
 import {$, iconButton, make, makeMenu, showToast} from '../lib/dom.js';
-import {me} from '../lib/session.js';
-import {forgetRecentQueries, loadList, localSetting, tabSetting} from '../lib/storage.js';
-import {addressOf, go, kSpan, showAddress, state} from './state.js';
+import {forgetRecentQueries} from '../lib/storage.js';
+import {go, showAddress} from '../model/actions.js';
+import {queriesOf, storeQueries} from '../model/searches.js';
+import {addressOf, state} from '../model/state.js';
 
-const kRecentMax = 15; // queries; older ones are dropped
 const kSavedMax = 100; // queries; saving more fails
 
-// A query is {address, name}. Queries are stored per user and reloaded on each use, because another
-// tab may have changed them.
-const queriesKey = kind => (me.user ? `${kind} ${me.user}` : kind);
-// Recent queries end with the tab, because the search for a leaked secret contains that secret.
-const settingOf = kind => (kind === 'recent' ? tabSetting : localSetting);
-const queriesOf = kind =>
-  loadList(queriesKey(kind), item => /^#/.test(item?.address), settingOf(kind));
-const storeQueries = (kind, queries) => settingOf(kind)(queriesKey(kind), JSON.stringify(queries));
 // Version 1.0 kept them there.
 forgetRecentQueries('localStorage');
-
-// Called when the server has accepted the filter.
-export function recordRecentQuery() {
-  if (!state.query) return;
-  const address = addressOf({streams: state.streams, query: state.query, span: kSpan});
-  const others = queriesOf('recent').filter(query => query.address !== address);
-  storeQueries('recent', [{address}, ...others].slice(0, kRecentMax));
-}
 
 function queryLine(kind, {address, name}) {
   const given = new URLSearchParams(address.slice(1));

@@ -1,134 +1,25 @@
-// The tabs Result and Patterns, which run the stages of a query (docs/pipelines.md).
+// The tabs Result and Patterns.
 
-import {errorMessageOf, get, HttpError, isZoneError, pathOf} from '../lib/api.js';
 import {$, canHover, icon, iconButton, make, updateChildren} from '../lib/dom.js';
 import {formatNumber, plural, second, stripAnsi} from '../lib/format.js';
-import {clock, isoTime, now, zoneName} from '../lib/time.js';
-import {chart} from './chart.js';
-import {timeText} from './controls.js';
-import {choose} from './detail.js';
-import {canFilterBy} from './fields.js';
-import {addTerm, removeTerm, showError} from './filter.js';
-import {fieldsText, following, kCharactersMax, listedMessage} from './list.js';
-import {drawPlot} from './plot.js';
-import {recordRecentQuery} from './queries.js';
-import {hasTerm, patternOf, splitPipeline, splitQuery, stagesOf, termsOf} from './query.js';
-import {denied, source} from './reading.js';
-import {gapText, groupOf, parse, partsOf, timeOf, valuesOf} from './records.js';
+import {clock} from '../lib/time.js';
+import {addTerm, chooseTab, removeTerm} from '../model/actions.js';
+import {fieldsText, listedMessage} from '../model/columns.js';
 import {
-  activeTab, addressOf, filterTerms, hasResult, isByEventTime, isLive, recordQuery, state,
-} from './state.js';
-import {chosenStreams, streams} from './streams.js';
+  canFilterBy, hasTerm, patternOf, splitPipeline, splitQuery, stagesOf, termsOf,
+} from '../model/query.js';
+import {isTailing} from '../model/reading.js';
+import {groupOf, partsOf, timeOf, valuesOf} from '../model/records.js';
+import {kResultPage, refreshResult, results} from '../model/results.js';
+import {choose, isDetailOpen} from '../model/rows.js';
+import {
+  activeTab, denied, filterTerms, hasResult, isLive, queryError, state, timeText, watch,
+} from '../model/state.js';
+import {chosenStreams, streams} from '../model/streams.js';
 
-const kResultRowsMax = 10000; // rows of a table; the user is told if there are more
-const kResultRecordsMax = 1000; // the same for records and patterns
-const kResultPage = 200; // rows rendered at first, and added by "Show more"
 const kCellMax = 500; // characters shown of a cell
 
-export function chooseTab(tab) {
-  state.tab = tab === (hasResult() ? 'result' : 'records') ? '' : tab;
-  history.pushState(null, '', addressOf(state));
-  choose(null);
-  showResult();
-  refreshResult();
-}
 for (const tab of $('tabs').children) tab.onclick = () => chooseTab(tab.value);
-
-// ---------------------------------------------------------------- running a pipeline
-// For the tabs 'result' and 'patterns': {request, at, ms, table, error, shown}. A table is
-// {rows, columns, warnings, hints, records, step, from, to}; without columns, its rows are records.
-export const results = new Map();
-export const shownTable = () => results.get(activeTab())?.table;
-
-// Called before the view changes.
-export function invalidateResults() {
-  for (const {request} of results.values()) request?.abort();
-  results.clear();
-}
-
-// Returns the lines of a reply. If it ends with an error, that is thrown.
-async function jsonLinesOf(response) {
-  let text = '';
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  try {
-    for (let part; !(part = await reader.read()).done;) {
-      text += part.value;
-      if (text.length <= kCharactersMax) continue;
-      reader.cancel();
-      throw new HttpError(413, "the result is too large; add '| limit' or '| fields'");
-    }
-  } catch (error) {
-    const message = parse(text.trimEnd().split('\n').at(-1)).error;
-    throw message && !error.status ? new HttpError(500, message) : error;
-  }
-  return text
-    .split('\n')
-    .filter(Boolean)
-    .map(line => JSON.parse(line));
-}
-
-async function readTable(tab, signal) {
-  const query = tab === 'patterns' ? `${recordQuery()} | patterns` : state.query;
-  const aggregates = stagesOf(query).some(({name}) => /^(stats|top|uniq)$/.test(name));
-  const rowsMax = aggregates ? kResultRowsMax : kResultRecordsMax;
-  const {from, to} = chart;
-  const parameters = {
-    query,
-    since: isoTime(from),
-    until: isoTime(to),
-    tz: zoneName(),
-    order: isByEventTime() && state.order,
-    limit: rowsMax + 1,
-    summary: 'true',
-  };
-  const lines = await jsonLinesOf(await get(pathOf(state.streams, 'records', parameters), signal));
-  const {columns, hints, records, step_ms: step} = lines.pop().summary;
-  const table = {rows: [], warnings: [], columns, hints, records, step, from, to};
-  // A cell is never an object.
-  for (const line of lines) {
-    if (line.warning?.message) table.warnings.push(line.warning.message);
-    else if (line.gap?.stream) table.warnings.push(`incomplete: ${gapText(line.gap)}`);
-    else table.rows.push(line);
-  }
-  if (table.rows.splice(rowsMax).length) {
-    table.warnings.push(`truncated: only the first ${plural(rowsMax, 'row')} were loaded`);
-  }
-  return table;
-}
-
-async function readResult(tab) {
-  if (!results.has(tab)) results.set(tab, {shown: kResultPage});
-  const result = results.get(tab);
-  const request = new AbortController();
-  const at = now();
-  result.request = request;
-  let outcome;
-  try {
-    outcome = {table: await readTable(tab, request.signal), error: ''};
-  } catch (error) {
-    if (request.signal.aborted) return;
-    // readCounts() falls back to an offset, and refreshResult() then tries again.
-    if (isZoneError(error)) return void results.delete(tab);
-    if (error.status === 400) showError(error.message);
-    outcome = {table: null, error: errorMessageOf(error)};
-  }
-  if (request.signal.aborted) return;
-  Object.assign(result, outcome, {request: null, at, ms: now() - at});
-  if (result.table) recordRecentQuery();
-  showResult();
-}
-
-// Runs the pipeline of the active tab if it has no result yet. In live mode, it runs again after
-// 15 s or 30 times the duration of the last run, whichever is longer.
-export function refreshResult() {
-  const tab = activeTab();
-  if (tab === 'records' || !chart.hasRange || !$('filter-error').hidden || denied) return;
-  const result = results.get(tab);
-  const isInUse = (canHover.matches && $('result').matches(':hover')) || !$('detail').hidden;
-  const isMoving = isLive() && following && source?.isOpen && !isInUse;
-  const isDue = () => isMoving && now() - result.at > Math.max(15 * second, 30 * result.ms);
-  if (!result || (!result.request && isDue())) readResult(tab);
-}
 
 const patternParts = pattern =>
   pattern
@@ -280,7 +171,7 @@ function showTable({table, shown}) {
 }
 
 function resultStatus({table, error}) {
-  if (!$('filter-error').hidden) return '';
+  if (queryError) return '';
   if (denied || error) return denied || `No result: ${error}`;
   const isMissing = streams && !chosenStreams().length && !state.streams.startsWith('__');
   if (!table) return isMissing ? 'No stream matches' : 'Running …';
@@ -289,7 +180,7 @@ function resultStatus({table, error}) {
   return `${rows} from ${plural(table.records, 'record')} · ${timeText()}${asOf}`;
 }
 
-export function showResult() {
+function showResult() {
   const tab = activeTab();
   for (const button of $('tabs').children)
     button.setAttribute('aria-selected', button.value === tab);
@@ -300,10 +191,7 @@ export function showResult() {
   if (tab === 'records') return;
   const result = results.get(tab) || {};
   const {table} = result;
-  $('result').setAttribute(
-    'aria-busy',
-    !table && !result.error && $('filter-error').hidden && !denied,
-  );
+  $('result').setAttribute('aria-busy', !table && !result.error && !queryError && !denied);
   $('result-status').textContent = resultStatus(result);
   $('result-notes').replaceChildren(
     ...(table?.warnings || []).map(text => make('li', {class: 'warning'}, text)),
@@ -312,10 +200,15 @@ export function showResult() {
   $('result-table').hidden = !table?.rows.length;
   $('result-more').hidden = !(table?.rows.length > result.shown);
   if (table) showTable(result);
-  drawPlot();
 }
 
 $('result-more').onclick = () => {
   results.get(activeTab()).shown += kResultPage;
   showResult();
 };
+
+watch(['address', 'counts', 'tick'], () => {
+  const isInUse = (canHover.matches && $('result').matches(':hover')) || isDetailOpen;
+  refreshResult(isTailing() && !isInUse);
+});
+watch(['address', 'status', 'results'], showResult);

@@ -1,32 +1,99 @@
 // The search view. Unlike the other views, it has its elements in index.html, and keeps them.
+// This module starts the views of its parts, and passes the keyboard shortcuts to them.
 
-import {$, narrow} from '../lib/dom.js';
-import {formatCompact, second} from '../lib/format.js';
-import {drawChart} from './chart.js';
-import {fieldSample, isPanelHovered, sampleFields, showFields} from './fields.js';
-import {handleKey} from './keys.js';
-import {rows} from './list.js';
-import {arrived, followIfVisible, stopReading} from './reading.js';
-import {refreshResult} from './result.js';
-import {showSide} from './sidebar.js';
-import {addressOf, isLive, readAddress, showAddress, state} from './state.js';
-import {initialStreams, watchStreams} from './streams.js';
+import {$, make, narrow} from '../lib/dom.js';
+import {second} from '../lib/format.js';
+import {chooseTab, go, showAddress, toggleLive} from '../model/actions.js';
+import {chart, setChartRange} from '../model/counts.js';
+import {followIfVisible, stopReading} from '../model/reading.js';
+import {choose, pause, resume, selected} from '../model/rows.js';
+import {
+  activeTab, addressOf, changed, isLive, live, readAddress, showSide, state,
+} from '../model/state.js';
+import {initialStreams, watchStreams} from '../model/streams.js';
+import {closeDetail} from './detail.js';
+import {list, moveSelection} from './list.js';
+import './chart.js';
+import './columns.js';
+import './controls.js';
 import './download.js';
+import './fields.js';
+import './filter.js';
+import './first_record.js';
+import './plot.js';
+import './queries.js';
+import './result.js';
+import './sidebar.js';
+import './streams.js';
+
+const keys = {
+  '/': ['filter', () => $('filter').focus()],
+  's': [
+    'find a stream',
+    () => {
+      showSide(true);
+      // The sidebar is not displayed yet.
+      queueMicrotask(() => $('names').focus());
+    },
+  ],
+  'Space': ['pause or resume', toggleLive],
+  'j': ['next record', () => moveSelection(1)],
+  'k': ['previous record', () => moveSelection(-1)],
+  'Enter': ['open the record', () => selected && choose(selected)],
+  'Esc': ['close', closeDetail],
+  'g': [
+    'jump to oldest',
+    () => {
+      pause();
+      list.scrollTop = 0;
+    },
+  ],
+  'G': [
+    'jump to newest',
+    () => {
+      if (isLive()) resume();
+      else list.scrollTop = list.scrollHeight;
+    },
+  ],
+  'l': ['back to live', () => (isLive() ? resume() : go(live))],
+  'w': ['wrap long lines', () => $('wrap').click()],
+  'p': ['patterns, and back', () => chooseTab(activeTab() === 'patterns' ? '' : 'patterns')],
+  'v': ['choose columns', () => $('view-button').click()],
+  'q': ['saved and recent queries', () => $('queries-button').click()],
+  'd': ['download', () => $('download-button').click()],
+  'a': ['create an alert from this search', () => $('alert-link').click()],
+  '?': ['this list', () => $('help').showModal()],
+};
+for (const [key, [meaning]] of Object.entries(keys)) {
+  $('keys').append(make('dt', {}, make('kbd', {}, key)), make('dd', {}, meaning));
+}
+$('help-button').onclick = () => $('help').showModal();
+
+function handleKey(event) {
+  const {key, target} = event;
+  if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]'))
+    return;
+  // Esc closes an open menu.
+  if (key === 'Escape' && document.querySelector(':popover-open:not(#toast)')) return;
+  if (target.matches('input, select')) {
+    if (key === 'Escape') target.blur();
+    return;
+  }
+  if (target.matches('a, button, pre') && (key === ' ' || key === 'Enter')) return;
+  const names = {' ': 'Space', Escape: 'Esc', ArrowDown: 'j', ArrowUp: 'k'};
+  const name = names[key] || key;
+  const found = keys[name];
+  const needsList = ['j', 'k', 'g', 'G', 'Enter'].includes(name);
+  if (!found || (needsList && activeTab() !== 'records')) return;
+  event.preventDefault();
+  found[1]();
+}
 
 function refreshEverySecond(signal) {
-  let arrivedBefore = arrived;
   const timer = setInterval(() => {
     if (document.hidden) return;
-    if (isLive()) drawChart();
-    const hasNewRows = fieldSample.size !== rows.length || fieldSample.newest !== rows.at(-1);
-    if (hasNewRows && !isPanelHovered()) sampleFields();
-    else showFields();
-    refreshResult();
-    const rate = arrived - arrivedBefore;
-    arrivedBefore = arrived;
-    if ($('live').dataset.state === 'live') {
-      $('live-text').textContent = rate ? `Live ${formatCompact(rate)}/s` : 'Live';
-    }
+    if (isLive() && !chart.isBusy) setChartRange();
+    changed('tick');
   }, second);
   signal.addEventListener('abort', () => clearInterval(timer));
 }

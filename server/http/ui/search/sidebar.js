@@ -2,15 +2,12 @@
 
 import {$, narrow} from '../lib/dom.js';
 import {localSetting} from '../lib/storage.js';
-import {showFields} from './fields.js';
+import {changed, isSideShown, showSide, watch} from '../model/state.js';
 
-export const isSideShown = () => !$('search').classList.contains('no-side');
-
-export function showSide(isShown) {
-  $('search').classList.toggle('no-side', !isShown);
-  $('side-button').setAttribute('aria-expanded', isShown);
-  showFields();
-}
+watch(['side'], () => {
+  $('search').classList.toggle('no-side', !isSideShown);
+  $('side-button').setAttribute('aria-expanded', isSideShown);
+});
 
 // A closed section leaves its space to the other one.
 for (const toggle of [$('streams-toggle'), $('fields-toggle')]) {
@@ -22,10 +19,10 @@ for (const toggle of [$('streams-toggle'), $('fields-toggle')]) {
   toggle.onclick = () => {
     open(toggle.ariaExpanded !== 'true');
     localSetting(toggle.id, toggle.ariaExpanded);
-    showFields();
+    changed('side');
   };
 }
 
-$('side-button').onclick = () => showSide(!isSideShown());
+$('side-button').onclick = () => showSide(!isSideShown);
 $('side-cover').onclick = () => showSide(false);
 narrow.addEventListener('change', () => showSide(!narrow.matches));

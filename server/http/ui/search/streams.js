@@ -1,116 +1,19 @@
-// The streams in the sidebar. The page loads all names once, and then polls only the counters of
-// the rows in view.
+// The streams in the sidebar.
 
-import {getJson, poll} from '../lib/api.js';
 import {$, iconButton, make, narrow, updateChildren} from '../lib/dom.js';
-import {bytes, formatCompact, formatCount, listOf, plural, second, sum} from '../lib/format.js';
-import {rates, rateText, sparkline, updateRates} from '../lib/rates.js';
-import {may, me} from '../lib/session.js';
-import {localSetting} from '../lib/storage.js';
-import {showGettingStarted} from './first_record.js';
-import {rows, waiting} from './list.js';
-import {show} from './reading.js';
-import {showSide} from './sidebar.js';
-import {go, isLive, state} from './state.js';
+import {bytes, formatCompact, formatCount, listOf, plural, sum} from '../lib/format.js';
+import {rates, rateText, sparkline} from '../lib/rates.js';
+import {go} from '../model/actions.js';
+import {showSide, state, watch} from '../model/state.js';
+import {
+  chosenStreams, kPolledMax, matcherOf, refreshStreams, setNamesInView, streams,
+} from '../model/streams.js';
 
-const kPolledMax = 64; // streams in one poll, which stays below 20 kB
 const kUnfoldedMax = 12; // longer lists are folded by prefix
-const kSearchedMax = 100; // with more streams, the page does not begin by searching all of them
 
-export let streams = null; // the sorted names; null until the server has sent them
-let refreshStreams = () => {};
-const listing = {epoch: null, at: 0};
 const unfolded = new Map(); // prefix -> whether its streams are listed, if the user has chosen
 let items = []; // the rows: {name, depth}, or {prefix, depth, count, isOpen}
-let namesInView = [];
 let scrollTimer;
-
-// Returns a predicate for a comma-separated list of stream names and patterns.
-function matcherOf(names) {
-  const patterns = names
-    .replace(/[.+^${}()|[\]\\]/g, '\\$&')
-    .replace(/\*/g, '.*')
-    .replace(/\?/g, '.');
-  const whole = new RegExp(`^(${patterns.split(',').filter(Boolean).join('|')})$`);
-  return name => whole.test(name);
-}
-
-let chosen = {};
-export function chosenStreams() {
-  if (chosen.of !== streams || chosen.by !== state.streams) {
-    chosen = {
-      of: streams,
-      by: state.streams,
-      names: (streams || []).filter(matcherOf(state.streams)),
-    };
-  }
-  return chosen.names;
-}
-
-const lastStreamsKey = () => `streams ${me.user || ''}`;
-
-export function rememberStreams() {
-  if (state.streams !== '*') localSetting(lastStreamsKey(), state.streams);
-}
-
-// Returns the streams that an address without any selects.
-export function initialStreams() {
-  if (!(streams?.length > kSearchedMax)) return '*';
-  const last = localSetting(lastStreamsKey());
-  return last && streams.some(matcherOf(last))
-    ? last
-    : streams.find(name => !name.startsWith('__') && may('read', name)) || '*';
-}
-
-async function readNames(signal) {
-  const reply = await getJson('v1/streams?names=true', signal);
-  const wasMissing = streams && !chosenStreams().length;
-  streams = reply.streams;
-  Object.assign(listing, {epoch: reply.epoch, at: performance.now()});
-  // The stream that the page waits for was created.
-  if (wasMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length) show();
-  showChosenStreams();
-}
-
-async function readCounters(signal) {
-  // The selected streams are needed to tell whether they are all empty.
-  const wanted =
-    streams.length <= kPolledMax
-      ? streams
-      : new Set([...namesInView, ...chosenStreams().slice(0, 8)]);
-  // Proxies limit the length of a URL.
-  let length = 0;
-  const only = [...wanted]
-    .slice(0, kPolledMax)
-    .filter(name => (length += name.length + 3) < 4000)
-    .join(',');
-  const reply = await getJson(`v1/streams?${new URLSearchParams({counters: true, only})}`, signal);
-  updateRates(reply.streams);
-  // Where streams are created all the time, a long list is reloaded less often.
-  const isDue = performance.now() - listing.at > 3 * streams.length;
-  if (reply.epoch !== listing.epoch && isDue) await readNames(signal);
-}
-
-// Polls until `signal` is aborted. The result is resolved once the names are known, or cannot be.
-export function watchStreams(signal) {
-  listing.epoch = null;
-  return new Promise(listed => {
-    refreshStreams = poll(signal, 3 * second, async request => {
-      try {
-        if (listing.epoch === null) await readNames(request);
-        listed();
-        await readCounters(request);
-      } catch (error) {
-        if (request.aborted) return;
-        // The header reports other errors.
-        if (error.status === 403) listing.epoch = null;
-        listed();
-      }
-      drawStreams();
-      showGettingStarted();
-    });
-  });
-}
 
 // Returns the length of the longest prefix that all of the sorted names have.
 function commonLength(names) {
@@ -205,7 +108,7 @@ function drawStreams() {
   const shown = box.clientHeight
     ? items.slice(first, first + Math.ceil(box.clientHeight / height) + 2 * kMargin)
     : [];
-  namesInView = shown.map(({name}) => name).filter(Boolean);
+  setNamesInView(shown.map(({name}) => name).filter(Boolean));
   $('streams-sheet').style.paddingTop = first * height + 'px';
   const isChosen = matcherOf(state.streams || '*');
   updateChildren(
@@ -224,7 +127,7 @@ function refreshSoon() {
 }
 
 // Called when the selection or the names have changed.
-export function showChosenStreams() {
+function showChosenStreams() {
   if (document.activeElement !== $('names')) showNames();
   const longest = chosenStreams().reduce((most, name) => Math.max(most, name.length), 6);
   $('list-box').style.setProperty('--stream-width', Math.min(24, longest) + 'ch');
@@ -287,3 +190,6 @@ $('streams').addEventListener(
   {passive: true},
 );
 new ResizeObserver(drawStreams).observe($('streams'));
+
+watch(['address', 'streams'], showChosenStreams);
+watch(['rates'], drawStreams);

@@ -1,11 +1,9 @@
-// The state of the search, which the URL encodes.
+// The state of the search (docs/design/0044-console.md). This module has the part that the URL
+// encodes, and tells the views about changes. The other modules here hold what is loaded for it.
 
-import {$} from '../lib/dom.js';
-import {minute, second} from '../lib/format.js';
-import {isoTime, now} from '../lib/time.js';
-import {canCountBy} from './fields.js';
-import {splitPipeline, stagesOf} from './query.js';
-import {showNewState} from './reading.js';
+import {day, duration, hour, minute, second} from '../lib/format.js';
+import {clock, dayOf, isoTime, now} from '../lib/time.js';
+import {canCountBy, splitPipeline, stagesOf} from './query.js';
 
 // Without `since`, `until` and `at` the page is live; `span` is then the chart's time range.
 // `at` is STREAM/SHARD/OFFSET: a record that is shown with its context.
@@ -54,21 +52,6 @@ export const isLive = () => !state.since && !state.at;
 export const isByEventTime = () =>
   state.order === 'event-time' && Boolean(state.since) && !state.at;
 
-export function go(change) {
-  // The filter is applied when it loses the focus, which it also does if another view opens.
-  if ($('search').hidden) return;
-  const {rest} = splitPipeline(state.query);
-  Object.assign(state, change);
-  if (change.at || splitPipeline(state.query).rest !== rest) state.tab = '';
-  history.pushState(null, '', addressOf(state));
-  showNewState();
-}
-
-export function showAddress() {
-  readAddress();
-  showNewState();
-}
-
 export const live = {since: null, until: null, at: null};
 
 export const recordQuery = () => splitPipeline(state.query).source;
@@ -83,3 +66,81 @@ export function withTerms(terms) {
 }
 
 export const activeTab = () => state.tab || (hasResult() ? 'result' : 'records');
+
+export const spans = new Map([
+  [5 * minute, '5 min'],
+  [15 * minute, '15 min'],
+  [hour, '1 hour'],
+  [6 * hour, '6 hours'],
+  [day, '1 day'],
+  [7 * day, '7 days'],
+]);
+
+export function timeText() {
+  if (state.at) return 'Around a record';
+  if (!state.since) return `Last ${spans.get(state.span) || duration(state.span)}`;
+  const isOneDay = dayOf(state.since) === dayOf(state.until);
+  const seconds = Boolean(state.since % minute || state.until % minute);
+  return `${clock(state.since, {seconds, ...(!isOneDay && {date: true})})} – ${clock(state.until, {
+    seconds,
+    date: !isOneDay,
+  })}`;
+}
+
+export let queryError = ''; // why the server has rejected the query
+export let denied = ''; // the permission error, if any
+export let isSideShown = true;
+
+export function setQueryError(text) {
+  queryError = text;
+  changed('status');
+}
+
+export function setDenied(why) {
+  if (denied !== why) changed('status');
+  denied = why;
+}
+
+export function showSide(isShown) {
+  isSideShown = isShown;
+  changed('side');
+}
+
+// The parts of the state that a view can watch.
+const kParts = [
+  'address', // anything in `state`
+  'search', // the records are loaded anew
+  'status', // errors, the connection, and whether the list follows
+  'rows',
+  'selection',
+  'context', // the records around `state.at` have arrived
+  'counts',
+  'fields',
+  'columns',
+  'results',
+  'streams',
+  'rates',
+  'side',
+  'zone',
+  'tick', // a second has passed
+];
+const watchers = [];
+const pending = new Set();
+
+// Calls `update` after any of `parts` has changed.
+export function watch(parts, update) {
+  if (!parts.every(part => kParts.includes(part))) throw new Error(`unknown part in ${parts}`);
+  watchers.push({parts, update});
+}
+
+// The views are updated once the running code has finished, so none sees half of a change.
+export function changed(...parts) {
+  if (!pending.size) queueMicrotask(updateViews);
+  for (const part of parts) pending.add(part);
+}
+
+function updateViews() {
+  const due = watchers.filter(({parts}) => parts.some(part => pending.has(part)));
+  pending.clear();
+  for (const {update} of due) update();
+}

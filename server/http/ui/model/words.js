@@ -1,6 +1,4 @@
-// Finds the filter's words in records, and marks them.
-
-import {$} from '../lib/dom.js';
+// Finds the filter's words in records.
 
 // The form in which the server compares text (docs/query.md, "Words and case"). Returns {form,
 // spans}; `spans` has the [start, end] in `text` of each unit of `form`, and is null if they are
@@ -58,8 +56,7 @@ export function spansOf(text) {
     .sort((a, b) => a[0] - b[0]);
 }
 
-// Search terms are marked with the CSS Custom Highlight API, which needs no extra elements.
-let words = null;
+export let words = null;
 export function findWords(query) {
   // Match quoted phrases and words, except negated ones. Text such as id=7 also counts as a word.
   const phrase = /(?<=^|[\s(]|msg:|message:)"((?:[^"\\]|\\.)+)"(?=$|[\s)])/g;
@@ -74,24 +71,4 @@ export function findWords(query) {
     ...bare.map(text => wordOf(text, true)),
   ].filter(Boolean);
   words = found.length && window.Highlight ? found : null;
-  if (!words) CSS.highlights?.delete('found');
-}
-
-export function highlightTerms(wanted) {
-  if (!words) return;
-  const ranges = [];
-  const boxes = wanted.flatMap(({element}) => [
-    element.msg,
-    element.fields,
-    ...element.cells.children,
-  ]);
-  if (!$('detail').hidden) boxes.push(...$('detail-body').querySelectorAll('pre, dd span'));
-  for (const {firstChild: text} of boxes) {
-    for (const [startOffset, endOffset] of spansOf(text?.data || '')) {
-      ranges.push(
-        new StaticRange({startContainer: text, startOffset, endContainer: text, endOffset}),
-      );
-    }
-  }
-  CSS.highlights.set('found', new Highlight(...ranges));
 }

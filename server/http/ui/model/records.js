@@ -178,3 +178,6 @@ export function repeatedLength(record, text, parts) {
   length += length ? levelAt(length) : levelAt(0) + timeAt(levelAt(0));
   return length < text.length ? length : 0;
 }
+
+export const labelOf = value =>
+  value === null ? 'none' : stripAnsi(value.slice(0, 300)).trim() || 'empty';

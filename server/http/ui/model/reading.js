@@ -2,37 +2,36 @@
 
 import {errorMessageOf, get, pathOf} from '../lib/api.js';
 import {refreshCluster} from '../lib/cluster.js';
-import {$, showToast} from '../lib/dom.js';
+import {showToast} from '../lib/dom.js';
 import {second} from '../lib/format.js';
 import {isoTime} from '../lib/time.js';
-import {chart, countLive, drawChart, invalidateCounts, readCounts} from './chart.js';
-import {showControls, showLive} from './controls.js';
-import {choose} from './detail.js';
+import {chart, countLive, invalidateCounts, readCounts} from './counts.js';
 import {invalidateValues, sampleFields} from './fields.js';
-import {showError} from './filter.js';
-import {findWords} from './highlight.js';
-import {
-  appendRows, clearRows, draw, following, invalidateRows, isFull, isStale, kRowsMax, kRowsReadMax,
-  list, note, prependRows, receive, rows, topOf, viewHeight, waiting,
-} from './list.js';
-import {recordRecentQuery} from './queries.js';
 import {parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
-import {invalidateResults, showResult} from './result.js';
-import {filterTerms, hasResult, isByEventTime, isLive, recordQuery, state} from './state.js';
-import {rememberStreams} from './streams.js';
+import {invalidateResults} from './results.js';
+import {
+  appendRows, choose, clearRows, following, invalidateRows, isFull, isStale, kPage, kRowsMax,
+  kRowsReadMax, note, prependRows, reach, receive, rejectQuery, rows, waiting,
+} from './rows.js';
+import {recordRecentQuery} from './searches.js';
+import {
+  changed, filterTerms, hasResult, isByEventTime, isLive, recordQuery, setDenied, setQueryError,
+  state,
+} from './state.js';
+import {findWords} from './words.js';
 
-export const kPage = 500; // records per request
 const kHiddenMs = 60e3; // a hidden page stops following after this time
 
 export let source = null; // ends the live tail; `isOpen` while records may come
-export let denied = ''; // the permission error, if any
 let lastId = ''; // the event ID from which a new tail resumes
 let retryTimer;
 let retryMs = second;
 export let current = new AbortController(); // cancels all requests of the current view
+export let hint = ''; // why the query has no results
 let hintedFor = null; // the signal of `current` when a hint was asked for
-// The paging state of each end of the list: '' (more may exist), 'busy', 'end' or 'full'.
-export const reach = {top: '', bottom: '', cursor: null, since: null};
+
+// True while new records appear in the list.
+export const isTailing = () => isLive() && following && source?.isOpen;
 
 export function stopReading() {
   current.abort();
@@ -42,21 +41,14 @@ export function stopReading() {
   source = null;
 }
 
-// Unlike a retry, a new state forgets that the last one was denied.
-export function showNewState() {
-  denied = '';
-  rememberStreams();
-  show();
-}
-
-// Loads and renders the view that `state` describes.
+// Loads what `state` describes.
 export function show() {
   stopReading();
   current = new AbortController();
   lastId = '';
   Object.assign(reach, {top: '', bottom: '', cursor: null, since: null});
-  showError('');
-  $('nothing-hint').textContent = '';
+  setQueryError('');
+  hint = '';
   findWords(filterTerms());
   invalidateRows();
   invalidateCounts();
@@ -70,7 +62,7 @@ export function show() {
   } else {
     follow();
   }
-  showControls();
+  changed('address', 'search');
 }
 
 // Parses server-sent events (docs/http.md). EventSource cannot send an Authorization header and
@@ -104,7 +96,7 @@ async function follow(after = '') {
     const response = await get(path, tail.signal, {Accept: 'text/event-stream'});
     tail.isOpen = true;
     retryMs = second;
-    denied = '';
+    setDenied('');
     setConnected(true);
     if (!after) startLive();
     for await (const event of eventsOf(response)) {
@@ -115,7 +107,7 @@ async function follow(after = '') {
     if (tail === source) setConnected(false);
   } catch (error) {
     if (tail !== source) return;
-    if (error.status === 400) return showError(error.message);
+    if (error.status === 400) return rejectQuery(error.message);
     if (error.status === 401) return;
     if (error.status === 403) deny(error.message);
     else if (!error.status) setConnected(false);
@@ -124,17 +116,15 @@ async function follow(after = '') {
   }
   if (tail !== source) return;
   tail.isOpen = false;
-  draw();
+  changed('rows');
   scheduleReconnect();
 }
 
 function deny(why) {
-  denied = why;
+  setDenied(why);
   Object.assign(chart, {bars: new Map(), isBusy: false});
-  $('chart-note').textContent = '';
-  drawChart();
-  showLive();
-  showResult();
+  chart.note = '';
+  changed('counts');
 }
 
 function handleEvent({event, data}) {
@@ -179,15 +169,15 @@ function scheduleReconnect() {
 async function reading(side, read) {
   const {signal} = current;
   reach[side] = 'busy';
-  draw();
+  changed('rows');
   let result = '';
   try {
     result = await read(signal);
-    denied = '';
+    setDenied('');
     if (!signal.aborted && !hasResult()) recordRecentQuery();
   } catch (error) {
     if (signal.aborted) return;
-    if (error.status === 400) showError(error.message);
+    if (error.status === 400) rejectQuery(error.message);
     else if (error.status === 403) deny(error.message);
     else if (error.status !== 404 && error.status !== 401) showToast(errorMessageOf(error));
   }
@@ -195,7 +185,7 @@ async function reading(side, read) {
   reach[side] = result;
   if (isStale) clearRows();
   sampleFields();
-  draw();
+  changed('rows');
 }
 
 // Returns a server timestamp plus one microsecond, formatted as a request parameter.
@@ -239,7 +229,7 @@ export async function readNewer() {
   if (reach.bottom || isLive()) return;
   if (isFull(kRowsReadMax)) {
     reach.bottom = 'full';
-    return draw();
+    return changed('rows');
   }
   if (isByEventTime()) return readLater();
   const parameters = {query: recordQuery(), limit: kPage, cursor: 'true'};
@@ -311,7 +301,7 @@ async function showAround() {
   if (!row || signal.aborted) return;
   choose(row);
   await readOlder();
-  if (!signal.aborted) list.scrollTop = topOf(row) - viewHeight / 3;
+  if (!signal.aborted) changed('context');
 }
 
 // A hidden page closes its connection, because browsers allow only six per host.
@@ -336,8 +326,10 @@ export async function askForHint() {
   hintedFor = signal;
   try {
     const response = await get(pathOf(state.streams, 'hint', {query: recordQuery()}), signal);
-    const {hint} = await response.json();
-    if (!signal.aborted) $('nothing-hint').textContent = hint ? `Hint: ${hint}` : '';
+    const reply = await response.json();
+    if (signal.aborted) return;
+    hint = reply.hint || '';
+    changed('rows');
   } catch {
     // Hints are best effort.
   }
@@ -349,6 +341,6 @@ export let arrived = 0; // records received by the live tail
 function setConnected(is) {
   if (isConnected === is) return;
   isConnected = is;
-  showLive();
+  changed('status');
   refreshCluster();
 }

@@ -140,3 +140,10 @@ export function patternOf(term) {
   if (regex === undefined) return null;
   return regex.replace(/\\S\*(?:\\d\\S\*)?|\\s\+|\\x(\w\w)|\\(\W)/g, decode) + (end ? '' : ' ...');
 }
+
+// These names are reserved in queries.
+export const canFilterBy = name =>
+  !/^(|level|_time|_exists_|msg|message)$|[\0-\x1f\ufffd]/.test(name);
+// The parameter `by` is a list, and may have a duration.
+export const canCountBy = name =>
+  name === 'level' || (canFilterBy(name) && !/,|^ | $|^([\d.]+([nuµm]?s|[mhdwy]))+$/.test(name));

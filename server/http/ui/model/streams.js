@@ -1,0 +1,107 @@
+// The names of the streams. The page loads them once, and then polls only the counters of the
+// rows in view.
+
+import {getJson, poll} from '../lib/api.js';
+import {second} from '../lib/format.js';
+import {updateRates} from '../lib/rates.js';
+import {may, me} from '../lib/session.js';
+import {localSetting} from '../lib/storage.js';
+import {show} from './reading.js';
+import {rows, waiting} from './rows.js';
+import {changed, isLive, state} from './state.js';
+
+export const kPolledMax = 64; // streams in one poll, which stays below 20 kB
+const kSearchedMax = 100; // with more streams, the page does not begin by searching all of them
+
+export let streams = null; // the sorted names; null until the server has sent them
+export let refreshStreams = () => {};
+const listing = {epoch: null, at: 0};
+let namesInView = [];
+export const setNamesInView = names => (namesInView = names);
+
+// Returns a predicate for a comma-separated list of stream names and patterns.
+export function matcherOf(names) {
+  const patterns = names
+    .replace(/[.+^${}()|[\]\\]/g, '\\$&')
+    .replace(/\*/g, '.*')
+    .replace(/\?/g, '.');
+  const whole = new RegExp(`^(${patterns.split(',').filter(Boolean).join('|')})$`);
+  return name => whole.test(name);
+}
+
+let chosen = {};
+
+export function chosenStreams() {
+  if (chosen.of !== streams || chosen.by !== state.streams) {
+    chosen = {
+      of: streams,
+      by: state.streams,
+      names: (streams || []).filter(matcherOf(state.streams)),
+    };
+  }
+  return chosen.names;
+}
+
+const lastStreamsKey = () => `streams ${me.user || ''}`;
+
+export function rememberStreams() {
+  if (state.streams !== '*') localSetting(lastStreamsKey(), state.streams);
+}
+
+// Returns the streams that an address without any selects.
+export function initialStreams() {
+  if (!(streams?.length > kSearchedMax)) return '*';
+  const last = localSetting(lastStreamsKey());
+  return last && streams.some(matcherOf(last))
+    ? last
+    : streams.find(name => !name.startsWith('__') && may('read', name)) || '*';
+}
+
+async function readNames(signal) {
+  const reply = await getJson('v1/streams?names=true', signal);
+  const wasMissing = streams && !chosenStreams().length;
+  streams = reply.streams;
+  Object.assign(listing, {epoch: reply.epoch, at: performance.now()});
+  // The stream that the page waits for was created.
+  if (wasMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length) show();
+  changed('streams');
+}
+
+async function readCounters(signal) {
+  // The selected streams are needed to tell whether they are all empty.
+  const wanted =
+    streams.length <= kPolledMax
+      ? streams
+      : new Set([...namesInView, ...chosenStreams().slice(0, 8)]);
+  // Proxies limit the length of a URL.
+  let length = 0;
+  const only = [...wanted]
+    .slice(0, kPolledMax)
+    .filter(name => (length += name.length + 3) < 4000)
+    .join(',');
+  const reply = await getJson(`v1/streams?${new URLSearchParams({counters: true, only})}`, signal);
+  updateRates(reply.streams);
+  // Where streams are created all the time, a long list is reloaded less often.
+  const isDue = performance.now() - listing.at > 3 * streams.length;
+  if (reply.epoch !== listing.epoch && isDue) await readNames(signal);
+}
+
+// Polls until `signal` is aborted. The result is resolved once the names are known, or cannot be.
+export function watchStreams(signal) {
+  listing.epoch = null;
+  return new Promise(listed => {
+    refreshStreams = poll(signal, 3 * second, async request => {
+      try {
+        if (listing.epoch === null) await readNames(request);
+        listed();
+        await readCounters(request);
+      } catch (error) {
+        if (request.aborted) return;
+        // The header reports other errors.
+        if (error.status === 403) listing.epoch = null;
+        listed();
+      }
+      changed('rates');
+    });
+  });
+}
