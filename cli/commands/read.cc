@@ -494,7 +494,9 @@ Result<ReadSource> select_streams(Client& client, const ReadPlan& plan) {
   }
   TRY_ASSIGN(source, find_streams(client, plan));
   for (const std::string& name : plan.streams) {
-    const auto matches = [&](const std::string& stream) { return matches_pattern(name, stream); };
+    const auto matches = [&](const std::string& stream) {
+      return name == kAllLogs || matches_pattern(name, stream);
+    };
     if (!plan.follow && has_pattern({name}) && std::ranges::none_of(source.tail.streams, matches)) {
       return fail(Errc::kNotFound, fmt::format("no stream matches '{}'", name));
     }

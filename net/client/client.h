@@ -257,6 +257,8 @@ struct StreamDescription {
   std::map<std::string, std::string> config{};
   // As in StreamOptions. Unset: records are never evicted.
   std::optional<std::chrono::milliseconds> evict_after{};
+  // True if a Kafka client has created the stream, or if it has topic settings.
+  bool is_topic = false;
 };
 
 // A range of requested records that a tail cannot return. `reason` is kTrimmed if they no longer

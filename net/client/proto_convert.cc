@@ -83,6 +83,8 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
   for (const wire::ConfigEntry& entry : stream.config()) {
     description.config.emplace(entry.name(), entry.value());
   }
+  // The origin of a stream from version 1.0 is unknown, so its settings are the only evidence.
+  description.is_topic = stream.from_kafka() || !stream.config().empty();
   description.shards.reserve(static_cast<std::size_t>(stream.shards_size()));
   for (const wire::ShardPlacement& placement : stream.shards()) {
     StreamDescription::Shard& shard = description.shards.emplace_back();

@@ -55,6 +55,8 @@ struct StreamRoute {
   std::string creator{};
   // The age from which a node that is above its disk limit may have records deleted. -1: never.
   std::int64_t evict_after_ms = -1;
+  // True if a Kafka client has created the stream at feature level 2 or above.
+  bool from_kafka = false;
 
   // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
   // is the contiguous offset range of a shard that one group stores; each move starts a new one, so
@@ -144,12 +146,14 @@ void decode_current_settings(const auto& message, StreamRoute& stream) {
   stream.retention_ms = message.retention_ms();
   stream.retention_bytes = message.retention_bytes();
   if (message.has_evict_after_ms()) stream.evict_after_ms = message.evict_after_ms();
+  stream.from_kafka = message.from_kafka();
   for (const auto& entry : message.config()) stream.config.emplace(entry.name(), entry.value());
 }
 void encode_current_settings(const StreamRoute& stream, auto& message) {
   message.set_retention_ms(stream.retention_ms);
   message.set_retention_bytes(stream.retention_bytes);
   if (stream.evict_after_ms >= 0) message.set_evict_after_ms(stream.evict_after_ms);
+  message.set_from_kafka(stream.from_kafka);
   encode_config(stream.config, *message.mutable_config());
 }
 

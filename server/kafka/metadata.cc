@@ -342,6 +342,7 @@ void name_coordinator(Job<FindCoordinator>& job) {
 void create_stream(Exchange& exchange, wire::CreateStreamRequest params,
                    std::move_only_function<void(Result<wire::CreateStreamReply>)> then) {
   net::Call call;
+  params.set_from_kafka(true);
   *call.request.mutable_create_stream() = std::move(params);
   exchange.call_cluster(
       std::move(call), Exchange::kCallTimeout,

@@ -102,7 +102,8 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
                               .settings = net::settings_of(wanted),
                               .deadline = call.deadline,
                               .creator = acting_user_name(*router.users(), call.caller),
-                              .for_logs = wanted.for_logs()};
+                              .for_logs = wanted.for_logs(),
+                              .from_kafka = wanted.from_kafka()};
   router.on_meta(call.audit, [request = std::move(request),
                               respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.create_stream(request,

@@ -23,6 +23,8 @@ using FeatureLevel = Id<struct FeatureLevelTag, std::uint32_t>;
 inline constexpr FeatureLevel kFirstFeatureLevel{1};
 // Since version 1.1, the deletion of a stream may be conditional on its ID.
 inline constexpr FeatureLevel kDeleteByIdLevel{2};
+// Since version 1.1, a stream stores whether a Kafka client has created it.
+inline constexpr FeatureLevel kStreamOriginLevel{2};
 // Since version 1.1, a snapshot may send column files without expanding them.
 inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
 // Since version 1.1, the metadata can restrict who owns alert rules and who uses each receiver.

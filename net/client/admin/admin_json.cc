@@ -99,6 +99,7 @@ json::object json_stream(const StreamDescription& stream) {
   if (stream.retention) out["retention_ms"] = stream.retention->count();
   if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
   if (stream.evict_after) out["evict_after_ms"] = stream.evict_after->count();
+  if (stream.is_topic) out["topic"] = true;
   if (!stream.config.empty()) {
     json::object& config = out["config"].emplace_object();
     for (const auto& [name, value] : stream.config) config[name] = value;

@@ -44,6 +44,10 @@ bool is_pattern(std::string_view name) {
   return name.find_first_of("*?[") != std::string_view::npos;
 }
 
+bool pattern_selects(const std::string& pattern, const StreamDescription& stream) {
+  return pattern == kAllLogs ? !stream.is_topic : matches_pattern(pattern, stream.name);
+}
+
 }  // namespace
 
 bool matches_pattern(const std::string& pattern, const std::string& name) {
@@ -67,7 +71,7 @@ Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::
     for (const StreamDescription& stream : known) {
       // An unreadable stream that is named explicitly is refused later, with the reason.
       const bool matches =
-          pattern ? !stream.unreadable && matches_pattern(name, stream.name) : stream.name == name;
+          pattern ? !stream.unreadable && pattern_selects(name, stream) : stream.name == name;
       if (!matches) continue;
       chosen.emplace_hint(chosen.end(), stream.name, stream.id);
       found = true;

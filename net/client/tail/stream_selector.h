@@ -32,6 +32,9 @@ struct ShardName {
 [[nodiscard]] bool has_pattern(const std::vector<std::string>& names);
 [[nodiscard]] bool are_all_patterns(const std::vector<std::string>& names);
 
+// In a read, this pattern selects all streams except topics. No stream name contains a colon.
+inline constexpr std::string_view kAllLogs = "*:logs";
+
 using SelectedStreams = std::map<std::string, StreamId>;
 
 // Returns the existing streams that match the names and patterns, possibly none. kNotFound if a

@@ -478,7 +478,9 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
                           created(request, true, std::move(reply));
                         });
   }
-  propose(encode_create_stream(request.name, settings, request.creator, pick_id()),
+  // The origin only labels the stream, so a cluster that cannot store it yet does without.
+  const bool from_kafka = request.from_kafka && router_.feature_level() >= kStreamOriginLevel;
+  propose(encode_create_stream(request.name, settings, request.creator, pick_id(), from_kafka),
           request.deadline,
           [this, request,
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {

@@ -58,6 +58,8 @@ struct CreateStreamRequest {
   std::string creator{};
   // True if a log input creates the stream, which selects other defaults.
   bool for_logs = false;
+  // True if a Kafka client creates the stream.
+  bool from_kafka = false;
 };
 
 struct CreateStreamOutcome {

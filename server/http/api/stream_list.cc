@@ -1,6 +1,7 @@
 // GET /v1/streams (docs/http.md).
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <boost/json/object.hpp>
@@ -98,6 +99,16 @@ Result<StreamListing> stream_listing_of(const Request& request) {
                        .limit = limit};
 }
 
+// Returns the member `topics` and a comma, or nothing if there are none. It contains indexes into
+// `page`, because repeating the names could double the size of the reply.
+std::string topic_indexes_member(std::span<const StreamDescription> page) {
+  std::vector<std::size_t> indexes;
+  for (std::size_t i = 0; i < page.size(); ++i) {
+    if (page[i].is_topic) indexes.push_back(i);
+  }
+  return indexes.empty() ? "" : fmt::format(R"("topics":[{}],)", fmt::join(indexes, ","));
+}
+
 }  // namespace
 
 HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
@@ -125,6 +136,7 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
   page = page.subspan(std::min<std::size_t>(listing.offset, page.size()));
   page = page.first(std::min<std::size_t>(listing.limit.value_or(page.size()), page.size()));
   if (listing.counters && !listing.by_size) backend.client.measure_streams(page);
+  if (listing.names) body += topic_indexes_member(page);
   body += R"("streams":[)";
   std::size_t listed = 0;
   for (const StreamDescription& stream : page) {

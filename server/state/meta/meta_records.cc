@@ -124,12 +124,13 @@ Payload encode_init_cluster(const InitClusterCommand& command) {
 }
 
 Payload encode_create_stream(const std::string& name, const net::StreamSettings& settings,
-                             const std::string& creator, std::uint64_t pick) {
+                             const std::string& creator, std::uint64_t pick, bool from_kafka) {
   schema::MetaCommand out;
   schema::CreateStream& body = *out.mutable_create_stream();
   body.set_name(name);
   body.set_pick(pick);
   body.set_creator(creator);
+  body.set_from_kafka(from_kafka);
   // In this message an absent retention would mean 0.
   net::encode_settings(with_defaults(settings, {}, false), body);
   return payload_of(out);

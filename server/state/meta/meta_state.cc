@@ -292,6 +292,7 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   wanted->shards = place_stream(id, command.shards(), data_groups_);
   wanted->created = now;
   wanted->creator = command.creator();
+  wanted->from_kafka = command.from_kafka();
   shards_by_creator_[command.creator()] += command.shards();
   streams_.emplace(id, *std::move(wanted));
   by_name_.emplace(command.name(), id);

@@ -105,7 +105,8 @@ struct InitClusterCommand {
 // one.
 [[nodiscard]] Payload encode_create_stream(const std::string& name,
                                            const net::StreamSettings& settings,
-                                           const std::string& creator = {}, std::uint64_t pick = 0);
+                                           const std::string& creator = {}, std::uint64_t pick = 0,
+                                           bool from_kafka = false);
 [[nodiscard]] Payload encode_change_stream(const std::string& name,
                                            const net::StreamSettings& settings);
 // Unless `id` is 0, the command deletes the stream only if it has that ID.
