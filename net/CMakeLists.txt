@@ -25,7 +25,8 @@ function(lignum_schema_library name kind)
   lignum_compile_as(${name} ${kind})
 endfunction()
 
-lignum_schema_library(lignum_wire_schema library access alerts client cluster consumers counts moves)
+lignum_schema_library(lignum_wire_schema library
+  access alerts client cluster consumers counts documents moves)
 lignum_schema_library(lignum_peer_schema library peer)
 
 # Cluster keys and TLS.
@@ -156,13 +157,14 @@ lignum_library(lignum_audit_chain FRONT_END
   PUBLIC lignum_base lignum_formats
   PRIVATE lignum_text lignum_tls fmt::fmt)
 
-# The combined state of all nodes, and streams, users and consumer groups as JSON.
+# The combined state of all nodes, and streams, users, consumer groups and documents as JSON.
 lignum_library(lignum_cluster_view FRONT_END
   SOURCES
     client/admin/admin_json.cc
     client/admin/cluster_view.cc
+    client/admin/documents.cc
   PUBLIC lignum_client Boost::json
-  PRIVATE lignum_text fmt::fmt)
+  PRIVATE lignum_text lignum_wire fmt::fmt)
 
 # Cluster backup and restore.
 lignum_library(lignum_backup FRONT_END

@@ -9,6 +9,7 @@ lignum_library(lignum_state
     state/meta/audit_outbox.cc
     state/meta/cluster_map.cc
     state/meta/compaction_config.cc
+    state/meta/document_table.cc
     state/meta/meta_records.cc
     state/meta/meta_state.cc
     state/meta/move_table.cc

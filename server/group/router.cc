@@ -28,6 +28,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
+#include "server/state/meta/document_table.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::server {
@@ -80,6 +81,17 @@ std::optional<net::Section> Router::learned(ShardKey shard, std::uint32_t sectio
   const MutexLock lock(mutex_);
   const auto found = learned_.find(net::stored_key(shard, section));
   return found == learned_.end() ? std::nullopt : std::optional(found->second);
+}
+
+std::shared_ptr<const DocumentSet> Router::documents() const {
+  const MutexLock lock(mutex_);
+  return documents_;
+}
+
+void Router::set_documents(std::shared_ptr<const DocumentSet> documents) {
+  const MutexLock lock(mutex_);
+  // The old ones are freed after the lock is released.
+  documents_.swap(documents);
 }
 
 std::shared_ptr<const RuleSet> Router::rules() const {

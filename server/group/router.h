@@ -33,6 +33,7 @@
 #include "server/group/compaction_queue.h"
 #include "server/group/requests.h"
 #include "server/group/trim_cause.h"
+#include "server/state/meta/document_table.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::server {
@@ -147,6 +148,12 @@ class Router {
   [[nodiscard]] std::shared_ptr<const RuleSet> rules() const EXCLUDES(mutex_);
   void set_rules(std::shared_ptr<const RuleSet> rules) EXCLUDES(mutex_);
 
+  // The stream policies, saved searches, ingest rules and markers; never null. They are published
+  // together with users(), so they are as current as those. May be called from any thread; set on
+  // the metadata group's reactor.
+  [[nodiscard]] std::shared_ptr<const DocumentSet> documents() const EXCLUDES(mutex_);
+  void set_documents(std::shared_ptr<const DocumentSet> documents) EXCLUDES(mutex_);
+
   // Returns the sections of a shard of `stream`: those in the cluster metadata, and later ones
   // known to the local groups. A shard therefore stays available without the metadata group. May be
   // called from any thread.
@@ -241,6 +248,8 @@ class Router {
   std::map<ShardKey, net::Section> learned_ GUARDED_BY(mutex_);
   std::atomic<bool> has_learned_ = false;
   std::shared_ptr<const RuleSet> rules_ GUARDED_BY(mutex_);
+  std::shared_ptr<const DocumentSet> documents_ GUARDED_BY(mutex_) =
+      std::make_shared<const DocumentSet>();
   std::string cluster_token_ GUARDED_BY(mutex_);
   UsersPtr users_ GUARDED_BY(mutex_) = std::make_shared<const AccessTable>();
   HostedGroupsPtr hosted_groups_ GUARDED_BY(mutex_) = std::make_shared<const HostedGroups>();

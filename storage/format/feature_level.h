@@ -32,6 +32,9 @@ inline constexpr FeatureLevel kAlertRestrictionsLevel{2};
 // Since version 1.1, single sign-on stores when claims were issued, matches of domains, and a
 // provider's authentication method and device client.
 inline constexpr FeatureLevel kSsoExtensionsLevel{2};
+// Since version 1.1, the metadata stores stream policies, saved searches, ingest rules, the markers
+// of sets, and the viewers of alerts.
+inline constexpr FeatureLevel kDocumentsLevel{2};
 // Since version 1.1, a trim stores the append time of the last record that it deletes.
 inline constexpr FeatureLevel kTrimTimesLevel{2};
 // Since version 1.1, the series of a metric can expire, and the state of a rule stores what the

@@ -44,6 +44,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/cluster_map.h"
+#include "server/state/meta/document_table.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
@@ -292,6 +293,7 @@ void MetaGroup::publish() {
   router_.set_token_state(state_->token_state(cluster_key_));
   router_.set_users(state_->users().table());
   router_.set_rules(state_->rules().table());
+  router_.set_documents(state_->documents().table());
   auto table = state_->table();
   const auto before = router_.table();
   if (before != nullptr && before->epoch() == table->epoch()) return;
@@ -457,7 +459,9 @@ void MetaGroup::reconcile_now(MonotonicTime deadline, Reply<Done> done) {
 void MetaGroup::create_stream(const CreateStreamRequest& request,
                               Reply<CreateStreamOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  const net::StreamSettings settings = with_defaults(request.settings, defaults_, request.for_logs);
+  const net::StreamSettings settings =
+      with_defaults(with_policies(request.settings, *router_.documents()->policies, request.name),
+                    defaults_, request.for_logs);
   const std::uint32_t shards = settings.shards.value_or(0);
   const bool exists = state_->table()->find(request.name) != nullptr;
   // A stream from a restored backup may have a name that is no longer allowed.

@@ -27,6 +27,7 @@
 #include "server/base/stream_validation.h"
 #include "server/state/meta/audit_outbox.h"
 #include "server/state/meta/cluster_map.h"
+#include "server/state/meta/document_table.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/rule_table.h"
@@ -228,6 +229,7 @@ std::vector<storage::StateWrite> MetaState::take_changes() {
   if (std::exchange(cluster_changed_, false)) {
     writes.push_back({.key = std::string(kClusterKey), .value = cluster_record()});
   }
+  documents_.take_changes(writes);
   for (const GroupId group : map_.take_changes()) {
     writes.push_back({.key = group_key(group), .value = group_record(map_.groups().at(group))});
   }
@@ -250,6 +252,7 @@ std::vector<storage::StateWrite> MetaState::take_changes() {
 void MetaState::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   visit(kClusterKey, cluster_record());
+  documents_.for_each(visit);
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
   rules_.for_each_rule(visit);
   if (const auto moves = moves_.record()) visit(MoveTable::kKey, *moves);
@@ -262,6 +265,7 @@ void MetaState::for_each(
 
 Result<void> MetaState::restore(std::string_view key, std::string_view value) {
   if (key == kClusterKey) return restore_cluster(value);
+  if (key.starts_with(DocumentTable::kPrefix)) return documents_.restore(key, value);
   if (key.size() == kGroupKeyBytes && key[0] == 'g') {
     return restore_group(GroupId(load_be<std::uint32_t>(std::as_bytes(std::span(key)), 1)), value);
   }

@@ -31,6 +31,7 @@
 #include "server/access/access_table.h"
 #include "server/base/stream_validation.h"
 #include "server/state/meta/cluster_map.h"
+#include "server/state/meta/document_table.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
@@ -123,6 +124,7 @@ Result<void> MetaState::apply(const Entry& entry) {
   schema::MetaCommand command;
   const Bytes bytes = entry.payload.bytes();
   if (!parse_proto(command, bytes) || command.body_case() == schema::MetaCommand::BODY_NOT_SET ||
+      !schema::Document::Kind_IsValid(command.documents().document().kind()) ||
       (command.has_rules() && command.rules().body_case() == schema::RuleCommand::BODY_NOT_SET)) {
     return fail(Errc::kCorrupt,
                 fmt::format("entry {} of the metadata group is not a command this build knows",
@@ -216,19 +218,16 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kLogIn:
     case schema::MetaCommand::kRemoveExpiredUs:
     case schema::MetaCommand::kNoteKeyUse:
-      if (auto free = check_owns_no_rules(command, users_, rules_); !free) return free.error();
-      return outcome_or_error(users_.apply(command, now), UsersChanged{});
+      return outcome_or_error(change_users(command, now), UsersChanged{});
     case schema::MetaCommand::kRules:
-      return outcome_or_error(rules_.apply(command.rules(), now), MapChanged{});
+      return outcome_or_error(change_rules(command.rules(), now), MapChanged{});
+    case schema::MetaCommand::kDocuments:
+      return outcome_or_error(change_document(command.documents(), now), MapChanged{});
     case schema::MetaCommand::kPlanMove:
     case schema::MetaCommand::kNoteSection:
     case schema::MetaCommand::kForgetSection:
-    case schema::MetaCommand::kBalanceOff: {
-      const auto changed = moves_.apply(command, now, streams_, data_groups_);
-      if (!changed) return changed.error();
-      if (const std::optional<StreamId>& stream = *changed) metadata_changed(*stream);
-      return MapChanged{};
-    }
+    case schema::MetaCommand::kBalanceOff:
+      return outcome_or_error(change_moves(command, now), MapChanged{});
     case schema::MetaCommand::BODY_NOT_SET:
       break;
   }
@@ -370,10 +369,73 @@ MetaOutcome MetaState::delete_stream(const std::string& name, StreamId required_
   std::uint64_t& held = shards_by_creator_.at(stream->creator);
   held -= stream->target_shards();
   if (held == 0) shards_by_creator_.erase(stream->creator);
+  documents_.unmark({.list = "streams", .id = name});
   by_name_.erase(name);
   streams_.erase(id);
   metadata_changed(id);
   return StreamDeleted{.id = id};
+}
+
+Result<void> MetaState::change_moves(const schema::MetaCommand& command, WallTime now) {
+  TRY_ASSIGN(stream, moves_.apply(command, now, streams_, data_groups_));
+  if (stream) metadata_changed(*stream);
+  return {};
+}
+
+Result<void> MetaState::change_users(const schema::MetaCommand& command, WallTime now) {
+  TRY(check_owns_no_rules(command, users_, rules_));
+  Result<void> applied = users_.apply(command, now);
+  // External users are also removed by expiry, by other logins and with their provider, so only the
+  // most frequent command is exempt. A new user with the same name must inherit nothing.
+  if (!command.has_note_key_use()) {
+    documents_.forget_removed_users(
+        [this](std::string_view name) { return users_.table()->contains(name); });
+  }
+  return applied;
+}
+
+Result<void> MetaState::change_rules(const schema::RuleCommand& command, WallTime now) {
+  TRY(rules_.apply(command, now));
+  if (command.has_remove_rule()) {
+    // Alerts and metrics share their names.
+    documents_.unmark({.list = "alerts", .id = command.remove_rule()});
+    documents_.unmark({.list = "metrics", .id = command.remove_rule()});
+  } else if (command.has_remove_receiver()) {
+    documents_.unmark({.list = "receivers", .id = command.remove_receiver()});
+  }
+  return {};
+}
+
+// The references are checked here, because a removal may have been committed since the request was
+// validated. A marker without an object would let its set prune the next object with that name.
+Result<void> MetaState::change_document(const schema::DocumentCommand& command, WallTime now) {
+  const schema::Document& document = command.document();
+  if (!document.owner().empty() && !users_.table()->contains(document.owner())) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("owner: there is no user or role '{}'", document.owner()));
+  }
+  if (document.kind() == schema::Document::MARKER && !exists(MarkedObject::of(document.name()))) {
+    return fail(Errc::kNotFound, fmt::format("'{}' does not exist", document.name()));
+  }
+  return documents_.apply(command, now);
+}
+
+bool MetaState::exists(const MarkedObject& object) const {
+  if (object.list == "streams") return find(object.id) != nullptr;
+  if (object.list == "receivers") return rules_.table()->receivers.contains(object.id);
+  if (object.list == "alerts" || object.list == "metrics") {
+    const auto set = rules_.table();
+    const auto rule = set->rules.find(object.id);
+    return rule != set->rules.end() && rule->second->query().metric() == (object.list == "metrics");
+  }
+  if (object.list == "users" || object.list == "roles") {
+    const auto users = users_.table();
+    const auto user = users->find(object.id);
+    return user != users->end() &&
+           (user->second.kind == UserKind::kRole) == (object.list == "roles");
+  }
+  const auto kind = document_kind_of(object.list);
+  return kind && *kind != schema::Document::MARKER && documents_.contains(*kind, object.id);
 }
 
 MetaOutcome MetaState::allocate_producers(std::uint32_t count) {

@@ -17,6 +17,7 @@
 // The state is saved as these key-value pairs, with protobuf values:
 //
 //     "c"                                ClusterRecord
+//     "d" + kind (a digit) + ID          Document
 //     "g" + group id (big-endian u32)    GroupRecord
 //     "l" + rule name                    AlertRule
 //     "m"                                BalanceRecord
@@ -54,6 +55,7 @@
 #include "server/base/state_machine.h"
 #include "server/state/meta/audit_outbox.h"
 #include "server/state/meta/cluster_map.h"
+#include "server/state/meta/document_table.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
@@ -161,7 +163,7 @@ struct ProducersAllocated {
 struct NodeAdded {
   NodeId id;
 };
-// A node, the placement of replicas or shards, or an alert rule was changed.
+// A node, the placement of replicas or shards, an alert rule or a document was changed.
 struct MapChanged {};
 struct TokenSet {};
 struct AuditChanged {};
@@ -209,6 +211,7 @@ class MetaState final : public StateMachine {
   // Returns the audit events that wait to be copied to the audit stream.
   [[nodiscard]] const AuditOutbox& audit() const { return audit_; }
   [[nodiscard]] const RuleTable& rules() const { return rules_; }
+  [[nodiscard]] const DocumentTable& documents() const { return documents_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
   // Returns the current routing table, an immutable copy of the nodes, streams and placements.
@@ -232,6 +235,11 @@ class MetaState final : public StateMachine {
                                                      std::uint32_t shards) const;
   void replace_stream(net::StreamRoute stream);
   [[nodiscard]] MetaOutcome delete_stream(const std::string& name, StreamId required_id);
+  [[nodiscard]] Result<void> change_moves(const schema::MetaCommand& command, WallTime now);
+  [[nodiscard]] Result<void> change_users(const schema::MetaCommand& command, WallTime now);
+  [[nodiscard]] Result<void> change_rules(const schema::RuleCommand& command, WallTime now);
+  [[nodiscard]] Result<void> change_document(const schema::DocumentCommand& command, WallTime now);
+  [[nodiscard]] bool exists(const MarkedObject& object) const;
   [[nodiscard]] MetaOutcome allocate_producers(std::uint32_t count);
   [[nodiscard]] MetaOutcome add_node(const schema::AddNode& command);
   [[nodiscard]] MetaOutcome set_replicas(const schema::SetReplicas& command);
@@ -272,6 +280,7 @@ class MetaState final : public StateMachine {
   UserTable users_;
   MoveTable moves_;
   RuleTable rules_;
+  DocumentTable documents_;
 
   std::optional<MetaOutcome> last_outcome_;
   // Built on demand after a change: from the previous table and the streams that changed since.
