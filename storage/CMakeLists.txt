@@ -125,6 +125,7 @@ lignum_library(lignum_verify
 lignum_library(lignum_text
   SOURCES
     text/address_range.cc
+    text/measure.cc
     text/spelling.cc
     text/stream_settings_text.cc
     text/stream_template.cc
@@ -144,6 +145,7 @@ lignum_library(lignum_parse
     parse/level_parser.cc
     parse/field_mapping.cc
     parse/json_record.cc
+    parse/line_format.cc
     parse/line_parser.cc
     parse/mask.cc
   PUBLIC lignum_base lignum_formats lignum_text Boost::json

@@ -32,6 +32,7 @@
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"
 #include "storage/text/address_range.h"
+#include "storage/text/measure.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::logql {
@@ -267,7 +268,7 @@ Pushdown number_pushdown(const LabelFilter& filter) {
     // With an exponent, the nodes compare doubles and not digits.
     parts.push_back(negated(exactly(fmt::format("{}{}{:.17e}", name, comparison, filter.number))));
   };
-  if (filter.unit == LogqlUnit::kNone && !filter.excludes()) {
+  if (filter.unit == MeasureUnit::kNone && !filter.excludes()) {
     if (!filter.comparison.starts_with('<')) drop(filter.comparison == ">" ? "<=" : "<");
     if (!filter.comparison.starts_with('>')) drop(filter.comparison == "<" ? ">=" : ">");
   }
@@ -313,9 +314,9 @@ Result<LabelFilter> number_filter(LogqlLexer& in, LabelFilter filter) {
   const std::string_view written = in.take_number();
   filter.kind = LabelFilter::Kind::kNumber;
   // 5m is a duration, 5M a size.
-  for (const LogqlUnit unit : {LogqlUnit::kNone, LogqlUnit::kSeconds, LogqlUnit::kBytes}) {
+  for (const MeasureUnit unit : {MeasureUnit::kNone, MeasureUnit::kSeconds, MeasureUnit::kBytes}) {
     const auto number =
-        unit == LogqlUnit::kSeconds ? duration_literal(written) : measure(written, unit);
+        unit == MeasureUnit::kSeconds ? duration_literal(written) : measure(written, unit);
     if (!number || filter.comparison.ends_with('~')) continue;
     filter.number = *number;
     filter.unit = unit;

@@ -18,6 +18,7 @@
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
 #include "storage/text/address_range.h"
+#include "storage/text/measure.h"
 
 namespace re2 {
 class RE2;
@@ -86,7 +87,7 @@ struct LabelFilter {
   std::string text = {};
   std::shared_ptr<const re2::RE2> pattern = nullptr;
   double number = 0;
-  LogqlUnit unit = LogqlUnit::kNone;
+  MeasureUnit unit = MeasureUnit::kNone;
   std::optional<AddressRange> addresses = std::nullopt;
 
   // The operands of kAll and kAny; at least two.

@@ -3,19 +3,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <charconv>
-#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <initializer_list>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
-#include <utility>
 
 #include "raft/base/error.h"
 #include "storage/query/loki_field_names.h"
@@ -29,87 +25,8 @@ namespace {
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_'; }
 bool in_name(char c) { return is_letter(c) || is_digit(c) || c == '.' || c == '-' || c == ':'; }
-std::optional<double> float_of(std::string_view text) {
-  if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
-  double number = 0;
-  const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (rest != text.data() + text.size() || text.contains('(')) return std::nullopt;
-  const bool underflows =
-      error == std::errc::result_out_of_range && (text.contains("e-") || text.contains("E-"));
-  return error == std::errc{} || underflows ? std::optional(number) : std::nullopt;
-}
-
-// Removes the leading characters of `text` that are among `characters`, and returns them.
-std::string_view take_span(std::string_view& text, std::string_view characters) {
-  const std::string_view span = text.substr(0, text.find_first_not_of(characters));
-  text.remove_prefix(span.size());
-  return span;
-}
-
-// Its name, and its nanoseconds. Longer names come first.
-using Unit = std::pair<std::string_view, double>;
-constexpr std::array<Unit, 11> kDurations = {{{"ms", 1e6},
-                                              {"ns", 1},
-                                              {"us", 1e3},
-                                              {"\u00b5s", 1e3},
-                                              {"\u03bcs", 1e3},
-                                              {"s", 1e9},
-                                              {"m", 60e9},
-                                              {"h", 3600e9},
-                                              {"d", 86400e9},
-                                              {"w", 604800e9},
-                                              {"y", 31536000e9}}};
-constexpr std::size_t kUnitsUpToHours = 8;
-
-std::optional<double> seconds_of(std::string_view text, std::span<const Unit> units) {
-  const bool negative = text.starts_with('-');
-  if (negative || text.starts_with('+')) text.remove_prefix(1);
-  if (text == "0") return 0;
-  if (text.empty()) return std::nullopt;
-  // Whole nanoseconds, so that 0.3s and 300ms are the same number.
-  double nanoseconds = 0;
-  while (!text.empty()) {
-    const auto number = float_of(take_span(text, "0123456789."));
-    const auto unit = std::ranges::find_if(
-        units, [&](const Unit& known) { return text.starts_with(known.first); });
-    if (!number || unit == units.end()) return std::nullopt;
-    nanoseconds += std::round(*number * unit->second);
-    text.remove_prefix(unit->first.size());
-  }
-  if (nanoseconds > 0x1p63) return std::nullopt;
-  return (negative ? -nanoseconds : nanoseconds) / 1e9;
-}
-
-std::optional<double> bytes_of(std::string_view text) {
-  std::string digits(take_span(text, "0123456789.,"));
-  digits.erase(std::ranges::remove(digits, ',').begin(), digits.end());
-  const auto number = float_of(digits);
-  if (!number) return std::nullopt;
-  take_span(text, " \t");
-  std::string unit = ascii_lowercase(strip_right(text, " \t"));
-  if (unit.ends_with('b')) unit.pop_back();
-  double bytes = *number;
-  if (!unit.empty()) {
-    const std::size_t power = std::string_view("kmgtpe").find(unit.front());
-    const std::string_view rest = std::string_view(unit).substr(1);
-    if (power == std::string_view::npos || (!rest.empty() && rest != "i")) return std::nullopt;
-    bytes *= std::pow(rest.empty() ? 1000.0 : 1024.0, static_cast<double>(power + 1));
-  }
-  return bytes < 0x1p64 ? std::optional(std::floor(bytes)) : std::nullopt;
-}
 
 }  // namespace
-
-std::optional<double> measure(std::string_view text, LogqlUnit unit) {
-  if (unit == LogqlUnit::kSeconds) {
-    return seconds_of(text, std::span(kDurations).first(kUnitsUpToHours));
-  }
-  return unit == LogqlUnit::kBytes ? bytes_of(text) : float_of(text);
-}
-
-std::optional<double> duration_literal(std::string_view text) {
-  return seconds_of(text, kDurations);
-}
 
 void LogqlLexer::skip_space() {
   while (at_ < text_.size()) {

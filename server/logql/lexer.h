@@ -4,7 +4,6 @@
 // query parsers in this directory read their input through it.
 
 #include <cstddef>
-#include <cstdint>
 #include <expected>
 #include <initializer_list>
 #include <optional>
@@ -15,20 +14,6 @@
 #include "raft/base/error.h"
 
 namespace lignum::server::logql {
-
-// The unit of a number in a query or a log line.
-
-enum class LogqlUnit : std::uint8_t {
-  kNone,
-  kSeconds,  // 5m, 1h30m, 1.5s or 300µs
-  kBytes,    // 512, 10kB, 1.5 MiB
-};
-
-// Parses an entire label value as a number, in seconds or in whole bytes. Like Loki, it accepts the
-// syntax of Go's strconv.ParseFloat (decimal), time.ParseDuration and humanize.ParseBytes.
-[[nodiscard]] std::optional<double> measure(std::string_view text, LogqlUnit unit);
-// The seconds of a duration in a query, which may also have the units d, w and y.
-[[nodiscard]] std::optional<double> duration_literal(std::string_view text);
 
 // Splits LogQL, and the labels of a Loki stream, into symbols, names, strings and numbers.
 //

@@ -29,6 +29,7 @@
 #include "server/logql/stages.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
+#include "storage/text/measure.h"
 
 namespace lignum::server::logql {
 
@@ -197,12 +198,12 @@ Result<void> LogQueryParser::read_pipe() {
 Result<void> LogQueryParser::read_unwrap() {
   if (!found_.unwrap.empty()) return in_.refuse("only one 'unwrap' is allowed");
   auto name = in_.take_label();
-  LogqlUnit unit = LogqlUnit::kNone;
+  MeasureUnit unit = MeasureUnit::kNone;
   if (name && in_.take("(")) {
     if (*name != "bytes" && *name != "duration" && *name != "duration_seconds") {
       return in_.refuse("only duration(), duration_seconds() and bytes() are supported here");
     }
-    unit = *name == "bytes" ? LogqlUnit::kBytes : LogqlUnit::kSeconds;
+    unit = *name == "bytes" ? MeasureUnit::kBytes : MeasureUnit::kSeconds;
     name = in_.take_label();
     if (!in_.take(")")) name = std::nullopt;
   }
@@ -224,7 +225,7 @@ Result<void> LogQueryParser::read_unwrap() {
   found_.lines.stages.push_back({.run = run,
                                  .kind = LokiStage::Kind::kUnwrap,
                                  .labels = {*name},
-                                 .reads_number = unit == LogqlUnit::kNone,
+                                 .reads_number = unit == MeasureUnit::kNone,
                                  .decide = decide});
   return {};
 }
@@ -248,7 +249,7 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
     return values.empty() ? shared->passes_number(number) : shared->decide(values);
   };
   stage.reads_number =
-      shared->kind == LabelFilter::Kind::kNumber && shared->unit == LogqlUnit::kNone;
+      shared->kind == LabelFilter::Kind::kNumber && shared->unit == MeasureUnit::kNone;
   shared->add_labels(stage.labels);
   return {};
 }

@@ -24,6 +24,7 @@
 #include "server/logql/log_query.h"
 #include "server/logql/metric_expr.h"
 #include "storage/query/query.h"
+#include "storage/text/measure.h"
 
 namespace lignum::server::logql {
 
@@ -239,7 +240,7 @@ class Parser {
     LogqlLexer ahead(in_);
     const std::string_view sign = ahead.take_one({"-", "+"});
     const std::string_view digits = ahead.take_number();
-    const auto number = measure(digits, LogqlUnit::kNone);
+    const auto number = measure(digits, MeasureUnit::kNone);
     if (!number) return std::nullopt;
     in_.take(sign);
     in_.take(digits);

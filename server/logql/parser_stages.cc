@@ -28,6 +28,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
+#include "storage/text/measure.h"
 
 namespace lignum::server::logql {
 
@@ -474,10 +475,10 @@ LokiStage unpack_stage() {
   return {.run = unpack, .reads_line = true, .changes_line = true};
 }
 
-std::string not_measurable(const LokiLabel& label, LogqlUnit unit) {
+std::string not_measurable(const LokiLabel& label, MeasureUnit unit) {
   constexpr std::size_t kShownMax = 100;
-  std::string_view expected = unit == LogqlUnit::kSeconds ? "a duration" : "a number";
-  if (unit == LogqlUnit::kBytes) expected = "a size";
+  std::string_view expected = unit == MeasureUnit::kSeconds ? "a duration" : "a number";
+  if (unit == MeasureUnit::kBytes) expected = "a size";
   return fmt::format("{}=\"{}{}\" is not {}", label.name, label.value.substr(0, kShownMax),
                      label.value.size() > kShownMax ? "..." : "", expected);
 }

@@ -15,6 +15,7 @@
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
 #include "server/logql/stages.h"
+#include "storage/text/measure.h"
 
 namespace lignum::server::logql {
 
@@ -47,7 +48,7 @@ struct LogfmtRules {
 void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels);
 
 // Returns the text of __error_details__ for a label whose value is not a number in `unit`.
-[[nodiscard]] std::string not_measurable(const LokiLabel& label, LogqlUnit unit);
+[[nodiscard]] std::string not_measurable(const LokiLabel& label, MeasureUnit unit);
 
 // Returns the value that `| logfmt` finds for a label. It points into `line` or `buffer`.
 [[nodiscard]] std::optional<std::string_view> logfmt_value(std::string_view line,

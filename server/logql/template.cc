@@ -35,6 +35,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
+#include "storage/text/measure.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::logql {
@@ -93,7 +94,7 @@ bool is_true(const Value& value) {
 // In both conversions, a text that is not a number is 0.
 double to_float(const Value& value) {
   if (std::holds_alternative<bool>(value)) return is_true(value) ? 1 : 0;
-  return measure(printed(value), LogqlUnit::kNone).value_or(0);
+  return measure(printed(value), MeasureUnit::kNone).value_or(0);
 }
 
 std::int64_t to_int(const Value& value) {
@@ -300,7 +301,7 @@ Result<Value> convert(const Call& call) {
   if (call.name == "floor") return std::floor(to_float(value));
   if (call.name == "len") return static_cast<std::int64_t>(call.text(0).size());
   const auto number =
-      measure(call.text(0), call.name == "bytes" ? LogqlUnit::kBytes : LogqlUnit::kSeconds);
+      measure(call.text(0), call.name == "bytes" ? MeasureUnit::kBytes : MeasureUnit::kSeconds);
   if (number) return *number;
   return invalid(fmt::format("{}: the text has no such unit", call.name));
 }
@@ -569,7 +570,7 @@ class ActionParser {
     if (in_.sees("$")) return invalid("variables are not supported");
     const std::string_view digits = in_.take_number();
     if (const auto number = parse_integer<std::int64_t>(digits)) return constant(*number);
-    if (const auto number = measure(digits, LogqlUnit::kNone)) return constant(*number);
+    if (const auto number = measure(digits, MeasureUnit::kNone)) return constant(*number);
     return invalid("expected a label such as .status, a string, a number or a function");
   }
 

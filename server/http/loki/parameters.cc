@@ -25,6 +25,7 @@
 #include "server/http/request.h"
 #include "server/logql/lexer.h"
 #include "storage/text/encoding.h"
+#include "storage/text/measure.h"
 #include "storage/text/units.h"
 
 namespace lignum::server::http {
@@ -72,7 +73,7 @@ std::optional<TimeNs> parse_timestamp(const std::string& text) {
     return timestamp_of(number / kNanosPerSecond, number % kNanosPerSecond);
   }
   const auto seconds =
-      text.contains('.') ? logql::measure(text, logql::LogqlUnit::kNone) : std::nullopt;
+      text.contains('.') ? lignum::measure(text, MeasureUnit::kNone) : std::nullopt;
   if (!seconds) return rfc3339_timestamp(text);
   if (std::abs(*seconds) > static_cast<double>(kTimestampSecondsMax)) return std::nullopt;
   // Loki rounds to milliseconds, too.
@@ -141,8 +142,8 @@ Result<std::optional<std::chrono::nanoseconds>> loki_duration(const Request& req
                                                               std::string_view name) {
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
-  auto seconds = logql::measure(*text, logql::LogqlUnit::kNone);
-  if (!seconds) seconds = logql::duration_literal(*text);
+  auto seconds = lignum::measure(*text, MeasureUnit::kNone);
+  if (!seconds) seconds = lignum::duration_literal(*text);
   if (seconds && *seconds >= 0 && *seconds <= static_cast<double>(kTimestampSecondsMax)) {
     return std::chrono::nanoseconds(std::llround(*seconds * 1e9));
   }

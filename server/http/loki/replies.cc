@@ -26,6 +26,7 @@
 #include "server/logql/parser_stages.h"
 #include "server/logql/stages.h"
 #include "storage/text/encoding.h"
+#include "storage/text/measure.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::http {
@@ -36,8 +37,8 @@ using Fields = std::map<std::string, DetectedField>;
 
 std::string type_of(const std::set<std::string>& values) {
   const auto all = [&values](auto is) { return std::ranges::all_of(values, is); };
-  const auto measured = [](logql::LogqlUnit unit) {
-    return [unit](std::string_view text) { return logql::measure(text, unit).has_value(); };
+  const auto measured = [](MeasureUnit unit) {
+    return [unit](std::string_view text) { return lignum::measure(text, unit).has_value(); };
   };
   if (all([](std::string_view text) { return text == "true" || text == "false"; }))
     return "boolean";
@@ -47,9 +48,9 @@ std::string type_of(const std::set<std::string>& values) {
       })) {
     return "int";
   }
-  if (all(measured(logql::LogqlUnit::kNone))) return "float";
-  if (all(measured(logql::LogqlUnit::kSeconds))) return "duration";
-  return all(measured(logql::LogqlUnit::kBytes)) ? "bytes" : "string";
+  if (all(measured(MeasureUnit::kNone))) return "float";
+  if (all(measured(MeasureUnit::kSeconds))) return "duration";
+  return all(measured(MeasureUnit::kBytes)) ? "bytes" : "string";
 }
 
 std::vector<DetectedField> listed(Fields fields) {
