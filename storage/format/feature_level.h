@@ -27,6 +27,9 @@ inline constexpr FeatureLevel kDeleteByIdLevel{2};
 inline constexpr FeatureLevel kStreamOriginLevel{2};
 // Since version 1.1, a snapshot may send column files without expanding them.
 inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
+// Since version 1.1, the pipeline of a stored rule may compute, assign and mask fields, and its
+// functions may have conditions and units.
+inline constexpr FeatureLevel kComputedFieldsLevel{2};
 // Since version 1.1, the metadata can restrict who owns alert rules and who uses each receiver.
 inline constexpr FeatureLevel kAlertRestrictionsLevel{2};
 // Since version 1.1, single sign-on stores when claims were issued, matches of domains, and a

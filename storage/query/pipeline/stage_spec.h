@@ -6,6 +6,7 @@
 // A stage receives and returns *rows*. At first the rows are log records. After `fields`, `stats`,
 // `top`, `uniq` or `patterns` they are the rows of a *table*, whose columns are known in advance.
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -14,6 +15,8 @@
 #include <vector>
 
 #include "raft/base/time.h"
+#include "storage/format/feature_level.h"
+#include "storage/parse/mask.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
 #include "storage/query/query.h"
@@ -38,21 +41,76 @@ struct Column {
   bool is_detail = false;
   // An aligned table may shorten the fractions of these numbers: averages and percentiles.
   bool may_round = false;
+  // The result of first() or last(). It is text, but an alert rule may use it as its number.
+  bool may_be_number = false;
 
   [[nodiscard]] bool is_time() const { return type == Type::kTime || type == Type::kSeconds; }
 };
 // The columns of a table. Empty if the rows are records.
 using Columns = std::vector<Column>;
 
-// `extract`, `regexp`, `json` and `logfmt`: sets fields from the text of the field `source`.
+// `extract`, `regexp`, `json`, `logfmt` and `parse`: sets fields from the text of the field
+// `source`.
 struct ParseSpec {
   struct Json {};
   struct Logfmt {};
+  // The formats of storage/parse/line_format.h. Unlike the others, it replaces no field.
+  struct KnownFormat {};
   using Regexp = std::shared_ptr<const re2::RE2>;
-  using Format = std::variant<Json, Logfmt, CapturePattern, Regexp>;
+  using Format = std::variant<Json, Logfmt, CapturePattern, Regexp, KnownFormat>;
 
   Format format;
   std::string source = "msg";
+};
+
+// A field whose values are used as numbers: ms, duration(took) or bytes(size).
+struct Operand {
+  enum class Unit : std::uint8_t { kNone, kSeconds, kBytes };
+  std::string field;
+  Unit unit = Unit::kNone;
+  // The field is _time or a time column. Its numbers are milliseconds since 1970.
+  bool is_time = false;
+
+  friend bool operator==(const Operand&, const Operand&) = default;
+};
+
+// `set a=1, b=2 if (QUERY)`. There is one value for each target.
+struct SetSpec {
+  std::vector<std::string> targets;
+  std::vector<std::string> values;
+  std::optional<Query> condition = std::nullopt;
+};
+
+// `rename a as b, c as d`. There is one source for each target, and all are read first.
+struct RenameSpec {
+  std::vector<std::string> sources;
+  std::vector<std::string> targets;
+};
+
+// `math 100 * bad / all as percent`.
+struct MathSpec {
+  struct Step {
+    enum class Kind : std::uint8_t {
+      kConstant,  // pushes `number`
+      kOperand,   // pushes the value of operands[index]
+      kBinary,    // applies `sign`, one of + - * / %, to the two values on top
+      kAbs,
+      kRound,  // to multiples of 1 / `number`
+    };
+    Kind kind = Kind::kConstant;
+    char sign = 0;
+    double number = 0;
+    std::size_t index = 0;
+  };
+  // The expression in postfix order.
+  std::vector<Step> steps;
+  std::vector<Operand> operands;
+  std::string target;
+};
+
+// `mask "PATTERN"`.
+struct MaskSpec {
+  std::shared_ptr<const storage::Mask> mask;
 };
 
 struct WhereSpec {
@@ -73,14 +131,27 @@ struct LimitSpec {
 
 // One function of `stats`, such as p99(ms).
 struct Aggregate {
-  enum class Function : std::uint8_t { kCount, kCountUniq, kSum, kAvg, kMin, kMax, kPercentile };
+  enum class Function : std::uint8_t {
+    kCount,
+    kCountUniq,
+    kSum,
+    kAvg,
+    kMin,
+    kMax,
+    kPercentile,
+    kFirst,
+    kLast
+  };
   Function function = Function::kCount;
   // Absent only in count().
-  std::optional<std::string> field = std::nullopt;
+  std::optional<Operand> operand = std::nullopt;
   // For kPercentile: from 0 to 100.
   double percent = 0;
-  // The field is _time or a time column.
-  bool of_time = false;
+  // The function sees only the rows that match.
+  std::optional<Query> condition = std::nullopt;
+
+  // True if the result is the number of rows in the group.
+  [[nodiscard]] bool counts_all_rows() const { return !operand && !condition; }
 };
 
 // `stats`, `top` and `uniq`. The output columns are _time if there is an interval, the fields of
@@ -107,19 +178,24 @@ struct SortSpec {
   std::optional<std::uint64_t> limit = std::nullopt;
 };
 
-// The output columns are count, first, last, pattern and query.
+// The output columns are count, level, first, last, pattern and query.
 struct PatternsSpec {
   std::string source = "msg";
+  // Adds the column trend, which counts by event time in these intervals of whole milliseconds.
+  std::optional<Duration> interval = std::nullopt;
 };
 
 struct StageSpec {
-  using Operation = std::variant<ParseSpec, WhereSpec, KeepFieldsSpec, DropFieldsSpec, LimitSpec,
-                                 StatsSpec, SortSpec, PatternsSpec>;
+  using Operation =
+      std::variant<ParseSpec, WhereSpec, KeepFieldsSpec, DropFieldsSpec, LimitSpec, StatsSpec,
+                   SortSpec, PatternsSpec, SetSpec, RenameSpec, MathSpec, MaskSpec>;
   // As in the query: "top".
   std::string name;
   Operation operation;
   Columns input;
   Columns output;
+  // The level from which all nodes can parse the stage.
+  FeatureLevel feature_level = kFirstFeatureLevel;
 
   // True if the stage returns nothing until its input has ended.
   [[nodiscard]] bool collects() const {
@@ -130,6 +206,10 @@ struct StageSpec {
   // True if the stage's result for a row does not depend on other rows.
   [[nodiscard]] bool is_streaming() const {
     return !collects() && !std::holds_alternative<LimitSpec>(operation);
+  }
+  // True if the stage returns exactly one record for each record.
+  [[nodiscard]] bool edits_records() const {
+    return is_streaming() && output.empty() && !std::holds_alternative<WhereSpec>(operation);
   }
 };
 
