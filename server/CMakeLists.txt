@@ -5,6 +5,7 @@ lignum_library(lignum_state
   SOURCES
     access/access_table.cc
     access/external_identity.cc
+    access/principal.cc
     access/rate_limits.cc
     state/meta/audit_outbox.cc
     state/meta/cluster_map.cc
@@ -147,6 +148,9 @@ lignum_library(lignum_service
     service/consumers.cc
     service/cursor_commit.cc
     service/dispatch.cc
+    service/document_json.cc
+    service/document_requests.cc
+    service/documents.cc
     service/forward.cc
     service/load_measurement.cc
     service/node_handlers.cc
@@ -160,7 +164,8 @@ lignum_library(lignum_service
     service/streams.cc
     service/users.cc
   PUBLIC lignum_group lignum_search lignum_wire_schema
-  PRIVATE lignum_audit_chain lignum_client lignum_jwt lignum_logql lignum_text)
+  PRIVATE lignum_audit_chain lignum_client lignum_cluster_view
+    lignum_ingest lignum_jwt lignum_logql lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
 lignum_library(lignum_kafka FRONT_END
@@ -276,6 +281,7 @@ lignum_library(lignum_http FRONT_END
     http/api/metrics.cc
     http/api/admin_request.cc
     http/api/consumers.cc
+    http/api/documents.cc
     http/api/nodes.cc
     http/api/stream_list.cc
     http/api/users.cc

@@ -1,11 +1,14 @@
 #include "net/wire/operation.h"
 
+#include <array>
+#include <cstddef>
 #include <string_view>
 
 #include "net/proto/access.pb.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/proto/documents.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/wire/call.h"
 #include "net/wire/search_request_detection.h"
@@ -89,6 +92,44 @@ Operation shards_operation(const wire::ShardsRequest& shards) {
                                    : metadata_query("describe balancer");
 }
 
+Operation documents_operation(const wire::DocumentsRequest& documents) {
+  using Documents = wire::DocumentsRequest;
+  struct Actions {
+    std::string_view list;
+    std::string_view add;
+    std::string_view change;
+    std::string_view remove;
+  };
+  static constexpr std::array<Actions, Documents::Kind_ARRAYSIZE> kByKind = {{
+      {.list = "list policies",
+       .add = "add policy",
+       .change = "change policy",
+       .remove = "remove policy"},
+      {.list = "list searches",
+       .add = "add search",
+       .change = "change search",
+       .remove = "remove search"},
+      {.list = "list ingest rules",
+       .add = "add ingest rule",
+       .change = "change ingest rule",
+       .remove = "remove ingest rule"},
+      {.list = "list markers",
+       .add = "add marker",
+       .change = "change marker",
+       .remove = "remove marker"},
+  }};
+  if (!Documents::Kind_IsValid(documents.kind())) return {.action = "connect"};
+  const Actions& names = kByKind.at(static_cast<std::size_t>(documents.kind()));
+  const Documents::Action action = documents.action();
+  // A second attempt could undo the change that another client has made in between.
+  if (action == Documents::CREATE) return metadata_change(names.add, Retry::kUnlessStarted);
+  if (action == Documents::REPLACE) return metadata_change(names.change, Retry::kUnlessStarted);
+  if (action == Documents::REMOVE) return metadata_change(names.remove, Retry::kUnlessStarted);
+  // The leader is the first to know of a new feature level.
+  if (action == Documents::CHECK_ONLY) return metadata_query(names.list);
+  return {.action = names.list};
+}
+
 // The switch has no default, so the compiler reports a request that is missing.
 Operation body_operation(const wire::Request& request) {
   using Body = wire::Request::BodyCase;
@@ -143,6 +184,8 @@ Operation body_operation(const wire::Request& request) {
       return shards_operation(request.shards());
     case Body::kAlerts:
       return operation_of(request.alerts());
+    case Body::kDocuments:
+      return documents_operation(request.documents());
     case Body::kSection:
       return {.action = "update shard section", .changes = request.section().has_command()};
     case Body::kAudit:

@@ -29,6 +29,7 @@
 #include "server/alerts/state_log.h"
 #include "server/alerts/stream_coverage.h"
 #include "server/base/env.h"
+#include "server/state/meta/document_table.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/text/units.h"
 
@@ -55,6 +56,18 @@ Duration grace_for(const schema::AlertQuery& query) {
 bool continues_alerts(const schema::AlertRule& before, const schema::AlertRule& after) {
   return before.started_us() == after.started_us() && before.paused() == after.paused() &&
          decode_labels(before.labels()) == decode_labels(after.labels());
+}
+
+// True if the permission to read the streams of `after` may not suffice for those of `before`.
+bool narrows_streams(const schema::AlertQuery& before, const schema::AlertQuery& after) {
+  // LogQL can select any stream.
+  const auto remains = [&after](std::string_view old) {
+    return (after.logql() && pattern_covers("*", old)) ||
+           std::ranges::any_of(after.streams(), [old](std::string_view pattern) {
+             return pattern == old || pattern_covers(pattern, old);
+           });
+  };
+  return before.logql() ? !remains("*") : !std::ranges::all_of(before.streams(), remains);
 }
 
 void note_gap(std::string_view message, WallTime time, schema::AlertLogEntry& entry) {
@@ -287,10 +300,12 @@ void Evaluator::update_state(const schema::AlertRule& rule) {
     const schema::AlertRule& before = known->second->rule();
     if (before.changed_us() == rule.changed_us()) return;
     starts_over = resets_coverage(*known->second, rule);
-    // Series outlast a change of the streams, so only an administrator is sure to have access to
-    // all that they were made from.
+    // Series have labels from all streams that the rule could read. They must not reach a new owner
+    // who is no administrator, or the users who may read only the streams that remain.
     const bool hides =
-        before.owner() != rule.owner() && !rule.owner().empty() && !deps_.is_admin(rule.owner());
+        (before.owner() != rule.owner() && !rule.owner().empty() &&
+         !deps_.is_admin(rule.owner())) ||
+        (!known->second->series().empty() && narrows_streams(before.query(), rule.query()));
     if (hides || !continues_alerts(before, rule)) {
       // A separate entry, so that these events remain those of the previous rule and its owner.
       schema::AlertLogEntry entry = log_.edit(rule.name());

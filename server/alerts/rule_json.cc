@@ -175,6 +175,7 @@ Result<void> read_member(std::string_view member, const json::value& value, Wall
   Query& query = *rule.mutable_query();
   if (member == "streams") return read_texts(value, *query.mutable_streams());
   if (member == "notify") return read_texts(value, *rule.mutable_receivers());
+  if (member == "viewers") return read_texts(value, *rule.mutable_viewers());
   if (member == "labels") return read_templates(value, std::nullopt, *rule.mutable_labels());
   if (member == "annotations") return read_templates(value, 0, *rule.mutable_annotations());
   if (std::ranges::count(kConditionMembers, member) > 0)
@@ -192,7 +193,7 @@ Result<void> read_member(std::string_view member, const json::value& value, Wall
     rule.set_paused(value == json::value(true));
     return value.is_bool() || value.is_null() ? Result<void>() : expected_json("true or false");
   }
-  if (member == "status") return {};
+  if (member == "status" || member == "editable") return {};
   return read_text_member(member, value, rule);
 }
 
@@ -279,17 +280,6 @@ json::array series_json(const schema::AlertRuleState& state, std::size_t series_
     all.push_back(std::move(out));
   }
   return all;
-}
-
-// Returns an empty state if the evaluator has none for this run and this owner of the rule.
-const schema::AlertRuleState& state_of(const schema::AlertRule& rule,
-                                       const EvaluatorStatus& status) {
-  if (!status.states) return schema::AlertRuleState::default_instance();
-  const auto found = status.states->find(rule.name());
-  const bool is_current = found != status.states->end() &&
-                          found->second->rule().started_us() == rule.started_us() &&
-                          found->second->rule().owner() == rule.owner();
-  return is_current ? *found->second : schema::AlertRuleState::default_instance();
 }
 
 json::object status_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
@@ -396,6 +386,7 @@ json::object settings_json(const schema::AlertRule& rule) {
   if (query.metric()) out["expire"] = duration_json(rule.expire_ms());
   out["notify"] = texts_json(rule.receivers());
   out["owner"] = text_or_null(rule.owner());
+  out["viewers"] = texts_json(rule.viewers());
   out["paused"] = rule.paused();
   return out;
 }
@@ -416,9 +407,20 @@ json::object audited_settings(const schema::AlertRule& rule) {
 
 }  // namespace
 
+const schema::AlertRuleState& state_of(const schema::AlertRule& rule,
+                                       const EvaluatorStatus& status) {
+  if (!status.states) return schema::AlertRuleState::default_instance();
+  const auto found = status.states->find(rule.name());
+  const bool is_current = found != status.states->end() &&
+                          found->second->rule().started_us() == rule.started_us() &&
+                          found->second->rule().owner() == rule.owner();
+  return is_current ? *found->second : schema::AlertRuleState::default_instance();
+}
+
 std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
-                      std::size_t series_max, WallTime now) {
+                      std::size_t series_max, WallTime now, bool editable) {
   json::object out = settings_json(rule);
+  out["editable"] = editable;
   out["status"] = status_json(rule, status, series_max, now);
   return json::serialize(out);
 }

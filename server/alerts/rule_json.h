@@ -38,9 +38,13 @@ struct ChangedRule {
 [[nodiscard]] Result<schema::AlertRestriction> parse_restriction(const std::string& receiver,
                                                                  std::string_view document);
 
-// Includes at most `series_max` series, those that fire first.
+// Returns an empty state if the evaluator has none for this run and this owner of the rule.
+[[nodiscard]] const schema::AlertRuleState& state_of(const schema::AlertRule& rule,
+                                                     const EvaluatorStatus& status);
+// Includes at most `series_max` series, those that fire first. `editable` tells the caller whether
+// it may change the rule.
 [[nodiscard]] std::string rule_json(const schema::AlertRule& rule, const EvaluatorStatus& status,
-                                    std::size_t series_max, WallTime now);
+                                    std::size_t series_max, WallTime now, bool editable = true);
 // Lists the settings of `rule` that differ from those of `before`, which may be null, for the audit
 // log: "above=40 (was 30), paused=true (was false)". The text of the query is omitted.
 [[nodiscard]] std::string describe_rule_change(const schema::AlertRule& rule,

@@ -21,6 +21,7 @@
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/access/principal.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/delivery_planner.h"
@@ -55,14 +56,6 @@ constexpr std::ptrdiff_t kRulesPerOwnerMax = 250;
 constexpr std::size_t kHistoryEventsDefault = 100;
 constexpr std::size_t kHistoryEventsMax = 1000;
 
-// True if `user` may read every stream that the rule's names and patterns can ever match.
-bool covers_streams(const User& user, const schema::AlertRule& rule) {
-  const auto& streams = rule.query().streams();
-  return !streams.empty() && std::ranges::all_of(streams, [&user](const std::string& pattern) {
-    return user.may(Permission::kRead, pattern);
-  });
-}
-
 // True if `after` differs from `before` only in being muted, unmuted or paused.
 bool only_silences(const schema::AlertRule& before, schema::AlertRule after) {
   after.set_muted_until_us(before.muted_until_us());
@@ -89,8 +82,9 @@ class RuleRequest {
         users_(deps.node.router.users()),
         rules_(deps.node.router.rules()),
         now_(deps.node.router.now().wall),
-        user_(acting_user(*users_, call.caller)),
-        is_admin_(check_access(*users_, deps.node.access, call.caller, Permission::kAdmin, {})) {}
+        principal_(*users_, deps.node.access, call.caller),
+        user_(principal_.user()),
+        is_admin_(principal_.is_admin()) {}
 
   Result<std::string> serve() {
     // The user was removed since the request was admitted.
@@ -99,8 +93,8 @@ class RuleRequest {
       case Action::LIST:
         return list();
       case Action::GET: {
-        TRY_ASSIGN(rule, find());
-        return rule_json(*rule, current_status(), SIZE_MAX, now_);
+        TRY_ASSIGN(rule, find_visible());
+        return shown(*rule, current_status(), SIZE_MAX);
       }
       case Action::CREATE:
       case Action::CHANGE:
@@ -135,32 +129,37 @@ class RuleRequest {
 
  private:
   [[nodiscard]] std::string own_name() const { return user_ == nullptr ? "" : user_->name; }
-  // Returns the owner of a rule whose query the caller has written. An external user is removed
-  // some time after its last login, so a role with the same access to the streams is preferred.
-  [[nodiscard]] std::string default_owner(const schema::AlertRule& rule) const {
-    if (user_ == nullptr) return {};
-    if (user_->roles.size() == 1) return user_->roles.front();
-    const auto role = std::ranges::find_if(user_->roles, [&](const std::string& name) {
-      const auto found = users_->find(name);
-      return found != users_->end() && covers_streams(found->second, rule);
-    });
-    return role == user_->roles.end() ? user_->name : *role;
-  }
-  // True if the caller may see and change the rules of `owner`.
-  [[nodiscard]] bool acts_for(const std::string& owner) const {
-    return is_admin_ || owner == user_->name || std::ranges::binary_search(user_->roles, owner);
+  [[nodiscard]] bool acts_for(const std::string& owner) const { return principal_.acts_for(owner); }
+  [[nodiscard]] bool may_view(const schema::AlertRule& rule) const {
+    return principal_.may_view(
+        {.owner = rule.owner(), .streams = rule.query().streams(), .viewers = rule.viewers()});
   }
   [[nodiscard]] const char* kind() const { return request_.metric() ? "metric" : "alert"; }
 
-  [[nodiscard]] Result<const schema::AlertRule*> find() const {
+  [[nodiscard]] Result<const schema::AlertRule*> find_visible() const {
     TRY(check_name(kind(), name_));
     const auto found = rules_->rules.find(name_);
     if (found != rules_->rules.end() && found->second->query().metric() == request_.metric() &&
-        acts_for(found->second->owner())) {
+        may_view(*found->second)) {
       return found->second.get();
     }
     return fail(Errc::kNotFound, fmt::format("{} '{}' does not exist{}", kind(), name_,
-                                             is_admin_ ? "" : ", or belongs to another user"));
+                                             is_admin_ ? "" : ", or you may not view it"));
+  }
+
+  // Finds the rule for a change.
+  [[nodiscard]] Result<const schema::AlertRule*> find() const {
+    TRY_ASSIGN(rule, find_visible());
+    if (acts_for(rule->owner())) return rule;
+    return fail(Errc::kPermissionDenied,
+                fmt::format("only its owner and administrators may change {} '{}'", kind(), name_));
+  }
+
+  [[nodiscard]] std::string shown(const schema::AlertRule& rule, const EvaluatorStatus& status,
+                                  std::size_t series_max) const {
+    // The evaluator may still have the series of an earlier version, which read other streams.
+    const bool hides = !may_view(state_of(rule, status).rule());
+    return rule_json(rule, status, hides ? 0 : series_max, now_, acts_for(rule.owner()));
   }
 
   // Also reports the receivers that a rule may not use, before a notification fails for that
@@ -185,11 +184,9 @@ class RuleRequest {
       const schema::AlertRule& rule = *at->second;
       if (rule.query().metric() != metric) continue;
       TRY(deps_.check());
-      // A counter keeps the labels of streams that its patterns no longer select.
-      if (!acts_for(rule.owner()) && !(metric && covers_streams(*user_, rule))) continue;
+      if (!may_view(rule)) continue;
       if (out.size() >= kListBytes) return R"({"rules":[)" + out + R"(],"more":true})";
-      out += (out.empty() ? "" : ",") +
-             rule_json(rule, status, metric ? SIZE_MAX : kListedSeriesMax, now_);
+      out += (out.empty() ? "" : ",") + shown(rule, status, metric ? SIZE_MAX : kListedSeriesMax);
     }
     return R"({"rules":[)" + out + "]}";
   }
@@ -244,10 +241,21 @@ class RuleRequest {
                             owner, owned));
   }
 
+  [[nodiscard]] Result<void> check_rule_viewers(const schema::AlertRule& rule,
+                                                const schema::AlertRule* before) const {
+    if (rule.viewers().empty()) return {};
+    TRY(deps_.node.router.require_feature_level(kDocumentsLevel, "the list of a rule's viewers"));
+    // `logctl apply` checks everything before it creates the roles.
+    if (request_.action() == Action::CHECK_ONLY) return {};
+    return check_viewers(rule.viewers(), before != nullptr ? before->viewers() : NameList(),
+                         *users_);
+  }
+
   // `before` is null for a new rule.
   [[nodiscard]] Result<void> check_may_store(const schema::AlertRule& rule,
                                              const schema::AlertRule* before) const {
     if (before != nullptr && only_silences(*before, rule)) return {};
+    TRY(check_rule_viewers(rule, before));
     TRY(check_receivers(rule, *rules_, *users_));
     if (is_admin_) return {};
     TRY(check_may_own(rule.owner(), *rules_, *users_));
@@ -274,7 +282,8 @@ class RuleRequest {
     // Nobody can make a rule read with the permissions of another user.
     const bool reads_other = before == nullptr || before->query().text() != rule.query().text() ||
                              !std::ranges::equal(before->query().streams(), rule.query().streams());
-    if (!changed.names_owner) rule.set_owner(reads_other ? default_owner(rule) : base.owner());
+    if (!changed.names_owner)
+      rule.set_owner(reads_other ? principal_.default_owner(rule.query().streams()) : base.owner());
     // A rule that is failing can still be muted and paused.
     if (reads_other || rule.owner() != before->owner()) TRY(check_owner(rule));
     if (request_.metric() && query::label_name(name_) != name_) {
@@ -332,18 +341,18 @@ class RuleRequest {
   }
 
   Result<std::string> history() {
-    TRY_ASSIGN(rule, find());
+    TRY_ASSIGN(rule, find_visible());
     if (request_.limit() > kHistoryEventsMax) {
       return fail(Errc::kInvalidArgument,
                   fmt::format("at most {} events can be requested", kHistoryEventsMax));
     }
     ClusterRecords::Owner reader(deps_.records, own_name(), deps_.check);
     net::Grant memory = reader.memory();
-    // Earlier events have labels from the streams of earlier owners.
+    // Earlier events have labels from the streams of earlier versions.
     TRY_ASSIGN(events, deps_.store.history(
                            *rule, request_.limit() == 0 ? kHistoryEventsDefault : request_.limit(),
-                           [this](const schema::AlertRule& then) { return acts_for(then.owner()); },
-                           reader, memory));
+                           [this](const schema::AlertRule& then) { return may_view(then); }, reader,
+                           memory));
     return history_json(events);
   }
 
@@ -384,7 +393,7 @@ class RuleRequest {
   Result<std::string> backtest() {
     schema::AlertRule base;
     if (!name_.empty()) {
-      TRY_ASSIGN(saved, find());
+      TRY_ASSIGN(saved, find_visible());
       base = *saved;
     }
     if (request_.metric()) return fail(Errc::kInvalidArgument, "only alerts have a back-test");
@@ -504,6 +513,7 @@ class RuleRequest {
   const Router::UsersPtr users_;
   const std::shared_ptr<const RuleSet> rules_;
   const WallTime now_;
+  const Principal principal_;
   // Null with the token, and without a login.
   const User* const user_;
   const bool is_admin_;

@@ -150,7 +150,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
   if (request.has_users()) respond = sso_.warn_if_forbidden(call, std::move(respond));
   if (context_.audit) respond = tracked(*context_.audit, call, audited, std::move(respond));
   Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
-                   has_query = request.has_alerts(),
+                   has_query = request.has_alerts() || request.has_documents(),
                    respond = std::move(respond)](ServiceReply result) mutable {
     if (append_from != MonotonicTime()) {
       latencies_.append.add(to_micros(context_.router.now().monotonic - append_from));

@@ -240,7 +240,8 @@ Respond AuditLog::track_change(Call& call, const AuditedChange& change, Respond 
     const auto& login = call.request.users().log_in();
     call.audit->account = fmt::format("{} {}", login.provider(), login.subject());
   }
-  return [this, ticket = call.audit, withholds_reason = call.request.has_alerts(),
+  return [this, ticket = call.audit,
+          withholds_reason = call.request.has_alerts() || call.request.has_documents(),
           respond = std::move(respond)](ServiceReply reply) mutable {
     finish_change(*ticket, withholds_reason, std::move(reply), std::move(respond));
   };

@@ -56,8 +56,9 @@ struct AuditedChange {
 // Does nothing for appends and reads.
 void set_origin(const Router& router, const Caller& caller, wire::Request& request);
 
-// Returns what the audit log and the access log record for a failed change of an alert, a metric or
-// a receiver. The error's own message can quote the query, which may be the search for a secret.
+// Returns what the audit log and the access log record for a failed change of an alert, a metric,
+// a receiver or a document. The error's own message can quote the query, which may be the search
+// for a secret.
 [[nodiscard]] std::string withheld_reason(Errc code);
 
 // Owned by the ServiceContext, and must outlive all requests. Thread-safe; no method blocks.

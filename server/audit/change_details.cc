@@ -257,6 +257,7 @@ std::string object_of(const wire::Request& request, const net::RoutingTable& tab
   if (request.has_shards()) return object_of(request.shards());
   if (request.alerts().action() == wire::AlertsRequest::ERASE) return std::string(kAlertsStream);
   if (request.has_alerts()) return request.alerts().name();
+  if (request.has_documents()) return request.documents().id();
   const ShardKey shard = net::shard_named_by(request);
   const net::StreamRoute* const stream = table.find(shard.stream);
   std::string name = stream == nullptr ? std::string() : stream->name;

@@ -112,6 +112,12 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult list_receivers(const HandlerContext& backend, Exchange& exchange);
 // PUT /v1/alerts/-/restriction and PUT /v1/receivers/NAME/restriction
 [[nodiscard]] HandlerResult restrict_alerts(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/policies, /v1/searches, /v1/ingest_rules and /v1/markers
+[[nodiscard]] HandlerResult serve_document_list(const HandlerContext& backend, Exchange& exchange);
+// POST to the first three of these
+[[nodiscard]] HandlerResult create_document(const HandlerContext& backend, Exchange& exchange);
+// GET, PUT or DELETE of one of their documents
+[[nodiscard]] HandlerResult serve_document(const HandlerContext& backend, Exchange& exchange);
 // GET /metrics/logs
 [[nodiscard]] HandlerResult serve_log_metrics(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/cluster

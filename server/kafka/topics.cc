@@ -27,6 +27,7 @@
 #include "server/kafka/protocol/topic_messages.h"
 #include "server/kafka/request_context.h"
 #include "server/kafka/topic_config.h"
+#include "server/state/meta/document_table.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
 #include "storage/format/feature_level.h"
@@ -86,19 +87,20 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
     return kafka_error(Code::kInvalidReplicationFactor,
                        "the replication factor must be at least 1, or -1 for the default");
   }
-  const net::StreamDefaults& defaults = exchange.broker().defaults;
-  const auto shards =
-      topic.partitions == -1 ? defaults.shards : static_cast<std::uint32_t>(topic.partitions);
-  if (!check_shard_count(shards)) {
+  net::StreamSettings settings;
+  if (topic.partitions != -1) settings.shards = static_cast<std::uint32_t>(topic.partitions);
+  if (!check_shard_count(settings.shards.value_or(1))) {
     return kafka_error(Code::kInvalidPartitions,
                        fmt::format("a topic has 1 to {} partitions", kShardsPerStreamMax));
   }
   TRY_ASSIGN(changes, changes_in(topic.settings));
-  auto stream =
-      update_stream({.id = {}, .name = topic.name, .shards = std::vector<GroupId>(shards)},
-                    {.retention_ms = defaults.retention_ms,
-                     .retention_bytes = defaults.retention_bytes,
-                     .config = std::move(changes)});
+  settings.config = std::move(changes);
+  settings =
+      with_defaults(with_policies(settings, *exchange.router().documents()->policies, topic.name),
+                    exchange.broker().defaults, false);
+  auto stream = update_stream(
+      {.id = {}, .name = topic.name, .shards = std::vector<GroupId>(settings.shards.value_or(1))},
+      settings);
   if (!stream) return kafka_error(Code::kInvalidConfig, stream.error().message());
   return *std::move(stream);
 }

@@ -265,6 +265,7 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     case Body::kCluster:
     case Body::kStat:
       return Requirement{.permission = Permission::kLogin, .status_only = true};
+    case Body::kDocuments:  // See server/service/document_requests.h.
     case Body::kInitProducer:
     // These omit streams on which the user has no permission.
     case Body::kBulk:

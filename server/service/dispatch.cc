@@ -56,6 +56,11 @@ void serve_alerts(const ServiceContext& context, Call call, Respond respond) {
   respond(failure(Error(Errc::kUnsupported, "this server does not support alerts")));
 }
 
+void serve_audit(const ServiceContext& context, const Call& call, Respond respond) {
+  if (context.audit) return context.audit->serve(call, std::move(respond));
+  respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
+}
+
 Respond with_search_stats(const ServiceContext& context, const Call& call, Respond respond) {
   if (!call.search || !net::read_in(call.request).with_stats()) return respond;
   // Streams share Bloom filters and dictionaries, so the work of a search reveals whether a word
@@ -127,14 +132,15 @@ void call_service(const ServiceContext& context, Call&& call, Respond respond) {
     case Body::kReadGroup:
       return serve_read_group(router, context.info, call, std::move(respond));
     case Body::kAudit:
-      if (!context.audit) break;
-      return context.audit->serve(call, std::move(respond));
+      return serve_audit(context, call, std::move(respond));
     case Body::kConsumers:
       return serve_consumers(context, call, std::move(respond));
     case Body::kShards:
       return serve_shards(context, call, std::move(respond));
     case Body::kAlerts:
       return serve_alerts(context, std::move(call), std::move(respond));
+    case Body::kDocuments:
+      return serve_documents(context, std::move(call), std::move(respond));
     case Body::kSection:
       return serve_section(context, std::move(call), std::move(respond));
     case Body::kHello:  // The session handles these three.

@@ -123,6 +123,9 @@ void serve_users(const ServiceContext& context, const Call& call, Respond respon
 // enough ago (server/state/meta/user_table.h). Does not block. Called about once a minute.
 void remove_expired_users(const Router& router);
 
+// Lists and changes stream policies, saved searches, ingest rules and markers.
+void serve_documents(const ServiceContext& context, Call call, Respond respond);
+
 // Lists the load of shards, moves a shard, or shows and configures the balancer.
 void serve_shards(const ServiceContext& context, const Call& call, Respond respond);
 // Serves the requests that nodes send each other to move shards.

@@ -32,8 +32,8 @@ enum class PutMode : std::uint8_t {
 // Returns the documents that the caller may see, in the order of their IDs. A cluster of version
 // 1.0 has none.
 [[nodiscard]] Result<boost::json::array> list_documents(Client& client, DocumentKind kind);
-// Returns the ingest rules that apply to `stream`, in the order in which they run. Needs any
-// permission on that name; the stream need not exist.
+// Returns the ingest rules that apply to `stream`, in the order in which they run. Needs the
+// permission to write it; the stream need not exist.
 [[nodiscard]] Result<boost::json::array> ingest_rules_of(Client& client, std::string_view stream);
 
 [[nodiscard]] Result<boost::json::object> get_document(Client& client, DocumentKind kind,

@@ -7,9 +7,17 @@
 #include <boost/json/value.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
 #include <string_view>
+#include <utility>
 
+#include "net/proto/client.pb.h"
+#include "net/wire/call.h"
+#include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/json_body.h"
@@ -32,6 +40,19 @@ Result<JsonBody> admin_body(const HandlerContext& backend, Exchange& exchange,
 
 Reply admin_reply(const boost::json::object& object) {
   return {.body = boost::json::serialize(object) + "\n"};
+}
+
+Result<std::string> json_in(const HandlerContext& backend, const Payload& payload) {
+  TRY(backend.memory.add(2 * payload.size()));
+  return std::string(reinterpret_cast<const char*>(payload.bytes().data()), payload.size()) + "\n";
+}
+
+Result<std::string> call_for_json(const HandlerContext& backend, wire::Request request) {
+  const net::Retry retry = net::operation_of(request).retry;
+  const net::CallResult result =
+      backend.client.send_request_async(std::move(request), std::nullopt, retry, {}).get();
+  if (result.error) return std::unexpected(*result.error);
+  return json_in(backend, result.payload);
 }
 
 Result<std::int64_t> admin_amount(std::string_view what, const boost::json::value& value) {

@@ -9,9 +9,12 @@
 #include <boost/json/value.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <string_view>
 
+#include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/json_body.h"
@@ -26,6 +29,12 @@ namespace lignum::server::http {
 
 // Returns a reply that no cache may store.
 [[nodiscard]] Reply admin_reply(const boost::json::object& object);
+
+// Returns the JSON in the payload of a service's reply, with a newline. Charges twice its size.
+[[nodiscard]] Result<std::string> json_in(const HandlerContext& backend, const Payload& payload);
+// Sends a request for the caller to the node that serves it, and returns json_in() of the reply.
+[[nodiscard]] Result<std::string> call_for_json(const HandlerContext& backend,
+                                                wire::Request request);
 
 // Reads a JSON integer that is not negative, such as a number of bytes or milliseconds.
 // kInvalidArgument names `what`.

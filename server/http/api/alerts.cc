@@ -23,10 +23,9 @@
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
-#include "net/wire/operation.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "server/http/api/admin_request.h"
 #include "server/http/api/metrics_writer.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
@@ -61,21 +60,8 @@ Result<std::string> rule_in_body(const HandlerContext& backend, const Request& r
   return std::string(body);
 }
 
-Result<std::string> json_in(const HandlerContext& backend, const Payload& payload) {
-  TRY(backend.memory.add(2 * payload.size()));
-  return std::string(reinterpret_cast<const char*>(payload.bytes().data()), payload.size()) + "\n";
-}
-
-Result<std::string> call_leader(const HandlerContext& backend, wire::Request request) {
-  const net::Retry retry = net::operation_of(request).retry;
-  const net::CallResult result =
-      backend.client.send_request_async(std::move(request), std::nullopt, retry, {}).get();
-  if (result.error) return std::unexpected(*result.error);
-  return json_in(backend, result.payload);
-}
-
 HandlerResult forward_to_leader(const HandlerContext& backend, wire::Request request) {
-  TRY_ASSIGN(body, call_leader(backend, std::move(request)));
+  TRY_ASSIGN(body, call_for_json(backend, std::move(request)));
   return Reply{.body = std::move(body)};
 }
 
@@ -222,7 +208,7 @@ HandlerResult serve_log_metrics(const HandlerContext& backend, Exchange& exchang
     wire::Request request =
         alerts_request(AlertsAction::LIST, working.empty() ? "" : working.back().first);
     request.mutable_alerts()->set_metric(true);
-    TRY_ASSIGN(body, call_leader(backend, std::move(request)));
+    TRY_ASSIGN(body, call_for_json(backend, std::move(request)));
     TRY(backend.memory.scratch(storage::parser_bytes(body)));
     const boost::json::value page = boost::json::parse(body);
     more = page.as_object().contains("more");

@@ -1,0 +1,148 @@
+// Serves the requests about stream policies, saved searches, ingest rules and markers. A request
+// waits until this node's metadata is current, is decided in the search pool
+// (document_requests.h), and then commits its command, if it has one.
+
+#include <expected>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/ingest/ingest_rules.h"
+#include "net/proto/commands.pb.h"
+#include "net/proto/documents.pb.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/audit/audit_log.h"  // IWYU pragma: keep
+#include "server/base/env.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/replica/housekeeper.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/document_json.h"
+#include "server/service/document_requests.h"
+#include "server/service/quota.h"
+#include "server/service/request_handlers.h"
+#include "server/state/meta/document_table.h"
+#include "server/state/meta/meta_state.h"
+#include "storage/format/feature_level.h"
+#include "storage/query/pipeline/pipeline.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Compiling regular expressions costs as much here as in a search, so it has the same budgets.
+Result<void> check_document_query(const ServiceContext& context, const std::string& account,
+                                  const schema::Document& document) {
+  if (charge_search_cpu(context, account, Duration::zero()) > Duration::zero())
+    return fail(Errc::kOverloaded, "this user has used up its --search-cpu on this node");
+  TRY_ASSIGN(memory, context.budgets.memory.try_acquire(
+                         {.name = account, .direction = net::Account::Direction::kSearch}, 0));
+  TRY(memory.grow(query::Pipeline::memory_bound(document.query())));
+  if (document.kind() == schema::Document::INGEST_RULE)
+    return ingest::check_ingest_rule(document.query(), document.drop());
+  const auto parsed = query::Pipeline::parse(document.query());
+  if (parsed) return {};
+  return fail(Errc::kInvalidArgument, "query: " + parsed.error().message());
+}
+
+// Runs in the search pool.
+Result<DocumentDecision> decide_documents(const ServiceContext& context, const Call& call) {
+  const Router& router = context.router;
+  if (router.now().monotonic >= call.deadline)
+    return fail(Errc::kOverloaded, "the request waited for a search thread until its deadline");
+  const wire::DocumentsRequest& request = call.request.documents();
+  if (request.action() != wire::DocumentsRequest::LIST &&
+      request.action() != wire::DocumentsRequest::GET) {
+    TRY(router.require_feature_level(kDocumentsLevel,
+                                     "storing policies, searches, ingest rules and sets"));
+  }
+  const std::string account = search_account(context, call);
+  const Duration cpu_before = context.thread_cpu_time();
+  auto decision =
+      decide_document_request({.request = request,
+                               .caller = call.caller,
+                               .access = context.access,
+                               .users = *router.users(),
+                               .rules = *router.rules(),
+                               .documents = *router.documents(),
+                               .now = router.now().wall,
+                               .check_query = [&](const schema::Document& document) {
+                                 return check_document_query(context, account, document);
+                               }});
+  charge_search_cpu(context, account, context.thread_cpu_time() - cpu_before);
+  if (decision && call.memory) TRY(call.memory->grow(decision->json.size()));
+  return decision;
+}
+
+ServiceReply documents_reply(std::string_view text) {
+  ServiceReply reply;
+  reply.response.mutable_documents();
+  reply.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
+  return reply;
+}
+
+void commit_document(const Router& router, const Call& call, const schema::DocumentCommand& change,
+                     Respond respond) {
+  schema::MetaCommand command;
+  *command.mutable_documents() = change;
+  const schema::Document::Kind kind = change.document().kind();
+  // A drop rule is the remedy for a flood that has filled the disk, and only administrators can
+  // store one. Other users must not take the space that is reserved for deleting a stream.
+  const EntryUse use =
+      kind == schema::Document::INGEST_RULE ? EntryUse::kFreesSpace : EntryUse::kTakesSpace;
+  Reply<Done> done = [&router, kind, id = document_id(change.document()),
+                      respond =
+                          std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
+    if (!outcome) return respond(failure(outcome.error()));
+    const auto documents = router.documents();
+    const schema::Document* const stored = documents->find(kind, id);
+    respond(documents_reply(stored == nullptr ? "{}" : document_json(*stored, *documents, true)));
+  };
+  router.on_meta(call.audit, [payload = payload_of(command), deadline = call.deadline, use,
+                              done = std::move(done)](MetaGroup& meta) mutable {
+    meta.execute(std::move(payload), deadline, std::move(done), use);
+  });
+}
+
+// Runs on the reactor of the metadata group.
+void serve_current_documents(const ServiceContext& context, const std::shared_ptr<const Call>& call,
+                             Respond respond) {
+  context.router.hosted_group(kMetaGroup)
+      ->env()
+      .run<Result<DocumentDecision>>(
+          Pool::kSearch, [&context, call] { return decide_documents(context, *call); },
+          [&context, call,
+           respond = std::move(respond)](const Result<Result<DocumentDecision>>& ran) mutable {
+            if (!ran || !*ran) return respond(failure(ran ? ran->error() : ran.error()));
+            const DocumentDecision& decision = **ran;
+            if (!decision.command) return respond(documents_reply(decision.json));
+            if (call->audit) context.audit->set_detail(*call->audit, decision.audit_detail);
+            commit_document(context.router, *call, *decision.command, std::move(respond));
+          },
+          call->account.name);
+}
+
+}  // namespace
+
+void serve_documents(const ServiceContext& context, Call call, Respond respond) {
+  // Reads wait too. An agent that starts after a mask was stored must get it from every node.
+  context.router.on_meta([&context, held = std::make_shared<const Call>(std::move(call)),
+                          respond = std::move(respond)](MetaGroup& meta) mutable {
+    meta.when_current(held->deadline, [&context, held, respond = std::move(respond)](
+                                          const Result<void>& current) mutable {
+      if (!current) return respond(failure(current.error()));
+      serve_current_documents(context, held, std::move(respond));
+    });
+  });
+}
+
+}  // namespace lignum::server
