@@ -4,7 +4,6 @@
 #include "cli/commands/alerts.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
@@ -24,7 +23,6 @@
 #include <iostream>
 #include <memory>
 #include <optional>
-#include <ranges>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -33,6 +31,7 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/json_command.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/config/text_file.h"
@@ -149,41 +148,6 @@ Result<json::object> document_of(const Alerts& request) {
 
 // ---------------------------------------------------------------- output
 
-// Returns null for a missing member.
-const json::value& member_in(const json::value& object, std::string_view name) {
-  static const json::value kNull;
-  const json::value* const found =
-      object.is_object() ? object.get_object().if_contains({name.data(), name.size()}) : nullptr;
-  return found == nullptr ? kNull : *found;
-}
-
-const json::array& array_in(const json::value& object, std::string_view name) {
-  static const json::array kEmpty;
-  const json::value& member = member_in(object, name);
-  return member.is_array() ? member.get_array() : kEmpty;
-}
-
-// Formats any value for a table. Null and empty values are `otherwise`.
-std::string alert_cell(const json::value& value, std::string_view otherwise = "-") {
-  std::vector<std::string> parts;
-  if (value.is_string()) parts.push_back(visible(std::string(value.get_string())));
-  if (value.is_number()) parts.push_back(fmt::format("{:.15g}", value.to_number<double>()));
-  if (value.is_bool()) parts.emplace_back(value.get_bool() ? "yes" : "no");
-  for (const json::value& each : value.is_array() ? value.get_array() : json::array()) {
-    parts.push_back(alert_cell(each));
-  }
-  for (const auto& each : value.is_object() ? value.get_object() : json::object()) {
-    parts.push_back(visible(std::string(each.key())) + "=" + alert_cell(each.value(), ""));
-  }
-  const std::string text = fmt::format("{}", fmt::join(parts, value.is_array() ? "," : " "));
-  return text.empty() ? std::string(otherwise) : text;
-}
-
-std::string cell_in(const json::value& object, std::string_view name,
-                    std::string_view otherwise = "-") {
-  return alert_cell(member_in(object, name), otherwise);
-}
-
 std::string time_in(const json::value& object, std::string_view name, Zone zone) {
   std::string text = cell_in(object, name);
   const Result<WallTime> time = parse_calendar_time(text);
@@ -230,7 +194,7 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
     if (text != "-") settings.add({std::string(name), text});
   };
   for (const char* name : {"streams", "query", "logql", "for", "every", "max_delay", "expire",
-                           "notify", "labels", "annotations", "owner"}) {
+                           "notify", "labels", "annotations", "owner", "viewers"}) {
     add(name, cell_in(rule, name));
   }
   for (const char* name : {"last_evaluation", "muted_until"})
@@ -246,10 +210,6 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
     series.add(std::move(row));
   }
   return settings.text() + "\n" + series.text();
-}
-
-void print_json_lines(Terminal& terminal, const json::array& values) {
-  for (const json::value& value : values) terminal.data(json::serialize(value) + "\n");
 }
 
 // ---------------------------------------------------------------- commands
@@ -458,8 +418,8 @@ bool keeps_settings(const json::value& stored, json::object settings) {
     if (value == setting.value()) return true;
     if (name != "for" && name != "every") return false;
     // The node returns 60s as 1m.
-    const Result<Duration> before = parse_duration(alert_cell(value));
-    const Result<Duration> after = parse_duration(alert_cell(setting.value()));
+    const Result<Duration> before = parse_duration(json_cell(value));
+    const Result<Duration> after = parse_duration(json_cell(setting.value()));
     return before && after && *before == *after;
   });
 }
@@ -477,7 +437,7 @@ Result<void> check_same_rule(const json::value& stored, const json::object& sett
   return fail(Errc::kAlreadyExists,
               fmt::format("a rule with this name {}; rename one of them, or pass --replace to "
                           "overwrite it",
-                          origin.is_string() ? "was imported from " + alert_cell(origin)
+                          origin.is_string() ? "was imported from " + json_cell(origin)
                                              : "exists, and is not known to be from this file"));
 }
 
@@ -579,7 +539,7 @@ struct RuleFlag {
 };
 
 // NOLINTBEGIN(modernize-use-designated-initializers): a table
-constexpr std::array<RuleFlag, 14> kRuleFlags = {{
+constexpr std::array<RuleFlag, 15> kRuleFlags = {{
     {"--streams", "streams", RuleFlag::Type::kNames, true,
      "Names and patterns of streams, separated by commas"},
     {"--query", "query", RuleFlag::Type::kText, true, "A query, which may end with '| stats ...'"},
@@ -600,35 +560,12 @@ constexpr std::array<RuleFlag, 14> kRuleFlags = {{
     {"--annotation", "annotations", RuleFlag::Type::kPairs, false,
      "Send NAME=TEXT with each alert, such as summary='{{ $value }} errors'; repeatable"},
     {"--owner", "owner", RuleFlag::Type::kText, true, "The user or role whose permissions apply"},
+    {"--viewers", "viewers", RuleFlag::Type::kNames, true,
+     "Users and roles that may view it, besides the readers of all its streams"},
 }};
 // NOLINTEND(modernize-use-designated-initializers)
 
 constexpr std::array<const char*, 3> kReceiverKinds = {"alertmanager", "webhook", "slack"};
-
-CLI::Option* add_text_flag(CLI::App& command, const std::string& name, const std::string& help) {
-  return command.add_option(name)->description(help)->type_name("TEXT")->take_all();
-}
-
-// All values of a flag, or none if the command does not have it.
-std::vector<std::string> values_given(const CLI::App& command, const std::string& name) {
-  const CLI::Option* const option = command.get_option_no_throw(name);
-  return option == nullptr ? std::vector<std::string>() : option->results();
-}
-
-std::optional<std::string> value_given(const CLI::App& command, const std::string& name) {
-  const std::vector<std::string> values = values_given(command, name);
-  return values.empty() ? std::nullopt : std::optional(values.back());
-}
-
-json::array names_in(const std::vector<std::string>& values) {
-  json::array names;
-  for (const std::string& value : values) {
-    for (const auto name : std::views::split(value, ',')) {
-      names.emplace_back(std::string(name.begin(), name.end()));
-    }
-  }
-  return names;
-}
 
 Result<json::value> rule_flag_value(const RuleFlag& flag, const std::vector<std::string>& values) {
   if (values.back().empty()) return json::value();
@@ -697,11 +634,6 @@ void add_rule_flags(CLI::App& command) {
   }
 }
 
-CLI::App& add_list_format(CLI::App& command) {
-  add_text_flag(command, "-o,--output", "table or json [table]");
-  return command;
-}
-
 // Declares what alerts and metrics have in common.
 CLI::App& declare_rules(CLI::App& app, const std::string& kind, const std::string& help) {
   CLI::App& family = *app.add_subcommand(kind + "s", help);
@@ -738,6 +670,7 @@ void declare_alerts(CLI::App& app) {
   add_text_flag(*import.footer(kAlertsImportHelp), "FILE", "The YAML file")->required();
   add_text_flag(import, "--notify", "Receivers, separated by commas");
   add_text_flag(import, "--owner", "The user or role whose permissions apply");
+  add_text_flag(import, "--viewers", "Users and roles that may view the rules");
   import.add_flag("--partial")->description("Import the other rules even if some are refused");
   import.add_flag("--replace")
       ->description("Overwrite rules of the same name that are not from this file and group");

@@ -25,6 +25,7 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/documents.h"
 #include "cli/commands/read_cursor.h"
 #include "cli/commands/read_pipeline.h"
 #include "cli/commands/search_progress.h"
@@ -64,6 +65,7 @@ Examples:
   logctl read '*' -S 1h --order event-time  # late records appear at the time of their event
   logctl read app --group export        # only the records since the last run
   logctl read app -g panic -C 3         # with 3 records before and after each match
+  logctl read --search slow -S 1d       # a saved search ('logctl searches'), over another range
   logctl read app 'status>=500' -o json > app.ndjson
   logctl read web 'status>=500 | top 10 client_ip'
   logctl read app '| extract "took <ms> ms" | stats count(), p99(ms) by 5m, host'
@@ -407,10 +409,11 @@ void ReadArguments::declare(CLI::App& app) {
       is_tail ? *app.add_subcommand("tail",
                                     "Show the newest records; with -f also new ones as they arrive")
               : *app.add_subcommand("read", "Read records from the start to the current end");
-  command
-      .add_option("STREAM", positionals,
-                  "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
-      ->required();
+  CLI::Option* const streams =
+      command
+          .add_option("STREAM", positionals,
+                      "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
+          ->required();
   command.add_option(
       "-n,--lines", lines,
       is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
@@ -418,6 +421,14 @@ void ReadArguments::declare(CLI::App& app) {
   command.add_option("--from", from,
                      "Start at this offset (STREAM/SHARD) or time, or at start or end");
   filters.declare(command);
+  const auto use_search = [this, streams](const std::string& name) {
+    search = name;
+    streams->required(false);
+  };
+  command
+      .add_option_function<std::string>("--search", use_search,
+                                        "Run this saved search; STREAM is then optional")
+      ->excludes("--query");
   command.add_option("-A,--after-context", after, "Also show N records after each match");
   command.add_option("-B,--before-context", before, "Also show N records before each match");
   command.add_option("-C,--around", around, "Also show N records before and after each match");
@@ -904,6 +915,17 @@ Outcome run_read(Session& session, const ReadOptions& options) {
 
 namespace {
 
+struct SavedRead {
+  ReadArguments arguments;
+  WallTime now;
+};
+
+Outcome run_saved_search(Session& session, const SavedRead& read) {
+  TRY_ASSIGN(arguments, with_saved_search(session.client, read.arguments));
+  TRY_ASSIGN(options, resolve(std::move(arguments), read.now));
+  return run_read(session, options);
+}
+
 class ReadCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
@@ -913,7 +935,10 @@ class ReadCommand final : public Command {
   }
 
   Result<Action> prepare(const CLI::App& parsed, WallTime now) const override {
-    TRY_ASSIGN(options, resolve(parsed.get_name() == "tail" ? tail_ : read_, now));
+    const ReadArguments& arguments = parsed.get_name() == "tail" ? tail_ : read_;
+    if (arguments.search)
+      return with_client(run_saved_search, SavedRead{.arguments = arguments, .now = now});
+    TRY_ASSIGN(options, resolve(arguments, now));
     return with_client(run_read, std::move(options));
   }
 

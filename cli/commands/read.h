@@ -72,6 +72,8 @@ struct FilterFlags {
 struct ReadArguments {
   // STREAM or STREAM/SHARD, and filters (is_filter).
   std::vector<std::string> positionals;
+  // A saved search that supplies the missing arguments. with_saved_search() resolves it.
+  std::optional<std::string> search;
   bool follow = false;
   bool is_tail = false;
   // False for a command that takes only the filter of a query.
