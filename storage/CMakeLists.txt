@@ -160,6 +160,7 @@ lignum_library(lignum_query
     query/exec/aggregator.cc
     query/exec/count_sink.cc
     query/exec/distinct_sketch.cc
+    query/exec/edge_values.cc
     query/exec/key_table.cc
     query/json_normalization.cc
     query/exec/record_rows.cc
@@ -187,8 +188,10 @@ lignum_library(lignum_pipeline
     query/pipeline/parsed_rows.cc
     query/pipeline/parser_map.cc
     query/pipeline/row_operator.cc
+    query/pipeline/edit_stages.cc
     query/pipeline/executor.cc
     query/pipeline/field_reader.cc
+    query/pipeline/math_expression.cc
     query/pipeline/message_pattern.cc
     query/pipeline/patterns_stage.cc
     query/pipeline/pipeline.cc

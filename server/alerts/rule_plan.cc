@@ -43,6 +43,7 @@
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/executor.h"
+#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -229,14 +230,22 @@ Result<RulePlan::Source> resolve_lines(logql::LokiQuery lines,
       .streams = std::move(streams), .filter = std::move(filter), .lines = std::move(lines)};
 }
 
-bool has_non_numbers(const query::PipelineReport& report) {
-  return std::ranges::any_of(
-      report.hints, [](const std::string& hint) { return hint.contains("are not numbers"); });
+// The result of first() or last() is a label beside a count, and otherwise the value of the series.
+query::Columns series_columns(const query::Pipeline& pipeline) {
+  using query::Column;
+  query::Columns columns = pipeline.columns();
+  if (std::ranges::count(columns, Column::Type::kNumber, &Column::type) > 0) return columns;
+  for (Column& column : columns) {
+    if (column.may_be_number) column.type = Column::Type::kNumber;
+  }
+  return columns;
 }
 
 struct RowSample {
   Labels labels;
   std::optional<double> value;
+  // The cell of the value is text.
+  bool is_text = false;
 };
 
 // The number in a row of the pipeline is the value of a series, and its other cells are the labels.
@@ -246,6 +255,7 @@ RowSample sample_of(const ReadRecord& row, const query::Columns& columns) {
     const std::string_view cell = query::cell_of(column.name, row).value_or("");
     if (column.type == query::Column::Type::kNumber) {
       sample.value = query::number_in(cell);
+      sample.is_text = !sample.value && !cell.empty();
     } else {
       add_label(column.name, cell, sample.labels);
     }
@@ -332,7 +342,7 @@ Result<void> RulePlan::check_pipeline() const {
         "query: a rule aggregates with 'stats' or 'top', and cannot use 'limit', 'sort' or "
         "'patterns' before that");
   }
-  const query::Columns columns = pipeline_->columns();
+  const query::Columns columns = series_columns(*pipeline_);
   if (stats->interval || std::ranges::any_of(columns, &query::Column::is_time)) {
     return invalid_rule("query: a rule cannot group by time or return times; it has a window");
   }
@@ -528,14 +538,16 @@ Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& m
   });
   TRY(read(0, [&window](std::string_view state) { return window.merge(state); }));
   TRY(window.executor().finish());
-  const query::Columns columns = pipeline_->columns();
+  const query::Columns columns = series_columns(*pipeline_);
   Samples samples;
   bool has_rows = false;
+  bool has_text = false;
   while (true) {
     TRY_ASSIGN(row, window.executor().next());
     if (!row) break;
     has_rows = true;
-    auto [labels, value] = sample_of(*row, columns);
+    auto [labels, value, is_text] = sample_of(*row, columns);
+    has_text = has_text || is_text;
     if (!value) continue;
     TRY(memory.add(sample_bytes(labels)));
     // Rows can have the same labels, for example after 'fields' has dropped a column.
@@ -544,7 +556,8 @@ Result<Samples> RulePlan::pipeline_values(WindowReader read, net::MemoryMeter& m
     if (!is_new && !query_.metric() && !holds(sample->second)) sample->second = *value;
   }
   const query::PipelineReport report = window.executor().report();
-  lacks_numbers = has_rows && samples.empty() && has_non_numbers(report);
+  lacks_numbers = has_rows && samples.empty() &&
+                  (has_text || std::ranges::any_of(report.hints, query::IgnoredValues::is_hint));
   for (const std::string& warning : report.warnings) {
     // Without a memory limit, only the last digits of large numbers are approximate.
     if (!warning.starts_with("approximate")) return fail(Errc::kTooLarge, warning);

@@ -27,6 +27,7 @@
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
 #include "server/search/interval_sink.h"
+#include "storage/format/feature_level.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/pipeline.h"
@@ -119,6 +120,10 @@ class RulePlan {
 
   [[nodiscard]] const schema::AlertQuery& query() const { return query_; }
   [[nodiscard]] std::span<const Selector> selectors() const { return selectors_; }
+  // The level from which every node can evaluate the rule.
+  [[nodiscard]] FeatureLevel feature_level() const {
+    return pipeline_ ? pipeline_->feature_level() : kFirstFeatureLevel;
+  }
   // The bytes that the plan is charged for.
   [[nodiscard]] std::size_t bytes() const { return memory_.units(); }
   [[nodiscard]] RuleSchedule schedule() const;

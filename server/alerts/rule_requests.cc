@@ -300,7 +300,9 @@ class RuleRequest {
       // The owner pays for the time, but the request does not wait for its quota. It would hold one
       // of the threads that an administrator needs to delete rules.
       ClusterRecords::Owner owner(deps_.records, rule.owner(), deps_.check);
-      TRY(RulePlan::compile(rule.query(), owner.memory()));
+      TRY_ASSIGN(plan, RulePlan::compile(rule.query(), owner.memory()));
+      TRY(deps_.node.router.require_feature_level(plan->feature_level(),
+                                                  "the syntax of this query"));
     }
     return std::move(rule);
   }

@@ -51,8 +51,8 @@ bool repeats_capturing_group(const std::string& pattern) {
   return false;
 }
 
-Result<void> check_mask_pattern(const std::string& pattern) {
-  const re2::RE2 compiled(pattern, re2::RE2::Quiet);
+Result<void> check_mask_pattern(const std::string& pattern, const re2::RE2::Options& options) {
+  const re2::RE2 compiled(pattern, options);
   if (!compiled.ok()) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' is not a regular expression: {}", pattern, compiled.error()));
@@ -72,8 +72,8 @@ Result<void> check_mask_pattern(const std::string& pattern) {
 
 // Returns null if the pattern is not valid in this encoding.
 std::shared_ptr<const re2::RE2> compile_multiline(const std::string& pattern,
+                                                  re2::RE2::Options options,
                                                   re2::RE2::Options::Encoding encoding) {
-  re2::RE2::Options options(re2::RE2::Quiet);
   options.set_encoding(encoding);
   auto compiled = std::make_shared<const re2::RE2>("(?m)" + pattern, options);
   return compiled->ok() ? compiled : nullptr;
@@ -207,12 +207,16 @@ class Mask::JsonRewriter {
   std::vector<std::string> outer_names_;
 };
 
-Result<std::shared_ptr<const Mask>> Mask::compile(std::span<const std::string> patterns) {
+Result<std::shared_ptr<const Mask>> Mask::compile(std::span<const std::string> patterns,
+                                                  std::size_t bytes_max) {
+  re2::RE2::Options options(re2::RE2::Quiet);
+  options.set_max_mem(static_cast<std::int64_t>(bytes_max));
   auto mask = std::make_shared<Mask>();
   for (const std::string& pattern : patterns) {
-    TRY(check_mask_pattern(pattern));
-    Pattern compiled{.utf8 = compile_multiline(pattern, re2::RE2::Options::EncodingUTF8),
-                     .latin1 = compile_multiline(pattern, re2::RE2::Options::EncodingLatin1)};
+    TRY(check_mask_pattern(pattern, options));
+    Pattern compiled{
+        .utf8 = compile_multiline(pattern, options, re2::RE2::Options::EncodingUTF8),
+        .latin1 = compile_multiline(pattern, options, re2::RE2::Options::EncodingLatin1)};
     if (!compiled.utf8) {
       return fail(Errc::kInvalidArgument, fmt::format("'{}' is too large", pattern));
     }
@@ -221,7 +225,21 @@ Result<std::shared_ptr<const Mask>> Mask::compile(std::span<const std::string> p
   return mask;
 }
 
-void Mask::add_matches(const re2::RE2& pattern, std::string_view text, std::vector<Range>& ranges) {
+Mask Mask::with_check(Check check) const {
+  Mask copy = *this;
+  copy.check_ = std::move(check);
+  return copy;
+}
+
+void Mask::add_matches(const re2::RE2& pattern, std::string_view text,
+                       std::vector<Range>& ranges) const {
+  // A member is searched in three forms, and its vector of ranges grows by doubling.
+  constexpr std::size_t kCopies = 6;
+  const auto may_search = [&](std::size_t from) {
+    return !check_ || check_(pattern, text.size() - from,
+                             kCopies * (text.size() + ranges.size() * sizeof(Range)));
+  };
+  if (!may_search(0)) return;
   const re2::StringPiece subject(text.data(), text.size());
   // Most texts have no match, and this search needs no allocation.
   if (!pattern.Match(subject, 0, text.size(), re2::RE2::UNANCHORED, nullptr, 0)) return;
@@ -230,7 +248,7 @@ void Mask::add_matches(const re2::RE2& pattern, std::string_view text, std::vect
   const auto offset = [&](const re2::StringPiece& group) {
     return static_cast<std::size_t>(group.data() - text.data());
   };
-  for (std::size_t from = 0; from < text.size();) {
+  for (std::size_t from = 0; from < text.size() && may_search(from);) {
     if (!pattern.Match(subject, from, text.size(), re2::RE2::UNANCHORED, groups.data(), count)) {
       return;
     }

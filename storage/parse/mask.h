@@ -1,9 +1,10 @@
 #pragma once
 
-// Replaces secrets in log text with "***", for `--mask` of `logctl append` and `logctl follow`.
-// docs/cli.md describes the rules from the user's side.
+// Replaces secrets in log text with "***", for `--mask` of `logctl append` and `logctl follow`,
+// and for the stage `mask`. docs/cli.md describes the rules from the user's side.
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -26,9 +27,18 @@ class Mask {
   static constexpr std::string_view kReplacement = "***";
 
   // kInvalidArgument for a pattern that is not valid RE2, matches the empty string, or repeats a
-  // capturing group, of which RE2 reports only the last repetition.
+  // capturing group, of which RE2 reports only the last repetition. A pattern is compiled twice,
+  // and each copy may use `bytes_max` of memory.
   [[nodiscard]] static Result<std::shared_ptr<const Mask>> compile(
-      std::span<const std::string> patterns);
+      std::span<const std::string> patterns, std::size_t bytes_max = std::size_t{8} << 20);
+
+  // Called before each search, with an estimate of the temporary memory. If it returns false, the
+  // result is not completely masked and must be discarded.
+  using Check =
+      std::function<bool(const re2::RE2& pattern, std::size_t text_bytes, std::size_t memory)>;
+  // Returns a copy for a caller who is not trusted: a pattern such as a.*b|a takes quadratic time.
+  // The copy is as thread-safe as `check`.
+  [[nodiscard]] Mask with_check(Check check) const;
 
   [[nodiscard]] std::string text(std::string_view text) const;
   // Masks the value of a field. Patterns see it alone, as name=value and as "name":"value".
@@ -61,13 +71,14 @@ class Mask {
   };
 
   [[nodiscard]] std::vector<Range> find(std::string_view text) const;
-  static void add_matches(const re2::RE2& pattern, std::string_view text,
-                          std::vector<Range>& ranges);
+  void add_matches(const re2::RE2& pattern, std::string_view text,
+                   std::vector<Range>& ranges) const;
   [[nodiscard]] std::string member(std::string_view name, std::string_view value,
                                    MemberSyntax syntax) const;
   [[nodiscard]] static std::string replace(std::string_view text, std::vector<Range> ranges);
 
   std::vector<Pattern> patterns_;
+  Check check_;
 };
 
 // Masks a line that arrives in fragments, because it is too long to buffer. The end of each

@@ -186,11 +186,11 @@ Result<Text> QueryLexer::right_side(std::size_t begin) {
   return bare(end);
 }
 
-Result<Text> QueryLexer::stage_argument() {
+Result<Text> QueryLexer::stage_argument(std::string_view more_ends) {
   skip_space();
   if (!at_end() && is_quote(text_[at_])) return in_quotes();
   const std::size_t begin = at_;
-  while (!next_is_space() && !is_quote(text_[at_]) &&
+  while (!next_is_space() && !is_quote(text_[at_]) && !more_ends.contains(text_[at_]) &&
          !std::string_view(",()|").contains(text_[at_])) {
     ++at_;
   }

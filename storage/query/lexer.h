@@ -47,7 +47,8 @@ struct Text {
 };
 
 // The stages of a pipeline (pipeline/pipeline.h). A word ends at a '|' that begins one, as in
-// `timeout|top 5 host`, so that a pipeline is never mistaken for a plain query.
+// `timeout|top 5 host`, so that a pipeline is never mistaken for a plain query. Stages that were
+// added after version 1.0 are not listed, because `get|set x` must keep its meaning.
 inline constexpr auto kStageNames =
     std::to_array<std::string_view>({"extract", "regexp", "json", "logfmt", "where", "fields",
                                      "stats", "top", "uniq", "sort", "limit", "patterns"});
@@ -86,8 +87,8 @@ class QueryLexer {
   // Consumes the value after an operator. `begin` is the start of the comparison, for errors.
   [[nodiscard]] Result<Text> right_side(std::size_t begin);
   // Skips space, and consumes a quoted string or the text up to a space, a quote or one of ,()|.
-  // That text may be empty.
-  [[nodiscard]] Result<Text> stage_argument();
+  // That text may be empty. It also ends at any of `more_ends`.
+  [[nodiscard]] Result<Text> stage_argument(std::string_view more_ends = {});
 
   // Returns a kInvalidArgument error for the text at `position`, such as: character 7 ('wran'):
   // <why>

@@ -69,6 +69,8 @@ class Parser {
     return in_.refuse(in_.position(), "unmatched ')'; to search for it write \")\"");
   }
 
+  Result<Node> run_on_term() { return term(); }
+
  private:
   [[nodiscard]] bool at_query_end() const {
     return in_.at_end() || (pipe_ == Pipe::kEndsQuery && depth_ == 0 && in_.next_is('|'));
@@ -465,6 +467,10 @@ Result<Node> parse(std::string_view text) {
   TRY(check_query_size(text));
   QueryLexer in(text);
   return Parser(in, Parser::Pipe::kRefused).run();
+}
+
+Result<Node> parse_in_parentheses(QueryLexer& in) {
+  return Parser(in, Parser::Pipe::kEndsQuery).run_on_term();
 }
 
 Result<Node> parse_until_pipe(QueryLexer& in) { return Parser(in, Parser::Pipe::kEndsQuery).run(); }

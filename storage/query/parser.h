@@ -21,6 +21,9 @@ namespace lignum::query {
 // quotes and parentheses. The caller limits the size of the text.
 [[nodiscard]] Result<Node> parse_until_pipe(QueryLexer& in);
 
+// Consumes a query in parentheses. The '(' must be next.
+[[nodiscard]] Result<Node> parse_in_parentheses(QueryLexer& in);
+
 // Returns the error for a `|=` or `|~` at `position`.
 [[nodiscard]] std::unexpected<Error> refuse_line_filter(const QueryLexer& in, std::size_t position);
 

@@ -54,6 +54,9 @@ double printed_average(const Numbers& numbers) {
   return with_digits(numbers.sum / static_cast<double>(numbers.count), reliable_digits(numbers));
 }
 
+// Adding zero turns -0 into 0.
+double printed_result(double result) { return with_digits(result, 15) + 0.0; }
+
 bool is_rounded(const Numbers& numbers) {
   if (!is_exact(numbers.sum) || !is_exact(numbers.least) || !is_exact(numbers.most)) return true;
   // A partial sum from 2^52 on cannot carry the mark of decimal_add().

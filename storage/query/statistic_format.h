@@ -20,6 +20,9 @@ namespace lignum::query {
 [[nodiscard]] double printed_sum(const Numbers& numbers);
 [[nodiscard]] double printed_average(const Numbers& numbers);
 
+// Rounds the result of a few operations to 15 digits, so that 0.1 + 0.2 is 0.3.
+[[nodiscard]] double printed_result(double result);
+
 // True if digits may have been lost, in a number or in a partial sum.
 [[nodiscard]] bool is_rounded(const Numbers& numbers);
 

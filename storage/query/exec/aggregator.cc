@@ -115,6 +115,7 @@ std::size_t Aggregator::Details::bytes(Group group) const {
 Result<void> Aggregator::Accumulators::insert_keys(Arena& arena, std::span<const Group> groups,
                                                    const Values& values,
                                                    const KeyTable::Admit& admit) {
+  if (measure.edge) edges.propose(groups, values.text, values.orders);
   if (!measure.distinct && !measure.histogram) return {};
   TRY_ASSIGN(tags, arena.allocate<std::int64_t>(groups.size()));
   if (measure.distinct) {
@@ -136,6 +137,7 @@ Result<void> Aggregator::Accumulators::insert_keys(Arena& arena, std::span<const
 
 void Aggregator::Accumulators::update(std::span<const Group> groups, const Values& values,
                                       std::span<const std::uint64_t> weights) {
+  edges.commit();
   // The compiler would have to load members again after each store.
   const std::span<Summary> all = summaries;
   const auto [kinds, numbers] = values.numbers;
@@ -202,6 +204,7 @@ void Aggregator::Accumulators::write_state(StateWriter& out) const {
     out.count(group_in_tag(distinct.keys[key].tag));
     out.text(distinct.keys[key].cells);
   }
+  if (measure.edge) edges.write_state(out);
 }
 
 void Aggregator::Accumulators::merge_state(StateReader& in, std::span<const Group> groups) {
@@ -230,6 +233,7 @@ void Aggregator::Accumulators::merge_state(StateReader& in, std::span<const Grou
     in.require(measure.distinct);
     return Key{.tag = detail_tag(read_group()), .cells = read_key_cells(in, 1)};
   });
+  if (measure.edge) edges.merge_state(in, groups);
 }
 
 void Aggregator::Accumulators::add_distinct_to(DistinctSketch& sketch, Group group) const {
@@ -269,6 +273,7 @@ Result<std::span<const Aggregator::Group>> Aggregator::add(Arena& arena, const R
     for (Accumulators& each : measures_) {
       each.buckets.keys.truncate(each.buckets.next.size());
       each.distinct.keys.truncate(each.distinct.next.size());
+      each.edges.abandon();
     }
     return inserted;
   }
@@ -396,6 +401,7 @@ void Aggregator::regroup(std::span<const Group> targets) {
 }
 
 void Aggregator::Accumulators::renumber_details(std::span<const Group> groups) {
+  edges.renumber(groups);
   distinct.renumber(groups);
   const std::vector<std::int64_t> tags = buckets.renumber(groups);
   for (std::size_t key = 0, kept = 0; key < tags.size(); ++key) {
@@ -483,7 +489,7 @@ Aggregator::Distinct Aggregator::distinct(Group group, std::size_t measure) cons
 std::size_t Aggregator::bytes() const {
   std::size_t bytes = keys_.bytes() + size() * group_bytes_;
   for (const Accumulators& each : measures_) {
-    bytes += each.buckets.keys.bytes() + each.distinct.keys.bytes() +
+    bytes += each.buckets.keys.bytes() + each.distinct.keys.bytes() + each.edges.bytes() +
              each.sketches.size() * DistinctSketch::kSketchBytes;
   }
   return bytes;
@@ -492,7 +498,7 @@ std::size_t Aggregator::bytes() const {
 std::size_t Aggregator::bytes(Group group) const {
   std::size_t bytes = KeyTable::kKeyBytes + keys_[group].cells.size() + group_bytes_;
   for (const Accumulators& each : measures_) {
-    bytes += each.buckets.bytes(group) + each.distinct.bytes(group) +
+    bytes += each.buckets.bytes(group) + each.distinct.bytes(group) + each.edges.bytes(group) +
              each.sketches.count(group) * DistinctSketch::kSketchBytes;
   }
   return bytes;

@@ -8,7 +8,9 @@
 #include <functional>
 #include <limits>
 #include <map>
+#include <optional>
 #include <span>
+#include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -16,6 +18,7 @@
 #include "storage/query/decimal_sum.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/distinct_sketch.h"
+#include "storage/query/exec/edge_values.h"
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
@@ -35,12 +38,14 @@ class Aggregator {
     bool sum = false;        // their decimal sum; requires `numbers`
     bool histogram = false;  // Numbers::rounded; requires `numbers`
     bool distinct = false;
+    std::optional<Edge> edge = std::nullopt;  // the text of that row
   };
   // The input of a measure. It needs `numbers`, which must be finite, for Measure::numbers. It
-  // needs `text` otherwise, and for Measure::distinct.
+  // needs `text` otherwise, and for Measure::distinct. Measure::edge needs `text` and `orders`.
   struct Values {
     Vector text = {};
     NumberVector numbers = {};
+    std::span<const RowOrder> orders = {};
   };
   struct Rows {
     KeyTable::Rows keys;
@@ -89,6 +94,9 @@ class Aggregator {
   [[nodiscard]] std::uint64_t values(Group group, std::size_t measure) const;
   [[nodiscard]] Numbers numbers(Group group, std::size_t measure) const;
   [[nodiscard]] Distinct distinct(Group group, std::size_t measure) const;
+  [[nodiscard]] std::optional<std::string_view> edge(Group group, std::size_t measure) const {
+    return measures_[measure].edges.value(group);
+  }
   // The rows that were ever added, and the numbers of a measure in all groups.
   [[nodiscard]] std::uint64_t total() const { return total_; }
   [[nodiscard]] std::uint64_t total_numbers(std::size_t measure) const;
@@ -135,6 +143,7 @@ class Aggregator {
     Details distinct = {};
     // The values of such a group are those in its sketch and those in `distinct`.
     std::map<Group, DistinctSketch> sketches = {};
+    EdgeValues edges{measure.edge.value_or(Edge::kFirst)};
     // The bucket of each row, during Aggregator::add().
     std::span<const std::uint32_t> row_buckets = {};
 

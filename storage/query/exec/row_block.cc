@@ -16,6 +16,7 @@
 #include "storage/query/count_aggregation.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/matching.h"
@@ -24,21 +25,6 @@
 namespace lignum::query {
 
 namespace {
-
-Result<NumberVector> numbers_in_entries(Arena& arena, const Vector& texts) {
-  using enum NumberVector::Kind;
-  TRY_ASSIGN(parsed, arena.allocate<std::optional<double>>(texts.entries.size()));
-  std::ranges::transform(texts.entries, parsed.begin(), number_in);
-  TRY_ASSIGN(kinds, arena.allocate<NumberVector::Kind>(texts.codes.size()));
-  TRY_ASSIGN(values, arena.allocate<double>(texts.codes.size()));
-  for (std::size_t i = 0; i < kinds.size(); ++i) {
-    if (texts.codes[i] == Vector::kAbsent) continue;
-    const std::optional<double> number = parsed[texts.codes[i]];
-    kinds[i] = number ? kNumber : kText;
-    values[i] = number.value_or(0);
-  }
-  return NumberVector{.kinds = kinds, .values = values};
-}
 
 Result<Vector> level_cells(RowBlock& block, Selection rows) {
   TRY_ASSIGN(levels, block.levels(rows));
@@ -74,6 +60,20 @@ std::optional<std::string_view> cell_of(std::string_view name, const ReadRecord&
   return field == row.fields.end() ? std::nullopt : std::optional(field->value);
 }
 
+void RowPosition::write(StateWriter& out) const {
+  out.integer(to_micros(append_time));
+  out.count(stream_id.value());
+  out.count(shard.value());
+  out.count(offset.value());
+}
+
+RowPosition RowPosition::read(StateReader& in) {
+  return {.append_time = wall_time(in.integer()),
+          .stream_id = StreamId(in.count()),
+          .shard = ShardNumber(static_cast<std::uint32_t>(in.count())),
+          .offset = Offset(in.count())};
+}
+
 void VectorUnion::insert(Selection part, const Vector& values) {
   if (values.entries.size() <= 1) return;
   const auto shift = static_cast<std::uint32_t>(entries_.size() - 1);
@@ -104,7 +104,7 @@ Result<Vector> VectorUnion::finish(Arena& arena) const {
 
 Result<NumberVector> RowBlock::numbers(std::string_view field, Selection rows) {
   TRY_ASSIGN(texts, text(field, rows));
-  return numbers_in_entries(arena(), texts);
+  return numbers_in_entries(arena(), texts, number_in);
 }
 
 Result<Vector> RowBlock::cells(std::string_view name, Selection rows) {
@@ -151,7 +151,7 @@ Result<Vector> stage_text(RowBlock& block, std::string_view name, Selection rows
 Result<NumberVector> stage_numbers(RowBlock& block, std::string_view name, Selection rows) {
   if (name == kStreamName || name == kLevelName) {
     TRY_ASSIGN(texts, stage_text(block, name, rows));
-    return numbers_in_entries(block.arena(), texts);
+    return numbers_in_entries(block.arena(), texts, number_in);
   }
   if (name != kTimeName) return block.numbers(name, rows);
   TRY_ASSIGN(times, block.times(rows));

@@ -22,12 +22,19 @@
 
 namespace lignum::query {
 
+class StateReader;
+class StateWriter;
+
 // Where a row is in its stream.
 struct RowPosition {
   WallTime append_time{};
   StreamId stream_id = {};
   ShardNumber shard = {};
   Offset offset = {};
+
+  // The encoding in a state (state_codec.h).
+  void write(StateWriter& out) const;
+  [[nodiscard]] static RowPosition read(StateReader& in);
 };
 
 // Rows whose records have the same fields, and the same members in a JSON message. A rule that

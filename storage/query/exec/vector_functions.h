@@ -59,6 +59,24 @@ template <class Map>
   return Vector{.codes = codes, .entries = mapped.entries};
 }
 
+// Converts each entry with `convert`, which returns nothing for a text that is not a number.
+template <class Convert>
+[[nodiscard]] Result<NumberVector> numbers_in_entries(Arena& arena, const Vector& texts,
+                                                      Convert convert) {
+  using enum NumberVector::Kind;
+  TRY_ASSIGN(parsed, arena.allocate<std::optional<double>>(texts.entries.size()));
+  std::ranges::transform(texts.entries, parsed.begin(), convert);
+  TRY_ASSIGN(kinds, arena.allocate<NumberVector::Kind>(texts.codes.size()));
+  TRY_ASSIGN(values, arena.allocate<double>(texts.codes.size()));
+  for (std::size_t i = 0; i < kinds.size(); ++i) {
+    if (texts.codes[i] == Vector::kAbsent) continue;
+    const std::optional<double> number = parsed[texts.codes[i]];
+    kinds[i] = number ? kNumber : kText;
+    values[i] = number.value_or(0);
+  }
+  return NumberVector{.kinds = kinds, .values = values};
+}
+
 // A selection that owns its memory.
 using RowSet = std::vector<Row>;
 
@@ -66,6 +84,16 @@ using RowSet = std::vector<Row>;
   RowSet rest;
   std::ranges::set_difference(rows, removed, std::back_inserter(rest));
   return rest;
+}
+
+// Returns for each of the `rows` whether it is in `part`, which must be a subset.
+[[nodiscard]] inline std::vector<bool> row_flags(Selection rows, Selection part) {
+  std::vector<bool> flags(rows.size());
+  for (std::size_t i = 0; i < rows.size() && !part.empty(); ++i) {
+    flags[i] = rows[i] == part.front();
+    if (flags[i]) part = part.subspan(1);
+  }
+  return flags;
 }
 
 inline void insert_rows(Selection more, RowSet& rows) {

@@ -44,7 +44,7 @@ void announce_fields(const StatsSpec* stats, RowBlock* block) {
   if (stats == nullptr || records == nullptr) return;
   for (const std::string& name : stats->by) records->expect(name);
   for (const auto& function : stats->aggregates) {
-    if (function.field) records->expect(*function.field);
+    if (function.operand) records->expect(function.operand->field);
   }
 }
 

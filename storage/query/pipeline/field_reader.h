@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -20,11 +21,15 @@
 #include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/query.h"
 
 namespace lignum::query {
 
 // The values of some fields of one row. A missing field has none.
 using Cells = std::vector<std::optional<std::string>>;
+
+// Returns the names of Query::queried_fields(), or none without a query.
+[[nodiscard]] std::vector<std::string> queried_names(const std::optional<Query>& query);
 
 // Reads the same fields from many blocks, and remembers which of them occurred. Used by one thread.
 class FieldReader {
@@ -36,6 +41,12 @@ class FieldReader {
   [[nodiscard]] Result<Vector> text(RowBlock& block, std::size_t field, Selection rows);
   [[nodiscard]] Result<NumberVector> numbers(RowBlock& block, std::size_t field, Selection rows);
   [[nodiscard]] Result<Vector> pattern_samples(RowBlock& block, std::size_t field, Selection rows);
+  // Like numbers(), but converts times and units. `operand` must name the same field.
+  [[nodiscard]] Result<NumberVector> numbers(RowBlock& block, std::size_t field, Selection rows,
+                                             const Operand& operand);
+  // Returns the rows that match. The names must be queried_names() of the query, and `rows` must
+  // not be empty.
+  [[nodiscard]] Result<Selection> filter(RowBlock& block, const Query& query, Selection rows);
 
   [[nodiscard]] const std::vector<std::string>& names() const { return names_; }
   // True if rows were read, and none had the field. Always false for attributes and in a table.
@@ -53,6 +64,29 @@ class FieldReader {
   bool is_table_;
   bool has_read_ = false;
   std::vector<bool> seen_;
+};
+
+// Counts the values of an operand that could not be converted, for a hint.
+class IgnoredValues {
+ public:
+  // `numbers` is what `reader` has returned for the field and the rows. Fails like the block.
+  [[nodiscard]] static Result<IgnoredValues> find(FieldReader& reader, RowBlock& block,
+                                                  std::size_t field, Selection rows,
+                                                  const NumberVector& numbers);
+  // True for the result of hint().
+  [[nodiscard]] static bool is_hint(std::string_view text);
+
+  void add(std::string_view text, std::uint64_t times);
+  void merge(const IgnoredValues& other);
+  void write_state(StateWriter& out) const;
+  void merge_state(StateReader& in);
+  // Returns nothing if no value was ignored.
+  [[nodiscard]] std::optional<std::string> hint(const Operand& operand) const;
+
+ private:
+  std::uint64_t count_ = 0;
+  bool has_duration_ = false;
+  bool has_size_ = false;
 };
 
 // Builds table rows, one at a time. Used by one thread.

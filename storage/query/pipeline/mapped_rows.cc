@@ -1,5 +1,8 @@
 #include "storage/query/pipeline/mapped_rows.h"
+#include <algorithm>
 #include <cstddef>
+#include <cstdint>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <span>
@@ -8,9 +11,11 @@
 #include <utility>
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/condition.h"
+#include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
@@ -52,6 +57,38 @@ Result<SelectedRows> RecordMap::apply_on_demand(RowBlock& block, Selection rows,
 
 Result<std::unique_ptr<RowBlock>> RecordMap::wrap(RowBlock& block, Selection /*rows*/) {
   return std::make_unique<MappedRows>(block, *this);
+}
+
+Result<void> RecordMap::assign(std::span<const FieldView> found, ReadRecord& record, Arena& arena) {
+  if (found.empty()) return {};
+  sorted_names_.clear();
+  if (!record.fields.empty()) {
+    std::ranges::transform(found, std::back_inserter(sorted_names_), &FieldView::name);
+    std::ranges::sort(sorted_names_);
+  }
+  TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + found.size()));
+  const auto stays = [this](const FieldView& field) {
+    return !std::ranges::binary_search(sorted_names_, field.name);
+  };
+  auto end = std::ranges::copy_if(record.fields, fields.begin(), stays).out;
+  const bool is_record = stage().input.empty();
+  bool has_message = false;
+  for (const FieldView& field : found) {
+    // In a query these names refer to the record itself first, which would hide a mere field.
+    if (is_record && sets_message(field) && !std::exchange(has_message, true)) {
+      record.value = std::as_bytes(std::span(field.value));
+      record.null_value = false;
+      continue;
+    }
+    if (field.name == "key") record.key.reset();
+    if (field.name == kLevelName) {
+      record.level = level_from_name(field.value);
+      if (is_record && record.level) continue;
+    }
+    *end++ = field;
+  }
+  record.fields = {fields.begin(), end};
+  return check_work(fields.size_bytes());
 }
 
 const RecordMap::Probes& RecordMap::probes_of(const Node& node) {
@@ -113,14 +150,30 @@ Result<Vector> MappedRows::cells(std::string_view name, Selection rows) {
   });
 }
 
-Result<std::span<const std::optional<Level>>> MappedRows::levels(Selection rows) {
-  if (!map_.affects(kLevelName)) return input_.levels(rows);
-  TRY_ASSIGN(result, arena().allocate<std::optional<Level>>(rows.size()));
+template <class T, class Get>
+Result<std::span<const T>> MappedRows::attributes(Selection rows, Get get) {
+  TRY_ASSIGN(result, arena().allocate<T>(rows.size()));
   for (std::size_t i = 0; i < rows.size(); ++i) {
     TRY_ASSIGN(row, record(rows[i]));
-    result[i] = row.level;
+    result[i] = get(row);
   }
   return result;
+}
+
+Result<std::span<const TimeMs>> MappedRows::times(Selection rows) {
+  if (!map_.sets_time()) return input_.times(rows);
+  return attributes<TimeMs>(rows, [](const ReadRecord& row) { return row.event_time; });
+}
+
+Result<std::span<const std::uint32_t>> MappedRows::nanos(Selection rows) {
+  if (!map_.sets_time()) return input_.nanos(rows);
+  return attributes<std::uint32_t>(
+      rows, [](const ReadRecord& row) { return row.event_nanos.value_or(0); });
+}
+
+Result<std::span<const std::optional<Level>>> MappedRows::levels(Selection rows) {
+  if (!map_.affects(kLevelName)) return input_.levels(rows);
+  return attributes<std::optional<Level>>(rows, [](const ReadRecord& row) { return row.level; });
 }
 
 Result<std::span<const RowLayout>> MappedRows::layouts(Selection rows) {
@@ -143,7 +196,7 @@ Result<RowSet> MappedRows::filter_tree(const Node& node, Selection rows) {
   if (node.kind == kField || node.kind == kText) return filter_term(node, rows);
   RowSet found;
   if (node.kind == kTime) {
-    TRY(find_in_input(node, rows, found));
+    TRY(map_.sets_time() ? find_in_records(node, rows, found) : find_in_input(node, rows, found));
     return found;
   }
   if (node.kind == kLevels) {

@@ -10,6 +10,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <vector>
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
@@ -24,6 +25,11 @@
 
 namespace lignum::query {
 
+// True if a stage that sets a field of this name replaces the message with it.
+[[nodiscard]] inline bool sets_message(const FieldView& field) {
+  return field.name == "msg" || field.name == "message";
+}
+
 // A stage that changes each record, and drops none.
 class RecordMap : public RowOperator {
  public:
@@ -37,12 +43,19 @@ class RecordMap : public RowOperator {
   void release() override {
     RowOperator::release();
     mapped_.reset();
+    sorted_names_ = std::vector<std::string_view>();
   }
 
   // The definition of the stage. Afterwards `record` may point into `arena`.
   [[nodiscard]] virtual Result<void> change(Row row, ReadRecord& record, Arena& arena) = 0;
   // False if change() never changes what the name refers to.
   [[nodiscard]] virtual bool affects(std::string_view name) const = 0;
+  // False if change() never changes the event time.
+  [[nodiscard]] virtual bool sets_time() const { return false; }
+  // Replaces the record's fields of the same names, and its message, key or level if they are
+  // named.
+  [[nodiscard]] Result<void> assign(std::span<const FieldView> found, ReadRecord& record,
+                                    Arena& arena);
   // The result lives as long as this object, as RowBlock::filter() requires.
   [[nodiscard]] const Probes& probes_of(const Node& node);
 
@@ -59,6 +72,7 @@ class RecordMap : public RowOperator {
 
   std::unique_ptr<RowBlock> mapped_;
   std::map<const Node*, Probes> probes_;
+  std::vector<std::string_view> sorted_names_;
 };
 
 // The rows of a block after a RecordMap. It asks its input about whatever the map does not affect,
@@ -77,8 +91,8 @@ class MappedRows : public RowBlock {
   Result<Vector> pattern_samples(std::string_view field, Selection rows) override;
   Result<Vector> cells(std::string_view name, Selection rows) override;
   Result<Vector> messages(Selection rows) final { return text(kLineName, rows); }
-  Result<std::span<const TimeMs>> times(Selection rows) final { return input_.times(rows); }
-  Result<std::span<const std::uint32_t>> nanos(Selection rows) final { return input_.nanos(rows); }
+  Result<std::span<const TimeMs>> times(Selection rows) final;
+  Result<std::span<const std::uint32_t>> nanos(Selection rows) final;
   Result<std::span<const std::optional<Level>>> levels(Selection rows) override;
   Result<Vector> streams(Selection rows) final { return input_.streams(rows); }
   Result<std::span<const RowPosition>> positions(Selection rows) final {
@@ -103,6 +117,9 @@ class MappedRows : public RowBlock {
   [[nodiscard]] Result<void> find_in_records(const Node& node, Selection rows, RowSet& found);
 
  private:
+  // Applies `get` to each record().
+  template <class T, class Get>
+  [[nodiscard]] Result<std::span<const T>> attributes(Selection rows, Get get);
   [[nodiscard]] Result<RowSet> filter_tree(const Node& node, Selection rows);
 
   RowBlock& input_;

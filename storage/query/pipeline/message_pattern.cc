@@ -12,6 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "storage/format/level.h"
+#include "storage/parse/line_format.h"
 #include "storage/query/condition.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
@@ -22,7 +24,7 @@ namespace lignum::query {
 namespace {
 
 // In the encoding, each token is followed by kSpaced if white space separates it from the next one,
-// and otherwise by kAdjacent. The other three bytes never occur in UTF-8.
+// and otherwise by kAdjacent. The other four bytes never occur in UTF-8.
 constexpr char kSpaced = ' ';
 constexpr char kAdjacent = '\n';
 // A word with a digit.
@@ -31,6 +33,9 @@ constexpr char kVariable = '\xff';
 constexpr char kWildcard = '\xfe';
 // A last token that stands for the rest of the message.
 constexpr char kRest = '\xfd';
+// Begins a first token that has the status of a request. Templates with different first tokens
+// never share a pattern.
+constexpr char kStatus = '\xfc';
 
 // RE2's \s.
 constexpr std::string_view kRegexSpace = " \t\n\f\r";
@@ -125,6 +130,48 @@ std::string_view take_encoded_token(std::string_view& encoded) {
   return token;
 }
 
+// Removes the status of a request from a template, and returns it. Empty for other templates.
+std::string_view take_status(std::string_view& encoded) {
+  if (!encoded.starts_with(kStatus)) return {};
+  const std::string_view token = take_encoded_token(encoded);
+  return token.substr(1, token.size() - 2);
+}
+
+// Some consecutive tokens of a template.
+struct TokenRange {
+  std::size_t first = 0;
+  std::size_t count = 0;
+
+  [[nodiscard]] std::string_view in(std::string_view encoded) const {
+    for (std::size_t i = 0; i < first; ++i) take_encoded_token(encoded);
+    std::string_view rest = encoded;
+    for (std::size_t i = 0; i < count; ++i) take_encoded_token(rest);
+    return encoded.substr(0, encoded.size() - rest.size());
+  }
+};
+
+// Finds the member `msg` of JSON or logfmt, or else the text after the sshd[7]: of syslog or the
+// main.go:7] of klog. The rest of such a line is so uniform that it would hide any difference.
+TokenRange embedded_message(std::string_view encoded) {
+  constexpr auto kNames =
+      std::to_array<std::string_view>({"msg=", "message=", "\"msg\":", "\"message\":"});
+  TokenRange after_tag;
+  for (std::size_t next = 1; !encoded.empty(); ++next) {
+    const std::string_view token = strip(take_encoded_token(encoded), "{ \n");
+    if (after_tag.first > 0) {
+      ++after_tag.count;
+    } else if (token.ends_with("[\xff]:") || token.ends_with(":\xff]")) {
+      after_tag.first = next;
+    }
+    if (encoded.empty() || std::ranges::count(kNames, token) == 0) continue;
+    const std::size_t end = encoded.starts_with('"') ? encoded.find('"', 1) : 0;
+    const auto ends = std::ranges::count_if(encoded.substr(0, std::min(end, encoded.size() - 1)),
+                                            [](char c) { return c == kSpaced || c == kAdjacent; });
+    return {.first = next, .count = static_cast<std::size_t>(ends) + 1};
+  }
+  return after_tag;
+}
+
 struct Shape {
   // Equal for the templates that may share a pattern.
   std::string key;
@@ -194,6 +241,28 @@ std::string generalized(std::string_view pattern, std::string_view encoded) {
   return result;
 }
 
+std::string regex_of_tokens(std::string_view encoded) {
+  std::string regex;
+  for (const char c : encoded) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (c == kRest) return regex;
+    if (c == kAdjacent) continue;
+    if (c == kVariable) {
+      regex += R"(\S*\d\S*)";
+    } else if (c == kWildcard) {
+      regex += R"(\S*)";
+    } else if (c == kSpaced) {
+      regex += R"(\s+)";
+    } else if (byte < ' ' || byte == 0x7F || c == '"' || c == '\'' || c == '\\') {
+      regex += fmt::format(R"(\x{:02x})", byte);
+    } else {
+      if (std::string_view(".+*?()|[]{}^$").contains(c)) regex += '\\';
+      regex += c;
+    }
+  }
+  return regex;
+}
+
 }  // namespace
 
 std::string message_template(std::string_view message) {
@@ -217,12 +286,39 @@ std::string message_template(std::string_view message) {
   return {room.data(), out};
 }
 
+LineTemplate line_template(std::string_view line) {
+  constexpr std::size_t kStatusBytes = 3;
+  const auto formatted = storage::parse_line_format(line);
+  if (formatted && formatted->format == storage::LineFormat::kAccess) {
+    const std::string_view status = formatted->find("status");
+    const std::string_view path = formatted->find("path");
+    const std::string_view method = formatted->find("method");
+    if (method.empty() || path.empty() || status.size() != kStatusBytes ||
+        !parse_integer<unsigned>(status))
+      return {.encoded = message_template(line), .is_request = true};
+    return {.encoded = kStatus + std::string(status) + kSpaced +
+                       message_template({method.begin(), path.end()}),
+            .is_request = true};
+  }
+  const std::size_t length = formatted ? formatted->header_bytes : storage::header_bytes(line);
+  const std::string_view header = strip_right(line.substr(0, length), kRegexSpace);
+  if (header.empty() || strip(line.substr(length), kRegexSpace).empty())
+    return {.encoded = message_template(line)};
+  return {
+      .encoded = message_template(line.substr(length)),
+      .header = is_punctuation(header.back()) ? LineHeader::kEndsInPunctuation : LineHeader::kAny};
+}
+
 bool is_template(std::string_view encoded) {
   return encoded.empty() || encoded.ends_with(kSpaced) || encoded.ends_with(kAdjacent);
 }
 
-std::size_t PatternClusterer::add(std::string_view encoded) {
+std::size_t PatternClusterer::add(std::string_view encoded, std::optional<Level> level) {
   Shape shape = shape_of(encoded);
+  const TokenRange message = embedded_message(encoded);
+  const std::size_t in_message_max = message.count * (100 - kSimilarityPercent) / 100;
+  shape.key +=
+      fmt::format("{}/{}/{}", message.first, message.count, level ? level_name(*level) : "");
   std::vector<std::size_t>& candidates = candidates_[std::move(shape.key)];
   std::size_t differences_max = shape.tokens * (100 - kSimilarityPercent) / 100;
   std::optional<std::size_t> best;
@@ -231,6 +327,9 @@ std::size_t PatternClusterer::add(std::string_view encoded) {
     const std::size_t differences =
         count_differences(patterns_[candidate], encoded, differences_max);
     if (differences > differences_max || (best && differences == differences_max)) continue;
+    if (count_differences(message.in(patterns_[candidate]), message.in(encoded), in_message_max) >
+        in_message_max)
+      continue;
     best = candidate;
     differences_max = differences;
   }
@@ -244,8 +343,10 @@ std::size_t PatternClusterer::add(std::string_view encoded) {
 }
 
 std::string PatternClusterer::text(std::size_t pattern) const {
+  std::string_view encoded = patterns_.at(pattern);
+  const std::string_view status = take_status(encoded);
   std::string text;
-  for (const char c : patterns_.at(pattern)) {
+  for (const char c : encoded) {
     if (c == kVariable || c == kWildcard) {
       text += "<*>";
     } else if (c == kRest) {
@@ -254,30 +355,23 @@ std::string PatternClusterer::text(std::size_t pattern) const {
       text += c;
     }
   }
-  return text;
+  return status.empty() ? text : fmt::format("{} {}", text, status);
 }
 
-std::string PatternClusterer::regex(std::size_t pattern) const {
+std::string PatternClusterer::regex(std::size_t pattern, LineHeader header) const {
+  std::string_view encoded = patterns_.at(pattern);
+  const std::string_view status = take_status(encoded);
+  const bool continues = encoded.contains(kRest);
   // Without the flag, a query would ignore case if the pattern has no capital letter.
-  std::string regex = R"((?-i)^\s*)";
-  for (const char c : patterns_.at(pattern)) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (c == kRest) return regex;
-    if (c == kAdjacent) continue;
-    if (c == kVariable) {
-      regex += R"(\S*\d\S*)";
-    } else if (c == kWildcard) {
-      regex += R"(\S*)";
-    } else if (c == kSpaced) {
-      regex += R"(\s+)";
-    } else if (byte < ' ' || byte == 0x7F || c == '"' || c == '\'' || c == '\\') {
-      regex += fmt::format(R"(\x{:02x})", byte);
-    } else {
-      if (std::string_view(".+*?()|[]{}^$").contains(c)) regex += '\\';
-      regex += c;
-    }
+  if (!status.empty()) {
+    return fmt::format(R"((?-i)^.*\] +\x22\s*{}{}.*\x22 *{} )", regex_of_tokens(encoded),
+                       continues ? "" : R"([?\s])", regex_of_tokens(status));
   }
-  return regex + R"(\s*$)";
+  std::string_view before;
+  if (header == LineHeader::kEndsInPunctuation) before = R"((?:.*[^\w\s])?)";
+  if (header == LineHeader::kAny) before = ".*";
+  return fmt::format(R"((?-i)^{}\s*{}{})", before, regex_of_tokens(encoded),
+                     continues ? "" : R"(\s*$)");
 }
 
 }  // namespace lignum::query

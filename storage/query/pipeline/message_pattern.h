@@ -11,10 +11,14 @@
 // names and values of logfmt and JSON are separate tokens.
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "storage/format/level.h"
 
 namespace lignum::query {
 
@@ -24,6 +28,21 @@ inline constexpr std::size_t kTemplateBytesMax = 1024;
 
 // Returns the template of any bytes, in an encoding that only PatternClusterer reads. Pure.
 [[nodiscard]] std::string message_template(std::string_view message);
+
+// What precedes the text that a template describes. Each value includes the earlier ones.
+enum class LineHeader : std::uint8_t { kNone, kEndsInPunctuation, kAny };
+struct LineTemplate {
+  std::string encoded;
+  LineHeader header = LineHeader::kNone;
+  // The template has the status of an access log, so it may differ for lines that have the same
+  // message_template().
+  bool is_request = false;
+};
+// Like message_template(), but skips the time, level, thread and logger, which would make all
+// messages look similar. Reduces the line of an access log to its method, path and status. `line`
+// must have no color codes. Pure.
+[[nodiscard]] LineTemplate line_template(std::string_view line);
+
 // True if PatternClusterer can read `encoded`, which may be any bytes.
 [[nodiscard]] bool is_template(std::string_view encoded);
 
@@ -31,21 +50,21 @@ inline constexpr std::size_t kTemplateBytesMax = 1024;
 // Used by one thread.
 class PatternClusterer {
  public:
-  // A template joins a pattern that has the same number of tokens, the same first token, and at
-  // least this share of equal tokens.
+  // A template joins a pattern that has the same number of tokens, the same first token, the same
+  // level, and at least this share of equal tokens, both in all and in an embedded message.
   static constexpr std::size_t kSimilarityPercent = 70;
   // A template is compared with at most this many patterns, the oldest ones.
   static constexpr std::size_t kCandidatesMax = 100;
 
   // Returns the number of the template's pattern, which it may generalize. Patterns are numbered
   // from 0 in the order of their creation.
-  [[nodiscard]] std::size_t add(std::string_view encoded);
+  [[nodiscard]] std::size_t add(std::string_view encoded, std::optional<Level> level);
 
   // Returns the pattern for display. It ends with " ..." if its messages continue.
   [[nodiscard]] std::string text(std::size_t pattern) const;
   // Returns an anchored RE2 expression that matches every message of the pattern. It can be put
   // between double quotes in a query without further escaping, and contains no single quote.
-  [[nodiscard]] std::string regex(std::size_t pattern) const;
+  [[nodiscard]] std::string regex(std::size_t pattern, LineHeader header) const;
 
  private:
   // Encoded like templates.

@@ -525,6 +525,14 @@ class ParsedRows final : public MappedRows {
 }  // namespace
 
 Result<std::unique_ptr<RowBlock>> ParserMap::wrap(RowBlock& block, Selection rows) {
+  // The shortcuts assume that fields are replaced. `parse` needs none, because it is meant for
+  // ingest rules; a search sees the same values without it.
+  if (only_adds()) {
+    auto mapped = std::make_unique<MappedRows>(block, *this);
+    for (std::size_t i = 0; i < rows.size() && total_.matched + pending_.matched == 0; ++i)
+      TRY(mapped->record(rows[i]));
+    return mapped;
+  }
   auto parsed = std::make_unique<ParsedRows>(block, *this, rows);
   // The report says if the parser has found nothing, even if no later stage asks for its fields.
   if (total_.matched == 0) TRY(parsed->prepare({}, rows));

@@ -6,16 +6,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <iterator>
 #include <span>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <variant>
 #include <vector>
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
-#include "storage/format/level.h"
+#include "storage/parse/line_format.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
@@ -98,7 +96,15 @@ Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
   if (!text) return {};
   TRY_ASSIGN(output, parse(*text, arena));
   count(row, output);
-  return assign(output.fields, record, arena);
+  if (!only_adds()) return assign(output.fields, record, arena);
+  TRY(check_work(output.fields.size() * record.fields.size()));
+  TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + output.fields.size()));
+  const auto is_new = [&](const FieldView& field) {
+    return !sets_message(field) && field.name != kLevelName && !cell_of(field.name, record);
+  };
+  const auto added = std::ranges::copy(record.fields, fields.begin()).out;
+  record.fields = {fields.begin(), std::ranges::copy_if(output.fields, added, is_new).out};
+  return {};
 }
 
 Result<ParserMap::Output> ParserMap::parse(std::string_view text, Arena& arena) {
@@ -154,6 +160,13 @@ Result<void> ParserMap::find_pairs(std::string_view text, Arena& arena) {
       visit(pair.name, pair.value);
       return false;
     });
+  } else if (only_adds()) {
+    if (const auto line = storage::parse_line_format(text)) {
+      line->any_field([&](std::string_view name, std::string_view value) {
+        visit(name, value);
+        return false;
+      });
+    }
   } else if (const std::size_t begin = text.find('{'); begin != std::string_view::npos) {
     // Many loggers write a time and a level before the object.
     each_json_scalar(text.substr(begin), visit);
@@ -183,38 +196,6 @@ Result<void> ParserMap::find_groups(const re2::RE2& pattern, std::string_view te
   return {};
 }
 
-Result<void> ParserMap::assign(std::span<const FieldView> found, ReadRecord& record, Arena& arena) {
-  if (found.empty()) return {};
-  sorted_names_.clear();
-  if (!record.fields.empty()) {
-    std::ranges::transform(found, std::back_inserter(sorted_names_), &FieldView::name);
-    std::ranges::sort(sorted_names_);
-  }
-  TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + found.size()));
-  const auto stays = [this](const FieldView& field) {
-    return !std::ranges::binary_search(sorted_names_, field.name);
-  };
-  auto end = std::ranges::copy_if(record.fields, fields.begin(), stays).out;
-  const bool is_record = stage().input.empty();
-  bool has_message = false;
-  for (const FieldView& field : found) {
-    // In a query these names refer to the record itself first, which would hide a mere field.
-    if (is_record && sets_message(field) && !std::exchange(has_message, true)) {
-      record.value = std::as_bytes(std::span(field.value));
-      record.null_value = false;
-      continue;
-    }
-    if (field.name == "key") record.key.reset();
-    if (field.name == kLevelName) {
-      record.level = level_from_name(field.value);
-      if (is_record && record.level) continue;
-    }
-    *end++ = field;
-  }
-  record.fields = {fields.begin(), end};
-  return check_work(fields.size_bytes());
-}
-
 void ParserMap::count(Row row, const Output& output) {
   if (is_counted_[row]) return;
   is_counted_[row] = true;
@@ -232,7 +213,6 @@ void ParserMap::commit() {
 void ParserMap::release() {
   RecordMap::release();
   found_ = std::vector<FieldView>();
-  sorted_names_ = std::vector<std::string_view>();
 }
 
 void ParserMap::write_state(StateWriter& out) const {

@@ -1,6 +1,6 @@
 #pragma once
 
-// The stages that set fields from a text: extract, regexp, json and logfmt.
+// The stages that set fields from a text: extract, regexp, json, logfmt and parse.
 
 #include <re2/re2.h>
 #include <cstddef>
@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <variant>
 #include <vector>
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
@@ -23,11 +24,6 @@
 #include "storage/query/pipeline/stage_spec.h"
 
 namespace lignum::query {
-
-// True if a parser that finds a field of this name replaces the message with it.
-[[nodiscard]] inline bool sets_message(const FieldView& field) {
-  return field.name == "msg" || field.name == "message";
-}
 
 class ParserMap final : public RecordMap {
  public:
@@ -61,9 +57,6 @@ class ParserMap final : public RecordMap {
   void count(Row row, const Output& output);
   // Tells the report that there are fields, although no text was parsed.
   void note_match() { ++pending_.matched; }
-  // Replaces the record's fields of the same names.
-  [[nodiscard]] Result<void> assign(std::span<const FieldView> found, ReadRecord& record,
-                                    Arena& arena);
 
  private:
   // Limit for the fields that one stage sets in one row. Nested JSON repeats its names in every
@@ -76,6 +69,9 @@ class ParserMap final : public RecordMap {
     std::uint64_t truncated = 0;
   };
 
+  [[nodiscard]] bool only_adds() const {
+    return std::holds_alternative<ParseSpec::KnownFormat>(spec_.format);
+  }
   // Defined in parsed_rows.cc.
   Result<std::unique_ptr<RowBlock>> wrap(RowBlock& block, Selection rows) override;
   // These fill found_.
@@ -98,7 +94,6 @@ class ParserMap final : public RecordMap {
   // These describe the last text. The bytes include the fields that did not fit.
   std::vector<FieldView> found_;
   std::size_t found_bytes_ = 0;
-  std::vector<std::string_view> sorted_names_;
 };
 
 }  // namespace lignum::query

@@ -13,12 +13,14 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "storage/format/feature_level.h"
 #include "storage/query/condition.h"
 #include "storage/query/lexer.h"
 #include "storage/query/parser.h"
 #include "storage/query/pipeline/stage_parser.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::query {
 
@@ -44,9 +46,16 @@ std::size_t Pipeline::memory_bound(std::string_view text) {
     return static_cast<std::size_t>(std::ranges::count(text, c));
   };
   const std::size_t stages = std::min(count('|'), kStagesMax);
-  // Each operator for a regular expression has a tilde, and each `regexp` a named group.
-  const std::size_t patterns =
-      std::min(count('~'), (stages + 1) * Query::kPatternsMax + 1) + std::min(count('?'), stages);
+  std::size_t masks = 0;
+  for (std::size_t at = text.find('|'); at < text.size(); ++at) {
+    if (equal_ignoring_case(text.substr(at, 4), "mask")) ++masks;
+  }
+  // A stage has one query, or one in parentheses for each function.
+  const std::size_t queries = stages == 0 ? 1 : 1 + stages + count('(');
+  // Each operator for a regular expression has a tilde, and each `regexp` a named group. A mask is
+  // compiled for two encodings.
+  const std::size_t patterns = std::min(count('~'), queries * Query::kPatternsMax + 1) +
+                               std::min(count('?'), stages) + 2 * std::min(masks, stages);
   return regex_parser_bytes(text) + patterns * kPatternBytesMax;
 }
 
@@ -71,6 +80,12 @@ bool Pipeline::collects() const { return std::ranges::any_of(stages_, &StageSpec
 bool Pipeline::is_mergeable() const {
   const auto first = std::ranges::find_if_not(stages_, &StageSpec::is_streaming);
   return first != stages_.end() && first->collects();
+}
+
+FeatureLevel Pipeline::feature_level() const {
+  FeatureLevel level = filter_.needs_level_2() ? kComputedFieldsLevel : kFirstFeatureLevel;
+  for (const StageSpec& stage : stages_) level = std::max(level, stage.feature_level);
+  return level;
 }
 
 void Pipeline::hoist_filters(std::string& query) {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "storage/format/feature_level.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"
 
@@ -52,6 +53,8 @@ class Pipeline {
   // True if the records can be divided among executors whose states are then merged: the first
   // stage that is not streaming collects.
   [[nodiscard]] bool is_mergeable() const;
+  // The level that a cluster needs to store the pipeline in a rule, which any node may evaluate.
+  [[nodiscard]] FeatureLevel feature_level() const;
 
   // Moves the `where` stages at the beginning into `query`, with which the caller selects the
   // records, so that the nodes can skip segments and batches. The rows stay the same, but the

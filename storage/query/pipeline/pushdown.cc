@@ -111,9 +111,8 @@ class PushedFilter {
 
 bool is_ordinary_count(const Pipeline& pipeline) {
   const auto* const stats = std::get_if<StatsSpec>(&pipeline.stages().front().operation);
-  const auto has_field = [](const auto& function) { return function.field.has_value(); };
   return stats != nullptr && stats->by.empty() &&
-         std::ranges::none_of(stats->aggregates, has_field);
+         std::ranges::all_of(stats->aggregates, &Aggregate::counts_all_rows);
 }
 
 std::optional<CountBy> pushdown_request(const Pipeline& pipeline, const TimeZone& zone) {

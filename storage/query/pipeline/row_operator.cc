@@ -20,6 +20,8 @@
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/pipeline/edit_stages.h"
+#include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/mapped_rows.h"
 #include "storage/query/pipeline/parser_map.h"
 #include "storage/query/pipeline/stage.h"
@@ -33,27 +35,14 @@ namespace {
 class WhereOperator final : public RowOperator {
  public:
   WhereOperator(const StageSpec& spec, const Query& query)
-      : RowOperator(spec, names_in(query)), query_(query) {}
+      : RowOperator(spec, queried_names(query)), query_(query) {}
 
   Result<SelectedRows> apply(RowBlock& block, Selection rows) override {
-    TRY_ASSIGN(found, block.filter(query_.root(), rows));
-    TRY(check_work(rows.size()));
-    for (std::size_t i = 0; i < reader().names().size(); ++i) {
-      // A match needs no explanation. Otherwise one row usually shows that the field exists.
-      reader().note(i, rows, !found.empty() || !stage().input.empty());
-      if (reader().is_missing(i)) TRY(reader().text(block, i, rows.first(1)));
-      if (reader().is_missing(i)) TRY(reader().text(block, i, rows.subspan(1)));
-    }
+    TRY_ASSIGN(found, reader().filter(block, query_, rows));
     return SelectedRows{.block = &block, .rows = found};
   }
 
  private:
-  static std::vector<std::string> names_in(const Query& query) {
-    std::vector<std::string> names;
-    std::ranges::transform(query.queried_fields(), std::back_inserter(names), &QueriedField::name);
-    return names;
-  }
-
   const Query& query_;
 };
 
@@ -189,7 +178,10 @@ std::unique_ptr<RowOperator> make_row_operator(const StageSpec& stage) {
   if (const auto* limit = std::get_if<LimitSpec>(&operation)) {
     return std::make_unique<LimitOperator>(stage, limit->rows);
   }
-  return std::make_unique<KeepFieldsOperator>(stage);
+  if (std::holds_alternative<KeepFieldsSpec>(operation)) {
+    return std::make_unique<KeepFieldsOperator>(stage);
+  }
+  return make_edit_stage(stage);
 }
 
 }  // namespace lignum::query

@@ -1,7 +1,6 @@
 #pragma once
 
-// The stages of a pipeline that change or drop rows: extract, regexp, json, logfmt, where, fields
-// and limit.
+// The stages of a pipeline that change or drop rows, such as json, set, where and limit.
 
 #include <cstdint>
 #include <limits>

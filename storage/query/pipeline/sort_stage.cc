@@ -39,6 +39,7 @@
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/text/measure.h"
 #include "storage/text/units.h"
 
 namespace lignum::query {
@@ -47,8 +48,9 @@ namespace {
 
 // The value of one sort field in one row.
 struct SortValue {
-  // In this order, whatever the direction.
-  enum class Kind : std::uint8_t { kNumber, kText, kMissing };
+  // In this order, whatever the direction. Nothing says whether 250 is more than 1.5s, so
+  // numbers with and without a unit are not compared.
+  enum class Kind : std::uint8_t { kNumber, kDuration, kSize, kText, kMissing };
   Kind kind = Kind::kMissing;
   bool descending = false;
   double number = 0;
@@ -60,7 +62,7 @@ struct SortValue {
   }
 
   static std::weak_ordering ascending(const SortValue& left, const SortValue& right) {
-    if (left.kind != Kind::kNumber) return left.text <=> right.text;
+    if (left.kind >= Kind::kText) return left.text <=> right.text;
     if (left.number < right.number) return std::weak_ordering::less;
     if (left.number > right.number) return std::weak_ordering::greater;
     // The digits decide between long integers, such as nanosecond times, that round to one double.
@@ -85,6 +87,11 @@ SortValue sort_value(const SortSpec::Key& key, std::optional<std::string_view> t
     if (const auto level = level_from_name(*text)) number = static_cast<int>(*level);
   }
   value.kind = number ? SortValue::Kind::kNumber : SortValue::Kind::kText;
+  if (const std::optional<Quantity> quantity = number ? std::nullopt : quantity_in(*text)) {
+    value.kind = quantity->unit == MeasureUnit::kSeconds ? SortValue::Kind::kDuration
+                                                         : SortValue::Kind::kSize;
+    number = quantity->value;
+  }
   value.number = number.value_or(0);
   value.text = *text;
   return value;
@@ -143,21 +150,14 @@ void write_sort_key(const SortKey& key, StateWriter& out) {
   for (const SortValue& value : key.values) {
     out.text(value.kind == SortValue::Kind::kMissing ? std::nullopt : std::optional(value.text));
   }
-  out.integer(to_micros(key.position.append_time));
-  out.count(key.position.stream_id.value());
-  out.count(key.position.shard.value());
-  out.count(key.position.offset.value());
+  key.position.write(out);
 }
 
 // The result points into the state and `values`.
 SortKey read_sort_key(StateReader& in, const SortSpec& spec, std::vector<SortValue>& values) {
   values.clear();
   for (const SortSpec::Key& key : spec.keys) values.push_back(sort_value(key, in.text()));
-  return {.values = values,
-          .position = {.append_time = wall_time(in.integer()),
-                       .stream_id = StreamId(in.count()),
-                       .shard = ShardNumber(static_cast<std::uint32_t>(in.count())),
-                       .offset = Offset(in.count())}};
+  return {.values = values, .position = RowPosition::read(in)};
 }
 
 // The position is part of the row's key.

@@ -3,11 +3,13 @@
 // The collecting stages of a pipeline, which PipelineExecutor (executor.h) connects. field_reader.h
 // defines their rows. A stage is used by one thread at a time, and its spec must outlive it.
 
+#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -47,6 +49,11 @@ struct PipelineReport {
   std::vector<std::string> hints;
   // Fields that a stage needed and that none of its records had.
   std::vector<std::string> missing_fields;
+
+  // Adds the hint, unless another function of the same field has done so.
+  void add_hint(std::string hint) {
+    if (std::ranges::find(hints, hint) == hints.end()) hints.push_back(std::move(hint));
+  }
 };
 
 // A stage that returns its rows after its input has ended. As long as its state fits into

@@ -12,6 +12,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,16 +20,23 @@
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/format/feature_level.h"
+#include "storage/parse/mask.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/lexer.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/parser.h"
+#include "storage/query/pipeline/edit_stages.h"
+#include "storage/query/pipeline/math_expression.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"
+#include "storage/query/statistic_format.h"
 #include "storage/text/encoding.h"
+#include "storage/text/measure.h"
 #include "storage/text/spelling.h"
 #include "storage/text/units.h"
 
@@ -59,7 +67,9 @@ std::optional<Aggregate> function_named(std::string_view name) {
                                                             {"sum", Function::kSum},
                                                             {"avg", Function::kAvg},
                                                             {"min", Function::kMin},
-                                                            {"max", Function::kMax}});
+                                                            {"max", Function::kMax},
+                                                            {"first", Function::kFirst},
+                                                            {"last", Function::kLast}});
   for (const auto& [known, function] : kFunctions) {
     if (name == known) return Aggregate{.function = function};
   }
@@ -70,11 +80,17 @@ std::optional<Aggregate> function_named(std::string_view name) {
 }
 
 // The column of count() is count, and that of p99(ms) is p99_ms.
-std::string default_column_name(std::string_view function, const std::optional<Text>& field) {
+std::string default_column_name(std::string_view function, std::string_view field) {
   std::string name = ascii_lowercase(function);
-  if (!field) return name;
-  return name + (field->characters.starts_with('_') ? "" : "_") + field->characters;
+  if (field.empty()) return name;
+  return name.append(field.starts_with('_') ? "" : "_").append(field);
 }
+
+// The argument of a function: ms, duration(took) or bytes(size). The name is empty in count().
+struct FunctionArgument {
+  Text name;
+  MeasureUnit unit = MeasureUnit::kNone;
+};
 
 class StageParser {
  public:
@@ -85,9 +101,10 @@ class StageParser {
     // Consumes the arguments, and adds the stage.
     Result<void> (StageParser::*parse)();
     std::string_view example;
+    FeatureLevel feature_level = kFirstFeatureLevel;
   };
 
-  // One for each of kStageNames.
+  // Those of the first feature level are kStageNames.
   static const std::vector<Syntax>& syntaxes() {
     static const std::vector<Syntax> kSyntaxes = {
         {.name = "extract", .parse = &StageParser::extract, .example = R"("took <ms> ms")"},
@@ -101,7 +118,27 @@ class StageParser {
         {.name = "uniq", .parse = &StageParser::uniq, .example = "host, path"},
         {.name = "sort", .parse = &StageParser::sort, .example = "-duration_ms, host"},
         {.name = "limit", .parse = &StageParser::limit, .example = "20"},
-        {.name = "patterns", .parse = &StageParser::patterns, .example = "from error"}};
+        {.name = "patterns", .parse = &StageParser::patterns, .example = "from error"},
+        {.name = "math",
+         .parse = &StageParser::math,
+         .example = "100 * bad / all as percent",
+         .feature_level = kComputedFieldsLevel},
+        {.name = "rename",
+         .parse = &StageParser::rename,
+         .example = "ip as client_ip",
+         .feature_level = kComputedFieldsLevel},
+        {.name = "set",
+         .parse = &StageParser::set,
+         .example = "level=error if (status>=500)",
+         .feature_level = kComputedFieldsLevel},
+        {.name = "parse",
+         .parse = &StageParser::known_format,
+         .example = "from log",
+         .feature_level = kComputedFieldsLevel},
+        {.name = "mask",
+         .parse = &StageParser::mask,
+         .example = R"x("password=(\S+)")x",
+         .feature_level = kComputedFieldsLevel}};
     return kSyntaxes;
   }
 
@@ -118,6 +155,7 @@ class StageParser {
                                                       Pipeline::kStagesMax));
       }
       TRY(stage_name());
+      feature_level_ = syntax_->feature_level;
       TRY(std::invoke(syntax_->parse, this));
       if (!at_stage_end()) return expected("'|' or the end of the query");
     }
@@ -154,6 +192,7 @@ class StageParser {
          {"dedup", "uniq host"},
          {"pattern", R"(extract "took <ms> ms"' or '| patterns)"},
          {"rex", R"x(regexp "took (?P<ms>\d+)")x"},
+         {"eval", "math ms / 1000 as seconds"},
          {"unpack_json", "json"},
          {"unpack_logfmt", "logfmt"}});
     for (const auto& [other, ours] : kEquivalents) {
@@ -198,6 +237,7 @@ class StageParser {
 
   Result<void> json() { return add_unpacker(ParseSpec::Json()); }
   Result<void> logfmt() { return add_unpacker(ParseSpec::Logfmt()); }
+  Result<void> known_format() { return add_unpacker(ParseSpec::KnownFormat()); }
 
   // The data determines the names that these stages set, but a table has fixed columns.
   Result<void> add_unpacker(ParseSpec::Format format) {
@@ -226,19 +266,29 @@ class StageParser {
     if (at_stage_end()) return expected("a query");
     const std::size_t begin = in_.position();
     TRY_ASSIGN(query, parse_filter(in_));
-    if (!columns_.empty()) TRY(check_columns(query.root(), begin));
-    if (columns_.empty() && names_stream(query.root())) {
-      return in_.refuse(begin,
-                        "'where' sees _stream only in a table; name the streams to read, or put it "
-                        "after 'stats ... by _stream'");
-    }
+    TRY(check_query(query, begin));
     add(WhereSpec{.query = std::move(query)}, columns_);
     return {};
   }
 
-  static bool names_stream(const Node& node) {
-    return (node.kind == Node::Kind::kField && node.name == kStreamName) ||
-           std::ranges::any_of(node.children, names_stream);
+  // Consumes `if (QUERY)`, if it is next.
+  Result<std::optional<Query>> condition() {
+    if (!take_keyword("if")) return std::nullopt;
+    feature_level_ = kComputedFieldsLevel;
+    in_.skip_space();
+    const std::size_t begin = in_.position();
+    if (!in_.next_is('(')) {
+      return in_.refuse(begin, "a condition needs parentheses, as in 'if (status>=500)'");
+    }
+    TRY(parse_in_parentheses(in_));
+    TRY_ASSIGN(query, Query::parse(in_.text_since(begin)));
+    TRY(check_query(query, begin));
+    return query;
+  }
+
+  Result<void> check_query(const Query& query, std::size_t begin) {
+    if (query.needs_level_2()) feature_level_ = kComputedFieldsLevel;
+    return columns_.empty() ? Result<void>() : check_columns(query.root(), begin);
   }
 
   Result<void> check_columns(const Node& node, std::size_t begin) {
@@ -284,6 +334,89 @@ class StageParser {
                       "path' or '| fields -host, -path'");
   }
 
+  Result<void> math() {
+    TRY_ASSIGN(spec, parse_math(in_, [this] {
+                 return argument().and_then(std::bind_front(&StageParser::operand_for, this));
+               }));
+    if (!take_keyword("as")) return expected("an operator, or 'as' and a name");
+    TRY_ASSIGN(name, field_name());
+    if (name.characters == kLevelName) {
+      return in_.refuse(name.begin, "this name is reserved; choose another one");
+    }
+    Columns output = columns_;
+    TRY(add_target(name,
+                   {.type = Column::Type::kNumber,
+                    .may_round = spec.steps.back().kind != MathSpec::Step::Kind::kRound},
+                   output));
+    spec.target = name.characters;
+    add(std::move(spec), std::move(output));
+    return {};
+  }
+
+  Result<void> rename() {
+    RenameSpec spec;
+    TRY(list([&]() -> Result<void> {
+      TRY_ASSIGN(from, field_name());
+      TRY(column_of(from));
+      if (!take_keyword("as")) return expected("'as' and the new name");
+      TRY_ASSIGN(to, field_name());
+      TRY(check_target(to));
+      TRY(add_once(from, spec.sources));
+      return add_once(to, spec.targets);
+    }));
+    // A column keeps its place, and displaces the one that had its new name.
+    Columns output;
+    for (const Column& column : columns_) {
+      const auto from = std::ranges::find(spec.sources, column.name);
+      if (from != spec.sources.end()) {
+        output.push_back(named(column, spec.targets.begin()[from - spec.sources.begin()]));
+      } else if (std::ranges::count(spec.targets, column.name) == 0) {
+        output.push_back(column);
+      }
+    }
+    add(std::move(spec), std::move(output));
+    return {};
+  }
+
+  Result<void> set() {
+    SetSpec spec;
+    Columns output = columns_;
+    TRY(list([&] { return assignment(spec, output); }));
+    TRY_ASSIGN(query, condition());
+    spec.condition = std::move(query);
+    add(std::move(spec), std::move(output));
+    return {};
+  }
+
+  // Consumes NAME=VALUE.
+  Result<void> assignment(SetSpec& spec, Columns& output) {
+    TRY_ASSIGN(name, in_.stage_argument("="));
+    if (name.characters.empty() || !take_sign('=')) return expected_at(name.begin, "NAME=VALUE");
+    TRY_ASSIGN(value, in_.stage_argument());
+    const std::string& text = value.characters;
+    if (value.bare && text.empty()) return expected("a value");
+    const bool is_level = name.characters == kLevelName;
+    if ((is_level || name.characters == kTimeName) && !attribute_text(name.characters, text, 0)) {
+      return expected_at(value.begin, is_level ? "a level" : "a time such as 2026-11-23T10:00:00Z");
+    }
+    TRY(add_once(name, spec.targets));
+    spec.values.push_back(text);
+    // A column of numbers remains one, so that `set ratio=0 if (-ratio:*)` can fill its gaps.
+    const auto old = std::ranges::find(columns_, name.characters, &Column::name);
+    const bool stays_number = old != columns_.end() && old->type == Column::Type::kNumber &&
+                              number_in(text).transform(statistic_json) == text;
+    return add_target(name, stays_number ? *old : Column(), output);
+  }
+
+  Result<void> mask() {
+    TRY_ASSIGN(text, pattern_text());
+    const std::string pattern = with_portable_groups(text.characters);
+    auto compiled = storage::Mask::compile(std::span(&pattern, 1), kPatternBytesMax);
+    if (!compiled) return in_.refuse(text.begin, compiled.error().message());
+    add(MaskSpec{.mask = *std::move(compiled)}, columns_);
+    return {};
+  }
+
   Result<void> stats() {
     StatsSpec spec;
     Columns output;
@@ -304,48 +437,75 @@ class StageParser {
     if (!aggregate) {
       return in_.refuse(name.begin,
                         "unknown function; use count(), or count, count_uniq, sum, "
-                        "avg, min, max or a percentile of a field, as in p99(ms)");
+                        "avg, min, max, first, last or a percentile of a field, as in p99(ms)");
     }
     TRY_ASSIGN(field, function_argument());
-    const Function function = aggregate->function;
-    if (!field && function != Function::kCount) {
-      return in_.refuse(
-          name.begin,
-          fmt::format("this function needs a field, as in {}(duration_ms)", name.characters));
+    if (!field.name.characters.empty()) {
+      TRY_ASSIGN(operand, operand_for(field));
+      aggregate->operand = std::move(operand);
     }
-    Column column{.name = default_column_name(name.characters, field),
-                  .type = Column::Type::kNumber,
-                  .may_round = aggregate->function == Aggregate::Function::kAvg ||
-                               aggregate->function == Aggregate::Function::kPercentile};
-    if (field) {
-      TRY_ASSIGN(input, column_of(*field));
-      aggregate->field = field->characters;
-      aggregate->of_time = input.is_time();
-    }
-    const bool counts = function == Function::kCount || function == Function::kCountUniq;
-    if (aggregate->of_time && !counts) {
-      if (function != Function::kMin && function != Function::kMax) {
-        return in_.refuse(name.begin,
-                          fmt::format("times cannot be added up; use min({0}) or max({0})",
-                                      aggregate->field.value_or("")));
-      }
-      column.type = Column::Type::kTime;
-    }
+    TRY_ASSIGN(column, result_column(name, *aggregate));
+    column.name = default_column_name(name.characters, field.name.characters);
+    TRY_ASSIGN(query, condition());
+    aggregate->condition = std::move(query);
     TRY(take_alias(column));
     spec.aggregates.push_back(*std::move(aggregate));
     return add_column(std::move(column), name.begin, results);
   }
 
-  // Consumes "(ms)", "()", "(*)" or nothing.
-  Result<std::optional<Text>> function_argument() {
-    if (!in_.take('(')) return std::nullopt;
-    std::optional<Text> field;
-    if (!take_sign('*') && !in_.next_is(')')) {
-      TRY_ASSIGN(name, field_name());
-      field = std::move(name);
+  // Returns the column of a function, without its name.
+  Result<Column> result_column(const Text& name, const Aggregate& call) {
+    using enum Aggregate::Function;
+    Column numbers{.type = Column::Type::kNumber,
+                   .may_round = call.function == kAvg || call.function == kPercentile};
+    if (call.function == kCount) return numbers;
+    if (!call.operand) {
+      return in_.refuse(
+          name.begin,
+          fmt::format("this function needs a field, as in {}(duration_ms)", name.characters));
     }
+    if (call.function == kFirst || call.function == kLast) {
+      feature_level_ = kComputedFieldsLevel;
+      if (call.operand->unit != MeasureUnit::kNone) return numbers;
+      TRY_ASSIGN(column, column_of(implicit(call.operand->field)));
+      column.may_be_number = column.type == Column::Type::kText;
+      return column;
+    }
+    if (!call.operand->is_time || call.function == kCountUniq) return numbers;
+    if (call.function == kMin || call.function == kMax) return Column{.type = Column::Type::kTime};
+    return in_.refuse(name.begin, fmt::format("times cannot be added up; use min({0}) or max({0})",
+                                              call.operand->field));
+  }
+
+  // Consumes "(ms)", "(duration(took))", "()", "(*)" or nothing.
+  Result<FunctionArgument> function_argument() {
+    if (!in_.take('(')) return {};
+    TRY_ASSIGN(field, take_sign('*') || in_.next_is(')') ? FunctionArgument() : argument());
     if (!take_sign(')')) return expected("')'");
     return field;
+  }
+
+  Result<FunctionArgument> argument() {
+    TRY_ASSIGN(name, field_name());
+    if (!name.bare || !in_.take('(')) return FunctionArgument{.name = std::move(name)};
+    const bool is_duration = equal_ignoring_case(name.characters, "duration");
+    if (!is_duration && !equal_ignoring_case(name.characters, "bytes")) {
+      return in_.refuse(name.begin,
+                        "unknown function; use duration(FIELD) or bytes(FIELD), or in 'math' also "
+                        "round() or abs()");
+    }
+    feature_level_ = kComputedFieldsLevel;
+    TRY_ASSIGN(field, field_name());
+    if (!take_sign(')')) return expected("')'");
+    return FunctionArgument{.name = std::move(field),
+                            .unit = is_duration ? MeasureUnit::kSeconds : MeasureUnit::kBytes};
+  }
+
+  Result<Operand> operand_for(const FunctionArgument& field) const {
+    TRY_ASSIGN(column, column_of(field.name));
+    return Operand{.field = column.name,
+                   .unit = field.unit,
+                   .is_time = column.is_time() && field.unit == MeasureUnit::kNone};
   }
 
   Result<void> take_alias(Column& column) {
@@ -440,7 +600,7 @@ class StageParser {
       TRY_ASSIGN(name, field_name());
       if (name.bare && in_.next_is('(')) {
         TRY_ASSIGN(field, function_argument());
-        name.characters = default_column_name(name.characters, field);
+        name.characters = default_column_name(name.characters, field.name.characters);
       }
       TRY(column_of(name));
       if (take_keyword("desc")) {
@@ -451,6 +611,12 @@ class StageParser {
       spec.keys.push_back({.field = std::move(name.characters), .descending = descending});
       return {};
     }));
+    // In VictoriaLogs, `sort by (a, b) desc` reverses the whole order.
+    if (in_.text_since(begin_).ends_with(')')) {
+      const bool reverses = take_keyword("desc");
+      if (reverses || take_keyword("asc")) feature_level_ = kComputedFieldsLevel;
+      for (SortSpec::Key& key : spec.keys) key.descending = key.descending != reverses;
+    }
     add(std::move(spec), columns_);
     return {};
   }
@@ -467,11 +633,21 @@ class StageParser {
     TRY_ASSIGN(from, source());
     // A table has no other source of times.
     TRY(column_of(implicit(kTimeName)));
-    add(PatternsSpec{.source = std::move(from)}, {{.name = "count", .type = Column::Type::kNumber},
-                                                  {.name = "first", .type = Column::Type::kTime},
-                                                  {.name = "last", .type = Column::Type::kTime},
-                                                  {.name = "pattern"},
-                                                  {.name = "query", .is_detail = true}});
+    PatternsSpec spec{.source = std::move(from)};
+    Columns output = {{.name = "count", .type = Column::Type::kNumber},
+                      {.name = std::string(kLevelName)},
+                      {.name = "first", .type = Column::Type::kTime},
+                      {.name = "last", .type = Column::Type::kTime},
+                      {.name = "pattern"},
+                      {.name = "query", .is_detail = true}};
+    if (take_keyword("by")) {
+      TRY_ASSIGN(key, word("a duration"));
+      TRY_ASSIGN(interval, interval_in(key));
+      if (!interval) return in_.refuse(key.begin, "expected a duration, as in '| patterns by 5m'");
+      spec.interval = interval;
+      output.push_back({.name = "trend", .is_detail = true});
+    }
+    add(std::move(spec), std::move(output));
     return {};
   }
 
@@ -558,8 +734,14 @@ class StageParser {
     }
     std::vector<std::string> names;
     for (const Column& column : columns_) {
-      if (column.name == name.characters) return Column{.name = column.name, .type = column.type};
+      if (column.name == name.characters)
+        return Column{
+            .name = column.name, .type = column.type, .may_be_number = column.may_be_number};
       names.push_back(column.name);
+    }
+    if (syntax_->name == "math" && name.bare &&
+        name.characters.find_first_of("-/") != std::string::npos) {
+      return expected_at(name.begin, "spaces around each operator");
     }
     return in_.refuse(name.begin, fmt::format("the previous stage returns no column '{}'{}",
                                               name.characters, suggestion(name.characters, names)));
@@ -580,11 +762,41 @@ class StageParser {
     return {};
   }
 
+  Result<void> check_target(const Text& name) const {
+    const std::string& text = name.characters;
+    if (text != kStreamName && text != kLineName && !text.starts_with(kLabelPrefix)) return {};
+    return in_.refuse(name.begin, fmt::format("'{}' cannot be set; choose another name", text));
+  }
+
+  Result<void> add_once(const Text& name, std::vector<std::string>& names) const {
+    names.push_back(name.characters);
+    if (std::ranges::count(names, name.characters) == 1) return {};
+    return in_.refuse(name.begin, "this name occurs twice; remove one, or use two stages");
+  }
+
+  // Whatever is assigned to _time is parsed as a time.
+  static Column named(Column column, const std::string& name) {
+    if (name == kTimeName) return {.name = name, .type = Column::Type::kTime};
+    column.name = name;
+    return column;
+  }
+
+  // Checks a name that the stage assigns. In a table, it replaces or adds that column.
+  Result<void> add_target(const Text& name, const Column& column, Columns& output) const {
+    TRY(check_target(name));
+    if (columns_.empty()) return {};
+    const auto old = std::ranges::find(output, name.characters, &Column::name);
+    if (old == output.end()) return add_column(named(column, name.characters), name.begin, output);
+    *old = named(column, name.characters);
+    return {};
+  }
+
   void add(StageSpec::Operation operation, Columns output) {
     stages_.push_back({.name = std::string(syntax_->name),
                        .operation = std::move(operation),
                        .input = columns_,
-                       .output = output});
+                       .output = output,
+                       .feature_level = feature_level_});
     columns_ = std::move(output);
   }
 
@@ -602,9 +814,10 @@ class StageParser {
   std::vector<StageSpec> stages_;
   // The output of the last stage in stages_.
   Columns columns_;
-  // The stage that is being parsed, and the position of its name.
+  // The stage that is being parsed, the position of its name, and the level that its syntax needs.
   const Syntax* syntax_ = nullptr;
   std::size_t begin_ = 0;
+  FeatureLevel feature_level_ = kFirstFeatureLevel;
 };
 
 }  // namespace

@@ -20,6 +20,7 @@
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
 #include "storage/query/query.h"
+#include "storage/text/measure.h"
 
 namespace re2 {
 class RE2;
@@ -65,9 +66,8 @@ struct ParseSpec {
 
 // A field whose values are used as numbers: ms, duration(took) or bytes(size).
 struct Operand {
-  enum class Unit : std::uint8_t { kNone, kSeconds, kBytes };
   std::string field;
-  Unit unit = Unit::kNone;
+  MeasureUnit unit = MeasureUnit::kNone;
   // The field is _time or a time column. Its numbers are milliseconds since 1970.
   bool is_time = false;
 

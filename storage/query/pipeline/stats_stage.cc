@@ -25,83 +25,117 @@
 #include "storage/query/count_types.h"
 #include "storage/query/decimal_sum.h"
 #include "storage/query/exec/aggregator.h"
+#include "storage/query/exec/arena.h"
 #include "storage/query/exec/count_sink.h"
 #include "storage/query/exec/distinct_sketch.h"
+#include "storage/query/exec/edge_values.h"
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/sink.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
+#include "storage/query/exec/vector_functions.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/query.h"
 #include "storage/query/statistic_format.h"
+#include "storage/text/measure.h"
 #include "storage/text/time_buckets.h"
 #include "storage/text/units.h"
-#include "storage/text/utf8.h"
 
 namespace lignum::query {
 
 namespace {
 
-// A field that is aggregated, and what its functions need.
+std::optional<Edge> edge_of(const Aggregate& aggregate) {
+  if (aggregate.function == Aggregate::Function::kFirst) return Edge::kFirst;
+  if (aggregate.function == Aggregate::Function::kLast) return Edge::kLast;
+  return std::nullopt;
+}
+
+// A conditional count() reads no field. It stands in with a name that is never reported as missing.
+Operand operand_of(const Aggregate& aggregate) {
+  return aggregate.operand.value_or(Operand{.field = std::string(kStreamName)});
+}
+
+// The values that one or more functions aggregate, and what these functions need.
 struct AggregatedField {
-  std::string name;
-  // Its numbers are milliseconds since 1970.
-  bool is_time = false;
+  // The first of the functions.
+  const Aggregate* call = nullptr;
+  Operand operand;
+  // For the fields of the condition, if there is one.
+  FieldReader condition_reader;
   Aggregator::Measure measure = {};
-  // The values that were ignored because they are not numbers.
-  std::uint64_t non_numbers = 0;
+  IgnoredValues ignored = {};
+
+  [[nodiscard]] bool serves(const Aggregate& other) const {
+    if (call->condition || other.condition) return call == &other;
+    return call->operand == other.operand && measure.edge == edge_of(other);
+  }
 };
 
-std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec) {
+// Returns the size of `fields` if none serves the function.
+std::size_t index_of_field(const std::vector<AggregatedField>& fields, const Aggregate& aggregate) {
+  const auto serves = [&](const AggregatedField& field) { return field.serves(aggregate); };
+  return static_cast<std::size_t>(std::ranges::find_if(fields, serves) - fields.begin());
+}
+
+std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec, const Columns& input) {
   using enum Aggregate::Function;
   std::vector<AggregatedField> fields;
   for (const Aggregate& aggregate : spec.aggregates) {
-    if (!aggregate.field) continue;
-    auto field = std::ranges::find(fields, *aggregate.field, &AggregatedField::name);
-    if (field == fields.end()) field = fields.insert(field, {.name = *aggregate.field});
-    field->is_time = aggregate.of_time;
-    if (aggregate.function == kCountUniq) {
-      field->measure.distinct = true;
-    } else if (aggregate.function != kCount) {
-      field->measure.numbers = true;
+    if (aggregate.counts_all_rows()) continue;
+    const std::size_t index = index_of_field(fields, aggregate);
+    if (index == fields.size()) {
+      fields.push_back({.call = &aggregate,
+                        .operand = operand_of(aggregate),
+                        .condition_reader = FieldReader(queried_names(aggregate.condition), input),
+                        .measure = {.edge = edge_of(aggregate)}});
     }
-    if (aggregate.function == kSum || aggregate.function == kAvg) field->measure.sum = true;
-    if (aggregate.function == kPercentile) field->measure.histogram = true;
+    Aggregator::Measure& measure = fields[index].measure;
+    if (aggregate.function == kCountUniq) {
+      measure.distinct = true;
+    } else if (aggregate.function != kCount && !measure.edge) {
+      measure.numbers = true;
+    }
+    if (aggregate.function == kSum || aggregate.function == kAvg) measure.sum = true;
+    if (aggregate.function == kPercentile) measure.histogram = true;
   }
   return fields;
+}
+
+Result<std::span<const RowOrder>> read_orders(RowBlock& block, Selection rows) {
+  TRY_ASSIGN(times, block.times(rows));
+  TRY_ASSIGN(nanos, block.nanos(rows));
+  TRY_ASSIGN(positions, block.positions(rows));
+  TRY_ASSIGN(orders, block.arena().allocate<RowOrder>(rows.size()));
+  for (std::size_t i = 0; i < rows.size(); ++i)
+    orders[i] = {.time = times[i], .nanos = nanos[i], .position = positions[i]};
+  return orders;
+}
+
+// Makes the values absent in the `rows` that are not `chosen`.
+Result<void> keep_chosen(Arena& arena, Selection rows, Selection chosen,
+                         Aggregator::Values& values) {
+  const std::vector<bool> is_chosen = row_flags(rows, chosen);
+  TRY_ASSIGN(text, make_vector(arena, values.text.codes.size(), [&](std::size_t i) {
+               return is_chosen[i] ? values.text[i] : std::nullopt;
+             }));
+  TRY_ASSIGN(kinds, arena.allocate<NumberVector::Kind>(values.numbers.kinds.size()));
+  for (std::size_t i = 0; i < kinds.size(); ++i) {
+    if (is_chosen[i]) kinds[i] = values.numbers.kinds[i];
+  }
+  values.text = text;
+  values.numbers.kinds = kinds;
+  return {};
 }
 
 Aggregator make_aggregator(const StatsSpec& spec, const std::vector<AggregatedField>& fields) {
   std::vector<Aggregator::Measure> measures;
   std::ranges::transform(fields, std::back_inserter(measures), &AggregatedField::measure);
   return Aggregator(spec.by.size(), measures, sizeof(Aggregator::Group));
-}
-
-// Converts the cells of a table's time column to milliseconds since 1970.
-Result<NumberVector> times_in_cells(RowBlock& block, Selection rows, std::string_view column) {
-  TRY_ASSIGN(cells, block.text(column, rows));
-  TRY_ASSIGN(times, block.times(rows));
-  TRY_ASSIGN(kinds, block.arena().allocate<NumberVector::Kind>(rows.size()));
-  TRY_ASSIGN(values, block.arena().allocate<double>(rows.size()));
-  const auto millis = [](WallTime time) { return static_cast<double>(to_millis(time)); };
-  const auto number_from = [&](std::string_view cell, TimeMs event_time) -> std::optional<double> {
-    if (column == kTimeName) return millis(clamped_time(event_time));
-    // A time cell is a number if RFC 3339 cannot express it.
-    if (const std::optional<double> number = number_in(cell)) return number;
-    const auto time = parse_calendar_time(cell);
-    return time ? std::optional(millis(*time)) : std::nullopt;
-  };
-  for (std::size_t i = 0; i < rows.size(); ++i) {
-    const std::optional<std::string_view> cell = cells[i];
-    if (!cell) continue;
-    const std::optional<double> number = number_from(*cell, times[i]);
-    kinds[i] = number ? NumberVector::Kind::kNumber : NumberVector::Kind::kText;
-    values[i] = number.value_or(0);
-  }
-  return NumberVector{.kinds = kinds, .values = values};
 }
 
 // The tag of a group is the start of its interval in microseconds.
@@ -113,7 +147,7 @@ class StatsStage final : public Collector {
         bytes_max_(options.bytes_max),
         resolution_(options.resolution),
         buckets_(spec_.interval.value_or(Duration::zero()), options.zone),
-        fields_(aggregated_fields(spec_)),
+        fields_(aggregated_fields(spec_, stage.input)),
         reader_(names_to_read(), stage.input),
         groups_(make_aggregator(spec_, fields_)),
         builder_(stage.output) {}
@@ -123,22 +157,26 @@ class StatsStage final : public Collector {
     TRY_ASSIGN(weights, block.weights(rows));
     TRY_ASSIGN(keys, read_keys(block, rows));
     std::vector<Aggregator::Values> values;
-    std::vector<std::uint64_t> non_numbers;
+    std::vector<IgnoredValues> ignored;
     for (std::size_t i = 0; i < fields_.size(); ++i) {
       TRY_ASSIGN(read, read_values(block, rows, i));
-      TRY_ASSIGN(ignored, count_non_numbers(block, rows, i, read.numbers));
+      TRY_ASSIGN(others,
+                 IgnoredValues::find(reader_, block, spec_.by.size() + i, rows, read.numbers));
       values.push_back(read);
-      non_numbers.push_back(ignored);
+      ignored.push_back(others);
     }
     TRY(groups_.add(block.arena(), {.keys = keys, .values = values, .weights = weights},
                     bytes_max));
-    for (std::size_t i = 0; i < fields_.size(); ++i) fields_[i].non_numbers += non_numbers[i];
+    for (std::size_t i = 0; i < fields_.size(); ++i) fields_[i].ignored.merge(ignored[i]);
     return enforce_budget();
   }
 
   [[nodiscard]] std::optional<CountedRows> counted_rows(TimeMs earliest,
                                                         TimeMs latest) const override {
     if (!stage_.input.empty() || interval_of(earliest) != interval_of(latest)) return std::nullopt;
+    for (const AggregatedField& field : fields_) {
+      if (field.call->condition || field.measure.edge) return std::nullopt;
+    }
     CountedRows counted;
     for (const std::string& name : reader_.names()) {
       if (name == kLevelName) {
@@ -153,13 +191,19 @@ class StatsStage final : public Collector {
 
   void write_state(StateWriter& out) const override {
     reader_.write_state(out);
-    for (const AggregatedField& field : fields_) out.count(field.non_numbers);
+    for (const AggregatedField& field : fields_) {
+      field.condition_reader.write_state(out);
+      field.ignored.write_state(out);
+    }
     groups_.write_state(out);
   }
 
   Result<void> merge_state(StateReader& in) override {
     reader_.merge_state(in);
-    for (AggregatedField& field : fields_) field.non_numbers += in.count();
+    for (AggregatedField& field : fields_) {
+      field.condition_reader.merge_state(in);
+      field.ignored.merge_state(in);
+    }
     TRY(groups_.merge_state(
         in, [this](std::int64_t tag) { return interval_of(to_millis(wall_time(tag))); }));
     return enforce_budget();
@@ -214,9 +258,9 @@ class StatsStage final : public Collector {
           "approximate: numbers and sums with more than 15 digits are rounded");
     }
     for (const AggregatedField& field : fields_) {
-      if (field.non_numbers == 0) continue;
-      report.hints.push_back(fmt::format("ignored the values of '{}' that are not numbers ({})",
-                                         visible(field.name), grouped(field.non_numbers)));
+      std::ranges::move(field.condition_reader.missing(),
+                        std::back_inserter(report.missing_fields));
+      if (auto hint = field.ignored.hint(field.operand)) report.add_hint(*std::move(hint));
     }
   }
 
@@ -239,7 +283,7 @@ class StatsStage final : public Collector {
 
   [[nodiscard]] std::vector<std::string> names_to_read() const {
     std::vector<std::string> names = spec_.by;
-    std::ranges::transform(fields_, std::back_inserter(names), &AggregatedField::name);
+    for (const AggregatedField& field : fields_) names.push_back(field.operand.field);
     return names;
   }
 
@@ -284,32 +328,38 @@ class StatsStage final : public Collector {
   }
 
   Result<Aggregator::Values> read_values(RowBlock& block, Selection rows, std::size_t index) {
-    const AggregatedField& field = fields_[index];
-    const bool needs_text = field.measure.distinct || !field.measure.numbers;
-    TRY_ASSIGN(text, needs_text ? reader_.text(block, spec_.by.size() + index, rows) : Vector());
-    if (!field.measure.numbers) return Aggregator::Values{.text = text};
-    const bool is_time_column = !stage_.input.empty() && (field.is_time || field.name == kTimeName);
-    TRY_ASSIGN(numbers, is_time_column ? times_in_cells(block, rows, field.name)
-                                       : reader_.numbers(block, spec_.by.size() + index, rows));
-    return Aggregator::Values{.text = text, .numbers = numbers};
+    AggregatedField& field = fields_[index];
+    Aggregator::Values values;
+    if (field.measure.numbers || field.operand.unit != MeasureUnit::kNone) {
+      TRY_ASSIGN(numbers, reader_.numbers(block, spec_.by.size() + index, rows, field.operand));
+      values.numbers = numbers;
+    }
+    if (field.measure.distinct || !field.measure.numbers) {
+      TRY_ASSIGN(text, read_text(block, rows, index, values.numbers));
+      values.text = text;
+    }
+    if (field.measure.edge) {
+      TRY_ASSIGN(orders, read_orders(block, rows));
+      values.orders = orders;
+    }
+    const std::optional<Query>& condition = field.call->condition;
+    if (!condition) return values;
+    TRY_ASSIGN(chosen, field.condition_reader.filter(block, *condition, rows));
+    TRY(keep_chosen(block.arena(), rows, chosen, values));
+    return values;
   }
 
-  Result<std::uint64_t> count_non_numbers(RowBlock& block, Selection rows, std::size_t index,
-                                          const NumberVector& numbers) {
-    if (std::ranges::count(numbers.kinds, NumberVector::Kind::kText) == 0) return 0;
-    std::vector<Row> others;
-    for (std::size_t i = 0; i < numbers.kinds.size(); ++i) {
-      if (numbers.kinds[i] == NumberVector::Kind::kText) others.push_back(rows[i]);
-    }
-    TRY_ASSIGN(texts, reader_.text(block, spec_.by.size() + index, others));
-    TRY_ASSIGN(weights, block.weights(others));
-    std::uint64_t count = 0;
-    for (std::size_t i = 0; i < others.size(); ++i) {
-      // Access logs and JSON write these for a missing value, so they indicate no wrong format.
-      const std::string_view text = texts[i].value_or("");
-      if (!text.empty() && text != "-" && text != "null") count += weights.empty() ? 1 : weights[i];
-    }
-    return count;
+  // The text of duration(f) and bytes(f) is that of their `numbers`.
+  Result<Vector> read_text(RowBlock& block, Selection rows, std::size_t index,
+                           const NumberVector& numbers) {
+    const std::optional<Operand>& operand = fields_[index].call->operand;
+    if (operand && operand->unit == MeasureUnit::kNone)
+      return reader_.text(block, spec_.by.size() + index, rows);
+    return make_vector(block.arena(), rows.size(), [&](std::size_t i) -> Result<RowText> {
+      if (!operand) return RowText("");
+      if (numbers.kinds[i] != NumberVector::Kind::kNumber) return std::nullopt;
+      return block.arena().copy(statistic_json(numbers.values[i]));
+    });
   }
 
   // Frees a quarter of the budget, so that the cost is amortized.
@@ -330,12 +380,11 @@ class StatsStage final : public Collector {
     if (spec_.interval) cells.emplace_back(time_cell(time));
     while (!key.at_end()) cells.emplace_back(key.text());
     for (const Aggregate& aggregate : spec_.aggregates) {
-      if (!aggregate.field) {
+      if (aggregate.counts_all_rows()) {
         cells.emplace_back(std::to_string(groups_.count(group)));
         continue;
       }
-      const auto field = std::ranges::find(fields_, *aggregate.field, &AggregatedField::name);
-      const auto index = static_cast<std::size_t>(field - fields_.begin());
+      const std::size_t index = index_of_field(fields_, aggregate);
       cells.push_back(result_of(aggregate, group, index, numbers[index]));
     }
     return builder_.build(std::move(cells), time);
@@ -346,6 +395,7 @@ class StatsStage final : public Collector {
     using enum Aggregate::Function;
     const Aggregate::Function function = aggregate.function;
     if (function == kCount) return std::to_string(groups_.values(group, field));
+    if (edge_of(aggregate)) return std::optional<std::string>(groups_.edge(group, field));
     if (function == kCountUniq) {
       const Aggregator::Distinct distinct = groups_.distinct(group, field);
       has_estimate_ = has_estimate_ || distinct.is_estimate;
@@ -355,7 +405,7 @@ class StatsStage final : public Collector {
     if (function == kPercentile) return statistic_json(percentile(numbers, aggregate.percent));
     if (function == kMin || function == kMax) {
       const double extreme = function == kMin ? numbers.least : numbers.most;
-      if (aggregate.of_time)
+      if (fields_[field].operand.is_time)
         return time_cell(static_cast<TimeMs>(std::clamp(extreme, -kWholeMax, kWholeMax)));
       has_rounded_ = has_rounded_ || !is_exact(extreme);
       return statistic_json(extreme);
