@@ -171,12 +171,14 @@ lignum_library(lignum_query
     query/phrase.cc
     query/prefilter.cc
     query/query.cc
+    query/record_source.cc
     query/statistic_format.cc
     query/decimal_sum.cc
     query/lexer.cc
     query/unicode.cc
     query/text_forms.cc
     query/matching.cc
+    query/member_labels.cc
   PUBLIC lignum_base
   PRIVATE lignum_formats lignum_parse lignum_text Boost::json fmt::fmt PkgConfig::RE2
           PkgConfig::UTF8PROC)

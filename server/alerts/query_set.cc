@@ -57,7 +57,7 @@ Words required_words(const query::Node& node) {
     const bool is_usable = node.kind == Kind::kText
                                ? !literal.empty()
                                : !may_be_number && node.name != query::kLineName;
-    if (is_usable) words.push_back(literal.substr(0, kWordBytesMax));
+    if (is_usable && !node.tests_stream()) words.push_back(literal.substr(0, kWordBytesMax));
   }
   return words;
 }

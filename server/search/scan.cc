@@ -345,12 +345,12 @@ Result<bool> Scan::examine_records(const storage::SearchedShard& shard, const Re
         (level_bit(record.level) & options_.scope.level_mask) == 0) {
       continue;
     }
+    record.stream = place.stream;
     if (!all_match) {
       TRY(arena_.reserve(query::matching_bytes(record)));
       if (!query_.matches(record)) continue;
     }
     if (options_.sink == nullptr) return true;
-    record.stream = place.stream;
     record.stream_id = place.stream_id;
     record.shard = place.shard;
     record.append_time = place.append_time;

@@ -248,12 +248,15 @@ Result<std::vector<storage::SearchResult>> PooledSearchJob::scan(
   const auto table = search_->context().router.table();
   const query::SinkFactory make_sink = search_->sinks(meter);
   std::unique_ptr<query::Sink> sink;
-  // Stages may read the name of a stream. If this node does not know it, the client runs them.
+  // Stages and queries may read the name of a stream. If this node does not know it, the client
+  // runs them.
   if (std::ranges::all_of(
           shards, [&](const auto& shard) { return table->find(shard.key.stream) != nullptr; })) {
     options.stream_name = [&table](StreamId id) { return std::string_view(table->find(id)->name); };
     if (make_sink) sink = make_sink();
     options.sink = sink.get();
+  } else if (query->tests_stream()) {
+    return std::vector<storage::SearchResult>(shards.size());
   } else {
     options.row_filter = nullptr;
   }

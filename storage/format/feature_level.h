@@ -25,6 +25,8 @@ inline constexpr FeatureLevel kFirstFeatureLevel{1};
 inline constexpr FeatureLevel kDeleteByIdLevel{2};
 // Since version 1.1, a stream stores whether a Kafka client has created it.
 inline constexpr FeatureLevel kStreamOriginLevel{2};
+// Since version 1.1, filters and counts see _stream, and the fields of known line formats.
+inline constexpr FeatureLevel kDerivedFieldsLevel{2};
 // Since version 1.1, a snapshot may send column files without expanding them.
 inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
 // Since version 1.1, the pipeline of a stored rule may compute, assign and mask fields, and its

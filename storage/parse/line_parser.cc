@@ -21,6 +21,7 @@
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
+#include "storage/parse/line_format.h"
 #include "storage/text/time_parser.h"
 
 namespace lignum::storage {
@@ -206,6 +207,7 @@ class LineReader {
     if (!to_json_record(line)) {
       const std::string_view head = line.substr(0, std::min(line.find('\n'), kHeadBytes));
       if (!read_special(head) && !read_timed(head)) read_untimed(head);
+      if (!info_.level) read_status(line);
     }
     return info_;
   }
@@ -304,6 +306,13 @@ class LineReader {
     const auto written = leading_time(head.substr(bracket + 2), "d/b/Y:c");
     if (written) set(to_timestamp(*written, options_.now));
     return written.has_value();
+  }
+
+  // A 4xx status is the client's fault, and any scanner causes thousands of them.
+  void read_status(std::string_view line) {
+    const auto formatted = parse_line_format(line);
+    const std::string_view status = formatted ? formatted->find("status") : "";
+    if (status.size() == 3) set(status.starts_with('5') ? Level::kError : Level::kInfo);
   }
 
   // ERROR: text, or a level before the time: INFO  [2026-12-19 10:00:00,123] text

@@ -23,6 +23,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/phrase.h"
 #include "storage/query/unicode.h"
+#include "storage/text/measure.h"
 
 namespace lignum::query {
 
@@ -145,6 +146,12 @@ Condition Condition::within(NumberRange range) {
   return condition;
 }
 
+Condition Condition::measuring(QuantityRange range) {
+  Condition condition;
+  condition.what_ = std::move(range);
+  return condition;
+}
+
 Condition Condition::contains(Phrase phrase) {
   Condition condition;
   condition.literal_ = phrase.literal();
@@ -209,6 +216,12 @@ bool Condition::holds(std::string_view value) const {
     return read_number(value, number) && range->contains(number);
   }
   if (const auto* pair = std::get_if<InlinePair>(&what_)) return pair->is_in(value);
+  if (const auto* quantities = std::get_if<QuantityRange>(&what_)) {
+    const auto measured = quantities->unit == MeasureUnit::kSeconds
+                              ? duration_literal(value)
+                              : measure(value, quantities->unit);
+    return measured && quantities->range.contains({.rounded = *measured});
+  }
   return true;
 }
 

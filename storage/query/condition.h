@@ -17,6 +17,7 @@
 #include "raft/base/error.h"
 #include "storage/query/phrase.h"
 #include "storage/query/unicode.h"
+#include "storage/text/measure.h"
 
 namespace re2 {
 class RE2;
@@ -27,6 +28,9 @@ namespace lignum::query {
 // Memory limit for one compiled pattern (regular expression) and its cached states. Matching still
 // takes linear time when RE2 reaches this limit.
 inline constexpr std::size_t kPatternBytesMax = std::size_t{1} << 19;
+
+// In filters, counts and stages, this name refers to the name of a record's stream.
+inline constexpr std::string_view kStreamName = "_stream";
 
 // True for ASCII letters, digits and '_'.
 [[nodiscard]] bool is_word_character(char c);
@@ -58,6 +62,12 @@ struct NumberRange {
   [[nodiscard]] bool contains(const Number& number) const;
 };
 
+// All durations or all sizes in a range of seconds or bytes.
+struct QuantityRange {
+  MeasureUnit unit = MeasureUnit::kSeconds;
+  NumberRange range;
+};
+
 // A predicate on one value, which is a record's message or the text of one of its fields. The
 // factory functions below list the kinds of conditions.
 //
@@ -70,6 +80,8 @@ class Condition {
   [[nodiscard]] static Condition equals(std::string_view text);
   // Matches if the value is a number in `range`. Non-numeric values never match.
   [[nodiscard]] static Condition within(NumberRange range);
+  // The same for a duration or a size. A number without a unit counts as bytes, but is no duration.
+  [[nodiscard]] static Condition measuring(QuantityRange range);
   // Matches if the phrase (literal words, phrase.h) occurs anywhere in the value.
   [[nodiscard]] static Condition contains(Phrase phrase);
   // An unanchored RE2 pattern that ignores case unless it has a capital letter. A pattern without
@@ -108,6 +120,11 @@ class Condition {
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
   // Null unless the condition is within().
   [[nodiscard]] const NumberRange* range() const { return std::get_if<NumberRange>(&what_); }
+  // kNone unless the condition is measuring().
+  [[nodiscard]] MeasureUnit unit() const {
+    const auto* const quantities = std::get_if<QuantityRange>(&what_);
+    return quantities == nullptr ? MeasureUnit::kNone : quantities->unit;
+  }
   // True for phrases, patterns and values with a '*', which cost more than a comparison.
   [[nodiscard]] bool is_pattern() const;
   // True for phrases and pairs, which are also found in text with JSON escapes.
@@ -123,7 +140,9 @@ class Condition {
   // The texts around the stars; at least two.
   using Glob = std::vector<std::string>;
 
-  std::variant<std::monostate, std::string, Glob, NumberRange, Pattern, Phrase, InlinePair> what_;
+  std::variant<std::monostate, std::string, Glob, NumberRange, Pattern, Phrase, InlinePair,
+               QuantityRange>
+      what_;
   // Matches every text that has a value for which the condition holds. May be null.
   Pattern around_;
   std::string literal_;
@@ -156,6 +175,10 @@ struct Node {
   bool equality = false;
   // True if the node searches for the words of `value`, and these were written without quotes.
   bool bare = false;
+
+  // True for a condition on kStreamName. Its value is not among the bytes of a record, so no search
+  // for literals or keys can rule it out.
+  [[nodiscard]] bool tests_stream() const { return kind == Kind::kField && name == kStreamName; }
 };
 
 }  // namespace lignum::query

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -77,8 +78,13 @@ RecordGroup group_of(const CountBy& by, const ReadRecord& record) {
   if (by.interval > Duration::zero()) group.time = interval_start(record.event_time, by);
   if (by.level) group.level = counted_level(record.level);
   if (by.stream) group.stream = record.stream;
-  if (!by.field.empty()) group.value = value_of(by.field, record);
-  if (!by.second_field.empty()) group.second_value = value_of(by.second_field, record);
+  const auto key_of = [&record](const std::string& name) {
+    std::optional<std::string> value = name.empty() ? std::nullopt : value_of(name, record);
+    std::optional<std::string> element = value ? grouped_element(name, *value) : std::nullopt;
+    return element ? std::move(element) : std::move(value);
+  };
+  group.value = key_of(by.field);
+  group.second_value = key_of(by.second_field);
   return group;
 }
 

@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include "raft/base/function_ref.h"
+#include "storage/parse/line_format.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/json_normalization.h"
 
@@ -61,23 +63,51 @@ std::optional<LogfmtPair> take_pair(std::string_view& text, std::string& buffer)
   return LogfmtPair{.name = name, .value = value, .quoted = true};
 }
 
+template <class Accept>
+bool any_plain_pair(std::string_view text, const Accept& accept) {
+  if (!text.contains('=')) return false;
+  std::string buffer;
+  // A stack trace indents the source code that it quotes, such as f(x, status=200). Those lines are
+  // still split into tokens, so that the other pairs stay those that existing Bloom filters cover.
+  bool is_indented = false;
+  while (true) {
+    const std::string_view space = take_while(text, separates_tokens);
+    if (text.empty()) return false;
+    if (space != " " && space.contains('\n')) is_indented = !space.ends_with('\n');
+    const auto pair = take_pair(text, buffer);
+    if (pair && !is_indented && accept(*pair)) return true;
+  }
+}
+
+std::string_view uncolored(std::string_view message, std::string& buffer) {
+  if (!storage::may_have_colors(message)) return message;
+  return buffer = storage::without_colors(message);
+}
+
 }  // namespace
 
 bool any_logfmt_pair(std::string_view message,
                      const std::function<bool(const LogfmtPair&)>& accept) {
   if (message.starts_with('{') || !message.contains('=')) return false;
-  std::string plain;
-  if (storage::may_have_colors(message)) {
-    plain = storage::without_colors(message);
-    message = plain;
-  }
   std::string buffer;
-  while (true) {
-    take_while(message, separates_tokens);
-    if (message.empty()) return false;
-    const auto pair = take_pair(message, buffer);
-    if (pair && accept(*pair)) return true;
-  }
+  return any_plain_pair(uncolored(message, buffer), accept);
+}
+
+bool any_message_field(std::string_view message, FunctionRef<bool(const LogfmtPair&)> accept) {
+  if (message.starts_with('{')) return false;
+  std::string buffer;
+  message = uncolored(message, buffer);
+  const auto line = storage::parse_line_format(message);
+  if (!line) return any_plain_pair(message, accept);
+  const bool found = line->any_field([&](std::string_view name, std::string_view value) {
+    return accept({.name = name, .value = value, .quoted = true});
+  });
+  // The extension of CEF resembles logfmt, but its values may contain spaces.
+  if (found || line->format == storage::LineFormat::kCef) return found;
+  // "WHERE user=7" says nothing about the user who ran the statement.
+  return any_plain_pair(message, [&](const LogfmtPair& pair) {
+    return line->find(pair.name).empty() && accept(pair);
+  });
 }
 
 }  // namespace lignum::query

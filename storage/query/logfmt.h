@@ -6,6 +6,8 @@
 #include <functional>
 #include <string_view>
 
+#include "raft/base/function_ref.h"
+
 namespace lignum::query {
 
 // The views are valid during the call that receives the pair.
@@ -13,6 +15,7 @@ struct LogfmtPair {
   std::string_view name;
   // Without quotes and escapes.
   std::string_view value;
+  // True if the value has an explicit end, so that its last characters are not those of prose.
   bool quoted = false;
 };
 
@@ -20,5 +23,9 @@ struct LogfmtPair {
 // did. Any text is accepted, in linear time. Pure.
 bool any_logfmt_pair(std::string_view message,
                      const std::function<bool(const LogfmtPair&)>& accept);
+
+// The same for all fields of a message that is not JSON: first those of its format
+// (storage/parse/line_format.h), and then the pairs with other names.
+bool any_message_field(std::string_view message, FunctionRef<bool(const LogfmtPair&)> accept);
 
 }  // namespace lignum::query

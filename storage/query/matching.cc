@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/function_ref.h"
 #include "raft/base/payload.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
@@ -31,6 +32,7 @@
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
+#include "storage/query/member_labels.h"
 
 namespace lignum::query {
 
@@ -77,7 +79,18 @@ bool label_holds(const ReadRecord& record, std::string_view name, const ValueMat
   const auto field = std::ranges::find_if(record.fields, [name](const FieldView& each) {
     return each.name.size() + 1 >= name.size() && label_name(each.name) == name;
   });
-  return field != record.fields.end() && matcher(field->value);
+  if (field != record.fields.end()) return matcher(field->value);
+  bool holds = false;
+  for (const FieldView& each : record.fields) {
+    if (!each.value.starts_with('{')) continue;
+    const std::string_view wanted = member_suffix(name, each.name);
+    const auto decides = [&](std::string_view suffix, std::string_view value) {
+      if (suffix == wanted) holds = matcher(value);
+      return suffix == wanted;
+    };
+    if (!wanted.empty() && any_member_label(each.value, decides)) break;
+  }
+  return holds;
 }
 
 bool holds_below(const json::value& value, std::string_view path, const ValueMatcher& matcher) {
@@ -186,6 +199,8 @@ class Evaluation {
   bool any_value(std::string_view name, const ValueMatcher& matcher) {
     if (name == kLineName) return matcher(characters(record_.value));
     if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, matcher);
+    // A row of `stats` belongs to no stream, but may have a column of this name.
+    if (name == kStreamName && !record_.stream.empty()) return matcher(record_.stream);
     if ((name == "msg" || name == "message") && matcher(characters(record_.value))) return true;
     if (name == "key" && record_.key && matcher(characters(*record_.key))) return true;
     for (const FieldView& field : record_.fields) {
@@ -196,8 +211,7 @@ class Evaluation {
     }
     const std::string_view message = characters(record_.value);
     if (message.starts_with('{')) return any_in_json(message, name, matcher);
-    return any_pair(
-        [&](const LogfmtPair& pair) { return pair.name == name && matcher(pair.value); });
+    return any_pair(name, [&](const LogfmtPair& pair) { return matcher(pair.value); });
   }
 
   bool any_in_json(std::string_view text, std::string_view path, const ValueMatcher& matcher) {
@@ -231,6 +245,26 @@ class Evaluation {
     each_field_value(Objects::kVisit, visit);
   }
 
+  void each_scalar(const ValueVisitor& visit_stored, const ValueVisitor& visit_message) {
+    for (const FieldView& field : record_.fields) {
+      bool has_scalar = false;
+      if ((field.value.starts_with('[') || field.value.starts_with('{')) &&
+          may_continue(field.value.size() + record_.fields.size()) &&
+          !parsed(field.value).is_null()) {
+        std::string path = std::string(field.name) + '.';
+        visit_scalars(parsed(field.value), path,
+                      [&](std::string_view name, std::string_view value) {
+                        has_scalar = true;
+                        visit_stored(name, value);
+                      });
+      }
+      if (!has_scalar) visit_stored(field.name, field.value);
+    }
+    each_pair(visit_message);
+    const std::string_view message = characters(record_.value);
+    if (message.starts_with('{')) each_json_scalar(message, visit_message);
+  }
+
  private:
   // Visits the fields, and the members and pairs of the fields and of the message.
   void each_field_value(Objects objects, const ValueVisitor& visit) {
@@ -244,10 +278,7 @@ class Evaluation {
       if (value.is_array()) visit_below(value, path, objects, visit);
       if (value.is_object()) visit_members(value.get_object(), path += '.', objects, visit);
     }
-    any_pair([&](const LogfmtPair& pair) {
-      visit(pair.name, pair.value);
-      return false;
-    });
+    each_pair(visit);
     if (!message.starts_with('{') || !parsed(message).is_object()) return;
     path.clear();
     visit_members(parsed(message).get_object(), path, objects, visit);
@@ -270,23 +301,34 @@ class Evaluation {
     return found;
   }
 
-  // Like any_logfmt_pair(). A field hides the pairs of its name: "cannot reach host=db1" says
-  // nothing about the host that wrote it.
-  bool any_pair(const std::function<bool(const LogfmtPair&)>& accept) {
-    return any_logfmt_pair(characters(record_.value), [&](const LogfmtPair& pair) {
+  // A stored field hides what the message has under its name: "cannot reach host=db1" says nothing
+  // about the host that wrote it.
+  [[nodiscard]] bool is_stored(std::string_view name) const {
+    return std::ranges::find(record_.fields, name, &FieldView::name) != record_.fields.end();
+  }
+
+  // These two apply any_message_field(), to one name and to all names.
+  [[nodiscard]] bool any_pair(std::string_view name,
+                              FunctionRef<bool(const LogfmtPair&)> accept) const {
+    return !is_stored(name) &&
+           any_message_field(characters(record_.value), [&](const LogfmtPair& pair) {
+             return pair.name == name && accept(pair);
+           });
+  }
+  void each_pair(const ValueVisitor& visit) const {
+    any_message_field(characters(record_.value), [&](const LogfmtPair& pair) {
       if (!may_continue(record_.fields.size())) return true;
-      return std::ranges::find(record_.fields, pair.name, &FieldView::name) ==
-                 record_.fields.end() &&
-             accept(pair);
+      if (!is_stored(pair.name)) visit(pair.name, pair.value);
+      return false;
     });
   }
 
   // In prose such as "failed for id=7, retrying" the value of the logfmt pair includes the comma.
   bool has_punctuated_value(const Node& node) {
-    if (!node.written) return false;
+    if (!node.written || is_loki_name(node.name)) return false;
     const InlinePair& written = *node.written;
-    return any_pair([&](const LogfmtPair& pair) {
-      return pair.name == node.name && !pair.quoted && written.is_punctuated_value(pair.value);
+    return any_pair(node.name, [&](const LogfmtPair& pair) {
+      return !pair.quoted && written.is_punctuated_value(pair.value);
     });
   }
 
@@ -373,8 +415,26 @@ void each_value(const ReadRecord& record, const ValueVisitor& visit) {
   Evaluation(record).each_value(visit);
 }
 
+void each_scalar(const ReadRecord& record, const ValueVisitor& visit_stored,
+                 const ValueVisitor& visit_message) {
+  Evaluation(record).each_scalar(visit_stored, visit_message);
+}
+
+std::optional<std::string> grouped_element(std::string_view name, std::string_view value) {
+  if (!value.starts_with('[') || name == "msg" || name == "message" || name == "key" ||
+      is_loki_name(name)) {
+    return std::nullopt;
+  }
+  std::optional<std::string> first;
+  any_json_value(value, "", [&](std::string_view element) {
+    first = element;
+    return true;
+  });
+  return first;
+}
+
 bool is_listed(std::string_view name) {
-  if (name == kLineName || name.starts_with(kLabelPrefix)) return false;
+  if (is_loki_name(name) || name == kStreamName) return false;
   return !name.empty() && !name.ends_with('.') && name != "msg" && name != "message";
 }
 

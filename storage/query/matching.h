@@ -20,10 +20,10 @@ namespace lignum::query {
 // True if the record matches. Takes time proportional to the sizes of the record and the query.
 //
 // A name such as user.id refers to the fields of that name, to the member `id` of a field `user`
-// that contains JSON, and to the same member of a value that is a JSON object, or to the message's
-// name=value (logfmt) pairs of that name. The elements of a JSON array are matched individually.
-// `msg` and `message` refer to the record's value, and `key` to its key. If a name has several
-// values, one must match.
+// that contains JSON, and to the same member of a value that is a JSON object, or to the fields of
+// any other message (logfmt.h). The elements of a JSON array are matched individually.
+// `msg` and `message` refer to the record's value, `key` to its key, and `_stream` to its stream.
+// If a name has several values, one must match.
 //
 // Free text is searched in the record's value and in the value of each field. A phrase is found in
 // every string that a name other than `key` refers to, however it is escaped.
@@ -42,6 +42,15 @@ namespace lignum::query {
 // it. The message has the name "msg". The views are valid during the call.
 using ValueVisitor = std::function<void(std::string_view name, std::string_view value)>;
 void each_value(const ReadRecord& record, const ValueVisitor& visit);
+// Like each_value(), but as a user interface lists fields: an object or an array is replaced by the
+// scalars in it, and the key and the message itself are left out.
+void each_scalar(const ReadRecord& record, const ValueVisitor& visit_stored,
+                 const ValueVisitor& visit_message);
+// If `value`, the value_of() `name`, is the text of a JSON array, returns its first element.
+// Records are grouped by that, so that a stored array counts like one in a JSON message. value_of()
+// returns the whole text, because stages that show, copy or parse a field must not lose the rest.
+[[nodiscard]] std::optional<std::string> grouped_element(std::string_view name,
+                                                         std::string_view value);
 // Calls `visit` for every string, number, boolean and null in the JSON object `text`, with the name
 // and the value that a query sees. Does nothing if `text` is not a JSON object.
 void each_json_scalar(std::string_view text, const ValueVisitor& visit);
@@ -52,8 +61,8 @@ bool any_json_value(std::string_view text, std::string_view path,
                     const std::function<bool(std::string_view value)>& accept);
 // True if each_value() reports exactly the values
 // that the name refers to in a query, and these values alone decide whether a record that has one
-// matches. False for the message, for the empty name, for names that end with a dot, and for the
-// Loki names of labels.h.
+// matches. False for the message, for the empty name, for names that end with a dot, for _stream,
+// and for the names of loki_field_names.h.
 [[nodiscard]] bool is_listed(std::string_view name);
 
 }  // namespace lignum::query

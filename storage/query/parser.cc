@@ -20,6 +20,7 @@
 #include "storage/query/lexer.h"
 #include "storage/query/phrase.h"
 #include "storage/query/query.h"
+#include "storage/text/measure.h"
 
 namespace lignum::query {
 
@@ -245,7 +246,7 @@ class Parser {
     // Programs put every name in quotes. JSON does, too.
     const bool may_be_text = compares_text && (name.bare || meaning == Operator::kHas) &&
                              !is_pattern && !right.characters.empty() && !name.characters.empty();
-    if (may_be_text && node.condition.range() == nullptr) {
+    if (may_be_text && node.condition.range() == nullptr && !node.tests_stream()) {
       const InlinePair pair(
           name.characters, right.characters,
           meaning == Operator::kHas ? InlinePair::Extent::kWords : InlinePair::Extent::kWhole);
@@ -296,11 +297,17 @@ class Parser {
       case Operator::kAtMost:
         break;
     }
+    if (const auto bound = quantity_in(right.characters)) {
+      node.condition = Condition::measuring(
+          {.unit = bound->unit, .range = side(meaning, {.rounded = bound->value})});
+      return node;
+    }
     Number number;
     if (!read_number(right.characters, number)) {
-      return in_.refuse(right.begin,
-                        "only numbers can be compared, as in status:>=500; text with '<' or '>' in "
-                        "it needs quotes around it");
+      return in_.refuse(
+          right.begin,
+          "only numbers can be compared, as in status:>=500 or took>1.5s; text with '<' or '>' in "
+          "it needs quotes around it");
     }
     node.condition = Condition::within(side(meaning, number));
     return node;

@@ -63,6 +63,7 @@ bool Prefilter::may_match(const Node& node, std::string_view some) {
       if (!literal.empty()) return has_literal(literal, some);
       return node.condition.may_hold_in(some) || some.contains("\x1b[");
     case Node::Kind::kField:
+      if (node.tests_stream()) return true;
       if (node.name == kLineName && !node.written) return node.condition.may_hold_in(some);
       // An inline pair in the text has the same value, and therefore the same literal.
       return may_be_a_number(literal) || has_literal(literal, some);

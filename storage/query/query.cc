@@ -15,6 +15,7 @@
 #include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
 #include "storage/query/parser.h"
+#include "storage/text/measure.h"
 
 namespace lignum::query {
 
@@ -95,10 +96,14 @@ bool begins_like_a_time(std::string_view text) {
 void collect_fields(const Node& node, bool excluded, std::vector<QueriedField>& fields) {
   const bool may_be_missing = excluded && node.condition.is_anything();
   const bool is_field = node.kind == Node::Kind::kField && node.name != "msg" &&
-                        node.name != "message" && node.name != "key" && node.name != kLineName;
+                        node.name != "message" && node.name != "key" && node.name != kLineName &&
+                        !node.tests_stream();
   if (is_field && !may_be_missing) {
-    fields.push_back(
-        {.name = node.name, .value = node.value, .excluded = excluded, .equality = node.equality});
+    fields.push_back({.name = node.name,
+                      .value = node.value,
+                      .excluded = excluded,
+                      .equality = node.equality,
+                      .is_duration = node.condition.unit() == MeasureUnit::kSeconds});
   }
   if (node.kind == Node::Kind::kText && !excluded && begins_like_a_time(node.value)) {
     fields.push_back({.name = "_time", .value = node.value});
@@ -106,6 +111,15 @@ void collect_fields(const Node& node, bool excluded, std::vector<QueriedField>& 
   for (const Node& child : node.children) {
     collect_fields(child, excluded != (node.kind == Node::Kind::kNot), fields);
   }
+}
+
+bool has_stream_test(const Node& node) {
+  return node.tests_stream() || std::ranges::any_of(node.children, has_stream_test);
+}
+
+bool has_bound_with_unit(const Node& node) {
+  return node.condition.unit() != MeasureUnit::kNone ||
+         std::ranges::any_of(node.children, has_bound_with_unit);
 }
 
 // RE2 expands x{2,999} into a tree before it checks the size of the program, even in a group that
@@ -200,6 +214,10 @@ std::vector<QueriedField> Query::queried_fields() const {
   collect_fields(parsed_->root, false, fields);
   return fields;
 }
+
+bool Query::tests_stream() const { return has_stream_test(root()); }
+
+bool Query::needs_level_2() const { return tests_stream() || has_bound_with_unit(root()); }
 
 std::vector<Condition> Query::highlights() const {
   std::vector<Condition> conditions;

@@ -47,6 +47,8 @@ struct QueriedField {
   bool excluded = false;
   // The whole value is compared, not its words.
   bool equality = false;
+  // The value is compared with a duration.
+  bool is_duration = false;
 };
 
 // A parsed query. Immutable and thread-safe; copies share the tree.
@@ -79,6 +81,10 @@ class Query {
   // Returns the fields that the query names, except those that it only requires to be absent
   // (-user:*). A search term that looks like a time is reported as the field _time.
   [[nodiscard]] std::vector<QueriedField> queried_fields() const;
+  // True if the result depends on ReadRecord::stream.
+  [[nodiscard]] bool tests_stream() const;
+  // True if version 1.0 would refuse or misread the query, because of a unit or _stream.
+  [[nodiscard]] bool needs_level_2() const;
   // The conditions whose matches in a message are worth highlighting (Condition::find_all).
   [[nodiscard]] std::vector<Condition> highlights() const;
 

@@ -19,6 +19,7 @@
 
 #include "net/client/client.h"
 #include "storage/parse/field_mapping.h"
+#include "storage/query/count_aggregation.h"
 #include "storage/query/matching.h"
 #include "storage/query/query.h"
 #include "storage/text/spelling.h"
@@ -54,8 +55,7 @@ std::string other_fields_text(std::string_view name, const Names& others) {
 // Suggests what to use in a query instead of an unknown field name. Empty if there is no
 // suggestion.
 std::string advice_for(std::string_view name, const Names& others) {
-  if (name == "stream" || name == "_stream")
-    return "; streams are selected outside the query, and a stage reads their name as _stream";
+  if (name == "stream") return "; the name of the stream is _stream";
   switch (storage::role_of(name)) {
     case storage::MemberRole::kMessage:
       return "; the message is msg, as in msg:timeout";
@@ -83,9 +83,7 @@ std::string count_advice_for(std::string_view name, const Names& others) {
     if (name != unit && name != fmt::format("{}s", unit)) continue;
     return fmt::format("; to count by time, give a duration: --by {}", duration);
   }
-  if (name == "stream" || name == "_stream") {
-    return "; to count by stream, read with the query '| stats count() by _stream'";
-  }
+  if (name == "stream") return "; to count by stream, use --by _stream";
   if (name == "shard") return "; to compare shards, count each shard separately";
   switch (storage::role_of(name)) {
     case storage::MemberRole::kMessage:
@@ -106,8 +104,8 @@ struct Sample {
   bool is_all = false;
   Names names;
   // A hint about a value that has the requested one as its prefix, such as ssh.service or
-  // web1.example.com.
-  std::optional<std::string> longer;
+  // web1.example.com, or that lacks the requested unit.
+  std::optional<std::string> value_hint;
 };
 
 std::optional<std::string> longer_value(const FieldView& field,
@@ -119,6 +117,16 @@ std::optional<std::string> longer_value(const FieldView& field,
   if (found == wanted.end()) return std::nullopt;
   return fmt::format("some records have {0}={1}; {0}:{2} finds them, too", visible(found->name),
                      visible(field.value), visible(found->value));
+}
+
+std::optional<std::string> missing_unit(const FieldView& field,
+                                        const std::vector<query::QueriedField>& wanted) {
+  const bool wants_duration = std::ranges::any_of(wanted, [&](const query::QueriedField& one) {
+    return one.is_duration && one.name == field.name;
+  });
+  if (!wants_duration || query::number_in(field.value).value_or(0) == 0) return std::nullopt;
+  return fmt::format("some records have {}={}, without a unit; compare it with a plain number",
+                     visible(field.name), field.value);
 }
 
 // Removes from `requested` the fields that any sampled record has.
@@ -145,7 +153,10 @@ Sample sample(Client& client, const TailOptions& where,
     query::each_value(*record, [&](std::string_view name, std::string_view value) {
       if (!query::is_listed(name) || name == "key") return;
       if (found.names.size() < kNamesMax) found.names.emplace(name.substr(0, kNameBytesMax));
-      if (!found.longer) found.longer = longer_value({.name = name, .value = value}, wanted);
+      if (!found.value_hint)
+        found.value_hint = longer_value({.name = name, .value = value}, wanted);
+      if (!found.value_hint)
+        found.value_hint = missing_unit({.name = name, .value = value}, wanted);
     });
     std::erase_if(requested, [&](const query::QueriedField& field) {
       return query::value_of(field.name, *record).has_value();
@@ -180,7 +191,7 @@ std::optional<std::string> search_hint(Client& client, const TailOptions& where,
                        visible(several->value.substr(comma + 1)));
   }
   const Sample found = sample(client, where, requested);
-  if (found.records == 0 || requested.empty()) return hint ? hint : found.longer;
+  if (found.records == 0 || requested.empty()) return hint ? hint : found.value_hint;
   if (requested.front().name == "_time") {
     return "a record's time is not part of its text; the time range is selected outside the query";
   }

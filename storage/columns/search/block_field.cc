@@ -18,11 +18,13 @@
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_fields.h"
+#include "storage/parse/line_format.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
+#include "storage/query/member_labels.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::columns {
@@ -48,7 +50,14 @@ std::vector<FieldSource> label_sources(std::string_view name, const Shape& shape
     if (is_field(slot.kind) && query::label_name(field_name_of(slot)) == label)
       return {{.slot = &slot}};
   }
-  return {};
+  std::vector<FieldSource> sources;
+  for (const Slot& slot : shape.slots) {
+    if (!is_field(slot.kind)) continue;
+    const std::string_view suffix = query::member_suffix(label, field_name_of(slot));
+    if (!suffix.empty())
+      sources.push_back({.slot = &slot, .reading = Reading::kLabel, .path = suffix});
+  }
+  return sources;
 }
 
 std::optional<FieldSource> source_in(const Slot& slot, std::string_view name) {
@@ -110,6 +119,42 @@ TemplatePiece piece_between(const Template& whole, std::size_t begin, std::size_
           .skipped = static_cast<std::uint32_t>(variable_at(begin) - whole.variables.begin())};
 }
 
+TemplatePiece selected_piece(const Template& whole, std::string_view name,
+                             query::PairSelector find) {
+  std::string sample(whole.text);
+  for (const Template::Variable& variable : whole.variables) sample[variable.position] = '0';
+  const std::string_view part = find(sample, name);
+  if (part.empty()) return {};
+  const auto begin = static_cast<std::size_t>(part.data() - sample.data());
+  return piece_between(whole, begin, begin + part.size());
+}
+
+std::string_view format_value(std::string_view sample, std::string_view name) {
+  const auto line = storage::parse_line_format(sample);
+  return line ? line->find(name) : std::string_view();
+}
+
+TemplatePiece piece_with_pairs(const Template& whole, std::string_view name) {
+  const std::string_view text = whole.text;
+  // Every variable has a digit, so other names are in the template.
+  if (std::ranges::none_of(name, is_digit) && !text.contains(name)) return {};
+  if (variables_change_pairs(text, name)) return TemplatePiece::of(whole);
+  const auto position_of = [text](std::string_view part) {
+    return static_cast<std::size_t>(part.data() - text.data());
+  };
+  // A value with escapes does not point into the text.
+  const bool has_escapes = text.contains('\\');
+  std::size_t begin = text.size();
+  std::size_t end = text.size();
+  query::any_logfmt_pair(text, [&](const query::LogfmtPair& pair) {
+    if (pair.name != name) return false;
+    begin = std::min(begin, position_of(pair.name));
+    end = pair.quoted && has_escapes ? text.size() : position_of(pair.value) + pair.value.size();
+    return false;
+  });
+  return piece_between(whole, begin, end);
+}
+
 }  // namespace
 
 ReadRecord as_read_record(const RecordView& record, std::vector<FieldView>& fields) {
@@ -133,17 +178,9 @@ FieldSource message_source(const Shape& shape) {
 }
 
 std::vector<FieldSource> sources_of(std::string_view name, const Shape& shape) {
+  if (name == query::kLineName) return {message_source(shape)};
+  if (name.starts_with(query::kLabelPrefix)) return label_sources(name, shape);
   std::vector<FieldSource> sources;
-  const auto add_pairs = [&](Reading reading) {
-    if (!may_have_pairs(name, shape)) return;
-    sources.push_back({.slot = &shape.slots.back(), .reading = reading, .path = name});
-  };
-  if (name == query::kLineName || name.starts_with(query::kLabelPrefix)) {
-    sources =
-        name == query::kLineName ? std::vector{message_source(shape)} : label_sources(name, shape);
-    if (!sources.empty()) add_pairs(Reading::kPunctuatedPairs);
-    return sources;
-  }
   if (name == "msg" || name == "message") sources.push_back(message_source(shape));
   // An object is a value too, but only its members are stored.
   const bool may_be_object = std::ranges::any_of(shape.slots, [name](const Slot& slot) {
@@ -154,7 +191,8 @@ std::vector<FieldSource> sources_of(std::string_view name, const Shape& shape) {
     if (const auto source = source_in(slot, name)) sources.push_back(*source);
   }
   if (may_be_object) sources.push_back({.reading = Reading::kJson, .path = name});
-  add_pairs(Reading::kPairs);
+  if (may_have_pairs(name, shape))
+    sources.push_back({.slot = &shape.slots.back(), .reading = Reading::kPairs, .path = name});
   return sources;
 }
 
@@ -178,47 +216,44 @@ bool any_value(const FieldSource& source, std::string_view stored,
       return query::any_json_value('[' + std::string(stored) + ']', source.path, accept);
     case Reading::kJson:
       return query::any_json_value(stored, source.path, accept);
+    case Reading::kLabel: {
+      bool is_accepted = false;
+      query::any_member_label(stored, [&](std::string_view suffix, std::string_view value) {
+        if (suffix == source.path) is_accepted = accept(value);
+        return suffix == source.path;
+      });
+      return is_accepted;
+    }
     case Reading::kPairs:
-      return query::any_logfmt_pair(stored, [&](const query::LogfmtPair& pair) {
+      return query::any_message_field(stored, [&](const query::LogfmtPair& pair) {
         return pair.name == source.path && accept(pair.value);
       });
-    case Reading::kPunctuatedPairs:
     case Reading::kPosition:
       break;
   }
   return false;
 }
 
-TemplatePiece piece_with_pairs(const Template& whole, std::string_view name,
-                               query::PairSelector find) {
+FieldPiece piece_with_field(const Template& whole, std::string_view name,
+                            query::PairSelector find) {
   const std::string_view text = whole.text;
+  const FieldPiece all{.piece = TemplatePiece::of(whole)};
   if (text.starts_with(static_cast<char>(VariableKind::kVerbatim)) || text.contains('\x1b'))
-    return TemplatePiece::of(whole);
-  if (find != nullptr) {
-    std::string sample(text);
-    for (const Template::Variable& variable : whole.variables) sample[variable.position] = '0';
-    const std::string_view part = find(sample, name);
-    if (part.empty()) return {};
-    const auto begin = static_cast<std::size_t>(part.data() - sample.data());
-    return piece_between(whole, begin, begin + part.size());
-  }
-  // Every variable has a digit, so other names are in the template.
-  if (std::ranges::none_of(name, is_digit) && !text.contains(name)) return {};
-  if (variables_change_pairs(text, name)) return TemplatePiece::of(whole);
-  const auto position_of = [text](std::string_view part) {
-    return static_cast<std::size_t>(part.data() - text.data());
+    return all;
+  if (find != nullptr) return {.piece = selected_piece(whole, name, find)};
+  // Keys of CEF such as cs1 are variables, so its templates do not show where a value ends.
+  if (text.contains(storage::kCefMarker)) return all;
+  const auto has_marker = [markers = storage::format_markers(name)](std::string_view part) {
+    return std::ranges::any_of(markers,
+                               [part](std::string_view marker) { return part.contains(marker); });
   };
-  // A value with escapes does not point into the text.
-  const bool has_escapes = text.contains('\\');
-  std::size_t begin = text.size();
-  std::size_t end = text.size();
-  query::any_logfmt_pair(text, [&](const query::LogfmtPair& pair) {
-    if (pair.name != name) return false;
-    begin = std::min(begin, position_of(pair.name));
-    end = pair.quoted && has_escapes ? text.size() : position_of(pair.value) + pair.value.size();
-    return false;
-  });
-  return piece_between(whole, begin, end);
+  if (has_marker(text)) {
+    const TemplatePiece value = selected_piece(whole, name, format_value);
+    if (!value.text.empty()) return {.piece = value, .is_value = true};
+  }
+  const TemplatePiece pairs = piece_with_pairs(whole, name);
+  // Without the text before them, the pairs could pass for a line in a known format.
+  return has_marker(pairs.text) ? all : FieldPiece{.piece = pairs};
 }
 
 }  // namespace lignum::columns

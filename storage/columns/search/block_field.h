@@ -32,10 +32,10 @@ enum class Reading : std::uint8_t {
   kLiteral,    // the text, but a number in its shortest form
   kJson,       // what is at the path, if the text is a JSON object or array
   kComposite,  // what is at the path, which may be empty, in a valid JSON value
-  kPairs,      // the logfmt pairs whose name is the path
-  // Only a filter examines these two. They have no values.
-  kPunctuatedPairs,  // such pairs, which count only for InlinePair::is_punctuated_value()
-  kPosition,         // kPositionField, in which free text is found only if it is escaped twice
+  kLabel,      // the first member whose suffix (member_labels.h) is the path
+  kPairs,      // the fields of a message (query::any_message_field()) whose name is the path
+  // Only a filter examines this one. It has no values.
+  kPosition,  // kPositionField, in which free text is found only if it is escaped twice
 };
 
 // True if every text has a value.
@@ -60,9 +60,16 @@ struct FieldSource {
 bool any_value(const FieldSource& source, std::string_view stored,
                FunctionRef<bool(std::string_view value)> accept);
 
-// Returns a piece of a message's template that has the same logfmt pairs of this name as all of it,
-// whatever the variables are. Usually that is only the pair, or nothing.
-[[nodiscard]] TemplatePiece piece_with_pairs(const Template& whole, std::string_view name,
-                                             query::PairSelector find = nullptr);
+// The part of a message's template that is decoded to read a name.
+struct FieldPiece {
+  TemplatePiece piece;
+  // True if the piece is the only value of the name, and false if it still has to be parsed.
+  bool is_value = false;
+};
+
+// Returns a piece that has the same values of this name as the whole template, whatever the
+// variables are. Usually that is a logfmt pair, a value in a known format, or nothing.
+[[nodiscard]] FieldPiece piece_with_field(const Template& whole, std::string_view name,
+                                          query::PairSelector find = nullptr);
 
 }  // namespace lignum::columns

@@ -45,9 +45,10 @@ MatchExtent all_if(bool matches) { return matches ? MatchExtent::kAll : MatchExt
 
 bool names_message(const Node& node) { return node.name == "msg" || node.name == "message"; }
 
-// Ranks the nodes by what they cost for a row: times and levels, comparisons of fields, patterns in
-// fields, words in the text, and regular expressions in the text.
+// Ranks the nodes by what they cost for a row: streams, times and levels, comparisons of fields,
+// patterns in fields, words in the text, and regular expressions in the text.
 int cost_rank(const Node& node) {
+  if (node.tests_stream()) return 0;
   if (node.kind == Node::Kind::kText || names_message(node) || node.name == query::kLineName) {
     return node.condition.regex() == nullptr ? 3 : 4;
   }
@@ -88,13 +89,13 @@ MatchExtent free_text_extent(const query::Condition& condition, Reading reading,
 
 // Applies a kField node to the values in one text.
 bool field_holds(const Node& node, const FieldSource& source, std::string_view text) {
-  if (source.reading != Reading::kPairs && source.reading != Reading::kPunctuatedPairs) {
+  if (source.reading != Reading::kPairs) {
     return any_value(source, text,
                      [&](std::string_view value) { return node.condition.holds(value); });
   }
-  return query::any_logfmt_pair(text, [&](const query::LogfmtPair& pair) {
+  return query::any_message_field(text, [&](const query::LogfmtPair& pair) {
     return pair.name == node.name &&
-           ((source.reading == Reading::kPairs && node.condition.holds(pair.value)) ||
+           (node.condition.holds(pair.value) ||
             (node.written && !pair.quoted && node.written->is_punctuated_value(pair.value)));
   });
 }
@@ -161,8 +162,13 @@ class BlockFilter::Leaf {
  private:
   Result<void> search_text() {
     TRY(search([&](const Shape& shape, std::vector<FieldSource>& out) { add_texts(shape, out); }));
+    return decide_by_record(MatchExtent::kUnknown);
+  }
+
+  // Applies the matcher to the rows that have this extent so far.
+  Result<void> decide_by_record(MatchExtent extent) {
     for (std::size_t i = 0; i < rows_.size(); ++i) {
-      if (extents_[i] != MatchExtent::kUnknown) continue;
+      if (extents_[i] != extent) continue;
       TRY_ASSIGN(record, values_.record(rows_[i]));
       TRY(values_.scratch().reserve(query::matching_bytes(record)));
       extents_[i] = all_if(query::matches(node_, record));
@@ -178,10 +184,15 @@ class BlockFilter::Leaf {
     };
     const bool is_message = names_message(node_);
     bool may_be_written = is_message;
+    bool has_rivals = false;
     TRY(search([&](const Shape& shape, std::vector<FieldSource>& out) {
-      for (const FieldSource& source : values_.sources(field, shape)) add_source(source, out);
+      const std::span<const FieldSource> sources = values_.sources(field, shape);
+      for (const FieldSource& source : sources) add_source(source, out);
+      has_rivals |= sources.size() > 1 && sources.front().reading == Reading::kLabel;
       may_be_written = may_be_written || may_lack_field(shape);
     }));
+    // If several fields have a member with the label, only the first one counts.
+    if (has_rivals) TRY(decide_by_record(MatchExtent::kAll));
     if (!node_.written || !may_be_written) return {};
     // The pair counts in the text of a record that lacks the field. It is rare there, so the text
     // is searched first, and the field is looked up only for what that finds.
@@ -214,7 +225,6 @@ class BlockFilter::Leaf {
 
   // Leaves out a source whose column lacks a term. Its chunk is then not even read.
   void add_source(const FieldSource& source, std::vector<FieldSource>& out) {
-    if (source.reading == Reading::kPunctuatedPairs && !node_.written) return;
     if (source.slot == nullptr || !uses_terms(source) ||
         extent_of(source.reading, possible_in(*source.slot)) != MatchExtent::kNone) {
       out.push_back(source);
@@ -296,6 +306,7 @@ class BlockFilter::Leaf {
     }
     values_.scratch().reset();
     TRY_ASSIGN(texts, values_.stored(group, values_.scratch()));
+    TRY_ASSIGN(is_value, values_.value_entries(group, texts));
     std::vector<MatchExtent> by_entry(texts.entries.size(), MatchExtent::kNone);
     JoinedRegex regex(node_.condition);
     const bool may_join = written_ == nullptr && group.source.reading <= Reading::kString;
@@ -305,7 +316,9 @@ class BlockFilter::Leaf {
       const bool is_ruled_out = may_join && regex.rules_out(some);
       for (std::size_t i = 0; i < some.size(); ++i) {
         TRY(filter_.admit(some[i]));
-        if (!is_ruled_out) by_entry[first + i] = extent_of(group.source, some[i]);
+        if (is_ruled_out) continue;
+        by_entry[first + i] =
+            extent_of(is_value[first + i] ? FieldSource() : group.source, some[i]);
       }
     }
     for (std::size_t i = 0; i < group.cells.size(); ++i)
@@ -341,9 +354,9 @@ class BlockFilter::Leaf {
       case Reading::kLiteral:
       case Reading::kJson:
       case Reading::kComposite:
+      case Reading::kLabel:
         return unknown_if(matcher_.may_hold_in_json(terms));
       case Reading::kPairs:
-      case Reading::kPunctuatedPairs:
         break;
     }
     return unknown_if((matcher_.may_have_name(terms) && matcher_.may_hold(terms)) ||
@@ -538,6 +551,7 @@ MatchExtent BlockFilter::extent_of(const Node& node, const Run& run) {
     }
     case Node::Kind::kText:
     case Node::Kind::kField:
+      if (node.tests_stream()) return MatchExtent::kUnknown;
       return keys_.may_match(node, run.block) ? MatchExtent::kUnknown : MatchExtent::kNone;
     case Node::Kind::kLevels:
     case Node::Kind::kTime:
@@ -559,6 +573,7 @@ Result<BlockFilter::Rows> BlockFilter::matches(const Node& node, const Run& boun
       return match_times(node, std::move(rows));
     case Node::Kind::kText:
     case Node::Kind::kField:
+      if (node.tests_stream()) return match_streams(node, rows);
       return match_leaf(node, std::move(rows), Depth::kText);
     case Node::Kind::kNot:
     case Node::Kind::kAll:
@@ -589,6 +604,15 @@ Result<BlockFilter::Rows> BlockFilter::match_levels(const Node& node, Rows rows)
   keep_positions(
       rows, [&](std::size_t i) { return (level_bit(levels[shapes[rows[i]]]) & node.levels) != 0; });
   return rows;
+}
+
+Result<BlockFilter::Rows> BlockFilter::match_streams(const Node& node, const Rows& rows) {
+  TRY_ASSIGN(names, streams_(rows, values_.scratch()));
+  Rows found = query::rows_where(names, rows,
+                                 [&](std::string_view name) { return node.condition.holds(name); });
+  values_.scratch().reset();
+  TRY(query::check_work(0));
+  return found;
 }
 
 Result<BlockFilter::Rows> BlockFilter::match_times(const Node& node, Rows rows) {

@@ -24,6 +24,7 @@
 #include "storage/columns/search/filter_keys.h"
 #include "storage/columns/search/term_matcher.h"
 #include "storage/query/condition.h"
+#include "storage/query/exec/arena.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/query.h"
 
@@ -32,9 +33,16 @@ namespace lignum::columns {
 // Work is cached by the addresses of the nodes, which must outlive the filter. Not thread-safe.
 class BlockFilter {
  public:
+  // Returns the names of the streams of rows in the open block, which the file does not store.
+  using StreamNames = std::function<Result<query::Vector>(query::Selection, query::Arena&)>;
+
   // `reader` and `values` must outlive the filter. `is_overdue` is as for ColumnSearch.
-  BlockFilter(const ColumnReader& reader, BlockValues& values, std::function<bool()> is_overdue)
-      : values_(values), is_overdue_(std::move(is_overdue)), keys_(reader) {}
+  BlockFilter(const ColumnReader& reader, BlockValues& values, StreamNames streams,
+              std::function<bool()> is_overdue)
+      : values_(values),
+        streams_(std::move(streams)),
+        is_overdue_(std::move(is_overdue)),
+        keys_(reader) {}
 
   [[nodiscard]] const KeyFilter& keys() const { return keys_; }
 
@@ -76,12 +84,14 @@ class BlockFilter {
   [[nodiscard]] Result<Rows> match_children(const query::Node& node, const Run& bounds,
                                             const Rows& rows);
   [[nodiscard]] Result<Rows> match_levels(const query::Node& node, Rows rows);
+  [[nodiscard]] Result<Rows> match_streams(const query::Node& node, const Rows& rows);
   [[nodiscard]] Result<Rows> match_times(const query::Node& node, Rows rows);
   [[nodiscard]] Result<Rows> match_leaf(const query::Node& node, Rows rows, Depth depth);
   // Call it before examining a text. Checks the time, the cancellation and the memory.
   [[nodiscard]] Result<void> admit(std::string_view text);
 
   BlockValues& values_;
+  const StreamNames streams_;
   const std::function<bool()> is_overdue_;
   std::size_t unchecked_bytes_ = 0;
   KeyFilter keys_;

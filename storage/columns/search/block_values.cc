@@ -462,31 +462,34 @@ Result<std::vector<CellGroup>> BlockValues::locate_by_shape(Selection rows,
 // The part of each template of a chunk that a source reads.
 class BlockValues::Pieces {
  public:
-  // `pairs` is empty unless the source reads logfmt pairs.
-  Pieces(const CellGroup& group, std::span<std::optional<TemplatePiece>> pairs)
+  // `pairs` is empty unless the source reads the fields of a message.
+  Pieces(const CellGroup& group, std::span<std::optional<FieldPiece>> pairs)
       : templates_(group.chunk->column().templates),
         name_(group.source.path),
         find_(group.find_pairs),
         pairs_(pairs) {}
 
   TemplatePiece operator[](std::uint32_t code) {
-    if (pairs_.empty()) return TemplatePiece::of(templates_[code]);
-    std::optional<TemplatePiece>& known = pairs_[code];
-    return known ? *known : known.emplace(piece_with_pairs(templates_[code], name_, find_));
+    return pairs_.empty() ? TemplatePiece::of(templates_[code]) : lookup(code).piece;
   }
+  bool is_value(std::uint32_t code) { return !pairs_.empty() && lookup(code).is_value; }
 
  private:
+  const FieldPiece& lookup(std::uint32_t code) {
+    std::optional<FieldPiece>& known = pairs_[code];
+    return known ? *known : known.emplace(piece_with_field(templates_[code], name_, find_));
+  }
+
   std::span<const Template> templates_;
   std::string_view name_;
   query::PairSelector find_;
-  std::span<std::optional<TemplatePiece>> pairs_;
+  std::span<std::optional<FieldPiece>> pairs_;
 };
 
 Result<BlockValues::Pieces> BlockValues::pieces_of(const CellGroup& group) {
   const Reading reading = group.source.reading;
   const bool has_selector = group.find_pairs != nullptr;
-  if (reading != Reading::kPairs && reading != Reading::kPunctuatedPairs && !has_selector)
-    return Pieces(group, {});
+  if (reading != Reading::kPairs && !has_selector) return Pieces(group, {});
   auto& pairs = field(group.source.path).pairs[{group.chunk->location().column, has_selector}];
   const std::size_t templates = group.chunk->column().templates.size();
   TRY(account(field_bytes_, field_bytes_ + (templates - pairs.size()) * sizeof pairs.front()));
@@ -542,6 +545,20 @@ Result<Vector> BlockValues::stored(const CellGroup& group, Arena& arena, Samplin
   return entries.finish(codes);
 }
 
+Result<std::vector<bool>> BlockValues::value_entries(const CellGroup& group, const Vector& texts) {
+  std::vector<bool> is_value(texts.entries.size());
+  if (group.source.reading != Reading::kPairs) return is_value;
+  TRY_ASSIGN(templates, group.chunk->load_codes());
+  TRY_ASSIGN(pieces, pieces_of(group));
+  // stored() numbers the entries in the order of their first cells, and never shares one between
+  // templates.
+  for (std::size_t i = 0, entry = 1; entry < is_value.size(); ++i) {
+    if (texts.codes[i] == entry)
+      is_value[entry++] = pieces.is_value(templates[group.cells[i].value]);
+  }
+  return is_value;
+}
+
 Result<void> BlockValues::take_numbers(CellGroup& group,
                                        FunctionRef<bool(std::uint32_t, double)> accept) {
   constexpr unsigned kDecimalKinds =
@@ -565,7 +582,7 @@ Result<void> BlockValues::take_numbers(CellGroup& group,
     if (templates[cell.value] != code) {
       code = templates[cell.value];
       piece = pieces[code];
-      sign = sign_of_number(group.source, piece);
+      sign = sign_of_number(pieces.is_value(code) ? FieldSource() : group.source, piece);
       if (sign != 0) TRY(chunk.prepare(piece));
     }
     if (sign != 0) {
@@ -593,9 +610,11 @@ Result<Vector> BlockValues::first_values(std::span<const CellGroup> groups, std:
     // What a parser finds in a text may depend on its variables.
     const bool is_parsed = group.source.reading > Reading::kString;
     TRY_ASSIGN(texts, stored(group, arena, is_parsed ? Sampling::kNone : sampling));
+    TRY_ASSIGN(is_value, value_entries(group, texts));
     std::vector<std::uint32_t> by_text(texts.entries.size());
     for (std::size_t i = 1; i < by_text.size(); ++i) {
-      TRY_ASSIGN(code, entries.add_first_value(group.source, texts.entries[i]));
+      TRY_ASSIGN(code, entries.add_first_value(is_value[i] ? FieldSource() : group.source,
+                                               texts.entries[i]));
       by_text[i] = code;
     }
     for (std::size_t i = 0; i < group.cells.size(); ++i)

@@ -84,8 +84,8 @@ class BlockValues {
     std::string_view name;
     // By index in Dictionary::shapes.
     boost::unordered_flat_map<std::uint32_t, std::vector<FieldSource>> sources;
-    // piece_with_pairs(), by column, by whether a PairSelector is used, and by code.
-    std::map<std::pair<std::uint16_t, bool>, std::vector<std::optional<TemplatePiece>>> pairs;
+    // piece_with_field(), by column, by whether a PairSelector is used, and by code.
+    std::map<std::pair<std::uint16_t, bool>, std::vector<std::optional<FieldPiece>>> pairs;
   };
   // The result, and the sources taken from it, are valid until the next call for another name.
   [[nodiscard]] Field& field(std::string_view name);
@@ -98,9 +98,12 @@ class BlockValues {
   using AddSources = FunctionRef<void(const Shape&, std::vector<FieldSource>&)>;
   [[nodiscard]] Result<std::vector<CellGroup>> locate(query::Selection rows,
                                                       AddSources add_sources);
-  // Returns the stored text of each cell; for logfmt pairs, only the piece that has them.
+  // Returns the stored text of each cell; for Reading::kPairs, only piece_with_field().
   [[nodiscard]] Result<query::Vector> stored(const CellGroup& group, query::Arena& arena,
                                              Sampling sampling = Sampling::kNone);
+  // Returns FieldPiece::is_value for each entry of `texts`, which is the result of stored().
+  [[nodiscard]] Result<std::vector<bool>> value_entries(const CellGroup& group,
+                                                        const query::Vector& texts);
   // Passes on the cells whose only value is a number that needs no text, and removes those for
   // which `accept` returns true.
   [[nodiscard]] Result<void> take_numbers(CellGroup& group,

@@ -158,10 +158,12 @@ Result<Selection> ColumnRows::candidates(const query::Node& node, Selection rows
 // ---------------------------------------------------------------- fields
 
 Result<Vector> ColumnRows::text(std::string_view field, Selection rows) {
+  if (field == query::kStreamName) return streams(rows);
   return values_.text(field, rows, arena());
 }
 
 Result<Vector> ColumnRows::pattern_samples(std::string_view field, Selection rows) {
+  if (field == query::kStreamName) return streams(rows);
   return values_.text(field, rows, arena(), Sampling::kByMask);
 }
 
@@ -178,6 +180,7 @@ Result<Vector> ColumnRows::message_pairs(std::string_view name, query::PairSelec
 }
 
 Result<NumberVector> ColumnRows::numbers(std::string_view field, Selection rows) {
+  if (field == query::kStreamName) return RowBlock::numbers(field, rows);
   BlockValues::Field& named = values_.field(field);
   bool is_first_enough = true;
   const auto add_first = [&](const Shape& shape, std::vector<FieldSource>& out) {
@@ -252,10 +255,10 @@ void ColumnRows::each_batch(Selection rows, const Visit& visit) const {
   }
 }
 
-Result<Vector> ColumnRows::streams(Selection rows) {
-  TRY_ASSIGN(codes, arena().allocate<std::uint32_t>(rows.size()));
+Result<Vector> ColumnRows::stream_names(Selection rows, query::Arena& memory) const {
+  TRY_ASSIGN(codes, memory.allocate<std::uint32_t>(rows.size()));
   TRY_ASSIGN(entries,
-             arena().allocate<std::string_view>(std::min(rows.size(), batches_.size()) + 1));
+             memory.allocate<std::string_view>(std::min(rows.size(), batches_.size()) + 1));
   std::uint32_t code = Vector::kAbsent;
   each_batch(rows, [&](const OpenBatch& batch, std::size_t begin, std::size_t end) {
     if (code == Vector::kAbsent || entries[code] != batch.stream) entries[++code] = batch.stream;

@@ -38,7 +38,9 @@ class ColumnRows final : public query::RowBlock {
 
   // The arguments are as for ColumnSearch. `reader` must outlive this object.
   ColumnRows(const ColumnReader& reader, MemoryCheck memory, std::function<bool()> is_overdue)
-      : values_(reader, std::move(memory)), filter_(reader, values_, std::move(is_overdue)) {}
+      : values_(reader, std::move(memory)),
+        filter_(reader, values_, std::bind_front(&ColumnRows::stream_names, this),
+                std::move(is_overdue)) {}
 
   [[nodiscard]] BlockValues& values() { return values_; }
   [[nodiscard]] BlockFilter& block_filter() { return filter_; }
@@ -64,7 +66,7 @@ class ColumnRows final : public query::RowBlock {
   }
   Result<std::span<const std::uint32_t>> nanos(Selection rows) override;
   Result<std::span<const std::optional<Level>>> levels(Selection rows) override;
-  Result<query::Vector> streams(Selection rows) override;
+  Result<query::Vector> streams(Selection rows) override { return stream_names(rows, arena()); }
   Result<std::span<const query::RowPosition>> positions(Selection rows) override;
   Result<std::span<const query::RowLayout>> layouts(Selection rows) override;
   Result<query::Vector> slot_text(std::size_t slot, Selection rows) override {
@@ -92,6 +94,7 @@ class ColumnRows final : public query::RowBlock {
   // Calls `visit` for each batch that has some of the rows, with the range of their positions.
   template <class Visit>
   void each_batch(Selection rows, const Visit& visit) const;
+  [[nodiscard]] Result<query::Vector> stream_names(Selection rows, query::Arena& memory) const;
   [[nodiscard]] Result<std::vector<CellGroup>> locate_slot(std::size_t slot, Selection rows);
   [[nodiscard]] Result<query::Vector> slot_values(std::size_t slot, Selection rows,
                                                   Sampling sampling);

@@ -18,6 +18,7 @@
 #include "storage/columns/search/words.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/columns/variable_list.h"
+#include "storage/parse/line_format.h"
 #include "storage/query/condition.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/phrase.h"
@@ -89,7 +90,10 @@ TermMatcher::TermMatcher(const query::Node& leaf) : leaf_(leaf) {
       in_json_ |= TermSet{1} << i;
     }
   }
-  if (leaf.kind == query::Node::Kind::kField) name_ = add_terms({{.text = leaf.name}});
+  if (leaf.kind == query::Node::Kind::kField) {
+    name_ = add_terms({{.text = leaf.name}});
+    markers_ = storage::format_markers(leaf.name);
+  }
   if (leaf.written) written_ = add_terms(leaf.written->fragments());
   if (const re2::RE2* const regex = leaf.condition.regex()) add_regex_terms(*regex);
   for (std::uint8_t kind = 1; kind <= static_cast<std::uint8_t>(kVariableKindLast); ++kind) {
@@ -205,7 +209,10 @@ TermSet TermMatcher::terms_in_text(std::string_view text) const {
 
 TermSet TermMatcher::terms_in_value(std::string_view text) const {
   const bool may_be_array = leaf_.kind == query::Node::Kind::kField && text.starts_with('[');
-  return terms_in_text(text) | (may_be_array ? kMayBeArray : 0);
+  // An access log has a field `status` without containing that word.
+  const bool implies_name = std::ranges::any_of(
+      markers_, [text](std::string_view marker) { return text.contains(marker); });
+  return terms_in_text(text) | (implies_name ? name_ : 0) | (may_be_array ? kMayBeArray : 0);
 }
 
 bool TermMatcher::holds_in_fixed_text(const Template& fixed) const {

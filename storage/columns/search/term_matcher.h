@@ -64,7 +64,7 @@ class TermMatcher {
   [[nodiscard]] bool may_hold(TermSet terms);
   // ... has no JSON value in which it holds. Numbers in JSON are not compared as they are written.
   [[nodiscard]] bool may_hold_in_json(TermSet terms) const { return (in_json_ & ~terms) == 0; }
-  // ... has no logfmt pair with the leaf's name.
+  // ... has no field with the leaf's name in a message that is not JSON.
   [[nodiscard]] bool may_have_name(TermSet terms) const { return (name_ & ~terms) == 0; }
   // ... does not have query::Node::written in its text.
   [[nodiscard]] bool may_be_written(TermSet terms) const {
@@ -106,6 +106,8 @@ class TermMatcher {
   TermSet in_json_ = 0;
   TermSet name_ = 0;
   TermSet written_ = 0;
+  // storage::format_markers() of the leaf's name.
+  std::vector<std::string_view> markers_;
   // For a regular expression: a formula over its literal strings, and the terms of each string.
   std::unique_ptr<re2::FilteredRE2> regex_filter_;
   std::vector<TermSet> atoms_;

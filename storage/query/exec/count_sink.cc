@@ -16,6 +16,7 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/query/condition.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/aggregator.h"
@@ -49,8 +50,12 @@ Result<std::array<Vector, CountKey::kCells>> count_cells(const CountBy& by, RowB
                                                          Selection rows) {
   TRY_ASSIGN(level, by.level ? counted_level_names(block, rows) : Vector());
   TRY_ASSIGN(stream, by.stream ? block.streams(rows) : Vector());
-  TRY_ASSIGN(value, by.field.empty() ? Vector() : block.text(by.field, rows));
-  TRY_ASSIGN(second, by.second_field.empty() ? Vector() : block.text(by.second_field, rows));
+  const auto keys_of = [&](std::string_view name) -> Result<Vector> {
+    TRY_ASSIGN(values, name.empty() ? Vector() : block.text(name, rows));
+    return group_keys(block.arena(), name, values);
+  };
+  TRY_ASSIGN(value, keys_of(by.field));
+  TRY_ASSIGN(second, keys_of(by.second_field));
   return std::array{level, stream, value, second};
 }
 
@@ -156,8 +161,9 @@ std::optional<CountedRows> CountSink::counted_rows(TimeMs earliest, TimeMs lates
   const bool splits = by_.interval > Duration::zero() &&
                       interval_start(earliest, by_) != interval_start(latest, by_);
   if (splits || !by_.second_field.empty() || !by_.of.empty()) return std::nullopt;
+  const bool reads_field = !by_.field.empty() && by_.field != kStreamName;
   return CountedRows{.level = by_.level,
-                     .field = by_.field.empty() ? std::nullopt : std::optional(by_.field)};
+                     .field = reads_field ? std::optional(by_.field) : std::nullopt};
 }
 
 Counts CountSink::state() const {

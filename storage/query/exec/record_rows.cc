@@ -172,6 +172,7 @@ Result<RowText> RecordRows::parse(std::string_view name, Item& item) {
 Result<Vector> RecordRows::text(std::string_view field, Selection rows) {
   if (kind_ == Kind::kTable) return cells(field, rows);
   if (names_message(field)) return messages(rows);
+  if (field == kStreamName) return streams(rows);
   const bool fields_come_first = field != "key" && !field.starts_with(kLabelPrefix);
   return vector_of(rows, [&](Item& item) -> Result<RowText> {
     const auto first = std::ranges::find_if(

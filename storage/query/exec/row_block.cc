@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <limits>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -137,6 +138,21 @@ Result<Vector> RowBlock::values_in_records(Selection rows, const RecordFunction&
     if (!value) return std::nullopt;
     return arena().copy(*value);
   });
+}
+
+Result<Vector> group_keys(Arena& arena, std::string_view name, const Vector& values) {
+  const auto may_be_array = [](std::string_view value) { return value.starts_with('['); };
+  if (std::ranges::none_of(values.entries, may_be_array)) return values;
+  TRY_ASSIGN(keys, map_entries(arena, values, [&](std::string_view value) -> Result<RowText> {
+               if (!may_be_array(value)) return value;
+               TRY(arena.reserve(matching_bytes({.value = std::as_bytes(std::span(value))})));
+               const std::optional<std::string> element = grouped_element(name, value);
+               if (!element) return value;
+               return arena.copy(*element);
+             }));
+  // A parser that was cancelled has found no element.
+  TRY(check_work(0));
+  return keys;
 }
 
 Result<Vector> stage_text(RowBlock& block, std::string_view name, Selection rows) {

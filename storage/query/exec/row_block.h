@@ -91,8 +91,8 @@ class RowBlock {
   // must therefore outlive the search.
   [[nodiscard]] virtual Result<Selection> filter(const Node& node, Selection rows) = 0;
 
-  // Returns value_of() for each record, or the cell of each table row. The names that stages treat
-  // as attributes, such as _time, are ordinary names here; see stage_text().
+  // Returns value_of() for each record, or the cell of each table row. _time and level, which
+  // stages treat as attributes, are ordinary names here; see stage_text().
   [[nodiscard]] virtual Result<Vector> text(std::string_view field, Selection rows) = 0;
   // Returns number_in() of those values. By default, it converts each entry of text().
   [[nodiscard]] virtual Result<NumberVector> numbers(std::string_view field, Selection rows);
@@ -165,6 +165,9 @@ class RowBlock {
   // Applies `get` to each record().
   [[nodiscard]] Result<Vector> values_in_records(Selection rows, const RecordFunction& get);
 };
+
+// Replaces each of the `values` of a name by its grouped_element() (matching.h), if it has one.
+[[nodiscard]] Result<Vector> group_keys(Arena& arena, std::string_view name, const Vector& values);
 
 // Like text() and numbers(), but with the names that a stage sees in a record: _time, _stream and
 // level refer to its attributes. The number of _time is in milliseconds since 1970.

@@ -7,13 +7,13 @@
 #include <string_view>
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
+#include "storage/query/condition.h"  // IWYU pragma: export
 #include "storage/query/loki_field_names.h"
 
 namespace lignum::query {
 
-// In a stage, these names refer to a record's event time, stream and level.
+// In a stage, these names refer to a record's event time and level.
 inline constexpr std::string_view kTimeName = "_time";
-inline constexpr std::string_view kStreamName = "_stream";
 inline constexpr std::string_view kLevelName = "level";
 
 // True if the first value of the name is a record's message.

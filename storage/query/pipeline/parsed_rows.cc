@@ -23,6 +23,8 @@
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/parse/line_format.h"
+#include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/row_block.h"
@@ -95,8 +97,10 @@ ReadRecord record_of_message(std::string_view message) {
   return {.value = std::as_bytes(std::span(message))};
 }
 
-// False if the message certainly has no member or pair of this name.
+// False if the message certainly has no field of this name.
 bool may_define(std::string_view message, std::string_view name) {
+  // A format does not spell the names of its fields.
+  if (storage::may_have_colors(message) || storage::parse_line_format(message)) return true;
   if (!message.starts_with('{') && !message.contains('=')) return false;
   return message.contains(name.substr(0, name.find('.'))) || message.contains('\\') ||
          message.contains('\x1b');
@@ -314,7 +318,7 @@ class ParsedRows final : public MappedRows {
 
   // Returns the rows in which the name may refer to more than its fields and the message.
   Result<RowSet> irregular(std::string_view name, Selection rows) {
-    if (name == kLevelName || name.starts_with(kLabelPrefix))
+    if (name == kLevelName || name == kStreamName || name.starts_with(kLabelPrefix))
       return RowSet(rows.begin(), rows.end());
     if (name == "key")
       return select(rows, [name](const Parsed& parsed) { return parsed.field(name) == nullptr; });
