@@ -38,7 +38,7 @@ struct Input {
     kLine,
     kStream,
     kLevel,
-    kNamedField,   // one of Output::fields
+    kNamedField,   // one of Output::fields, or a member of a field
     kMissingPath,  // a label of `json a="b"` for which the layout has no member
     // These three are slots of the layout.
     kField,
@@ -271,6 +271,8 @@ class BlockStages::Pass {
   Result<void> run(const query::RowLayout& layout) {
     if (!layout.is_known) return run_records(layout.rows);
     add_record_inputs(layout);
+    TRY_ASSIGN(has_all_inputs, add_member_inputs(layout));
+    if (!has_all_inputs) return run_records(layout.rows);
     std::vector<query::Row> rows(layout.rows.begin(), layout.rows.end());
     for (; next_ < plan_.stages_.size() && !rows.empty(); ++next_) {
       const LokiStage& stage = plan_.stages_[next_];
@@ -328,6 +330,36 @@ class BlockStages::Pass {
       add_input(
           {.kind = Input::Kind::kNamedField, .name = field.substr(query::kLabelPrefix.size())});
     }
+  }
+
+  // Returns the labels that the query uses, and that may be members of the field.
+  [[nodiscard]] std::vector<std::string> used_members(std::string_view field) const {
+    const std::string prefix = label_name(field) + '_';
+    std::vector<std::string> names;
+    for (auto use = plan_.uses_.lower_bound(prefix);
+         use != plan_.uses_.end() && use->first.starts_with(prefix); ++use) {
+      if (may_name_member(use->first) && std::ranges::count(inputs_, use->first, &Input::name) == 0)
+        names.push_back(use->first);
+    }
+    return names;
+  }
+
+  // Adds the members of fields that contain objects. Returns false if the query needs all of them,
+  // because their names differ from row to row.
+  Result<bool> add_member_inputs(const query::RowLayout& layout) {
+    const auto is_object = [](std::string_view text) { return text.starts_with('{'); };
+    for (std::size_t i = 0; i < layout.slots.size() && layout.slots[i].kind < Slot::Kind::kString;
+         ++i) {
+      std::vector<std::string> names = used_members(layout.slots[i].name);
+      if (names.empty() && !needs_all_labels()) continue;
+      TRY(check_names(names.size(), layout));
+      TRY_ASSIGN(outlines, block_.slot_outlines(i, layout.rows));
+      if (std::ranges::none_of(outlines.entries, is_object)) continue;
+      if (needs_all_labels()) return false;
+      for (std::string& name : names)
+        add_input({.kind = Input::Kind::kNamedField, .name = std::move(name)});
+    }
+    return true;
   }
 
   // These return false if the stage has to run on the lines.
@@ -423,10 +455,10 @@ class BlockStages::Pass {
     return inputs;
   }
 
-  [[nodiscard]] LokiRow row_of(const ReadRecord& record) const {
+  [[nodiscard]] LokiRow row_of(const ReadRecord& record, LokiLabels::Members members) const {
     return {.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
-            .labels =
-                LokiLabels(record, plan_.scratch_, plan_.output_.without ? nullptr : &plan_.uses_)};
+            .labels = LokiLabels(record, plan_.scratch_,
+                                 plan_.output_.without ? nullptr : &plan_.uses_, members)};
   }
 
   // Builds the labels as for a whole record, so that collisions of names are resolved alike.
@@ -450,7 +482,7 @@ class BlockStages::Pass {
       }
     }
     record.fields = fields_;
-    LokiRow row = row_of(record);
+    LokiRow row = row_of(record, LokiLabels::Members::kOmit);
     for (const Input& input : inputs) add_member(input, position, row.labels);
     return row;
   }
@@ -603,7 +635,7 @@ class BlockStages::Pass {
   Result<void> run_records(query::Selection rows) {
     for (const query::Row row : rows) {
       TRY_ASSIGN(record, block_.record(row));
-      TRY_ASSIGN(line, finish(row_of(record)));
+      TRY_ASSIGN(line, finish(row_of(record, LokiLabels::Members::kAdd)));
       lines_[row] = line;
     }
     return {};

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -12,6 +14,8 @@
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
+#include "storage/query/member_labels.h"
 
 namespace lignum::server::logql {
 
@@ -27,7 +31,8 @@ bool LokiLabels::count(std::string_view name, std::string_view value) {
   return reserve(0).has_value();
 }
 
-LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const LabelUses* uses)
+LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const LabelUses* uses,
+                       Members members)
     : memory_(&memory), uses_(uses), bytes_(record.value.size()) {
   if (bytes_ > 0 && !reserve(0)) return;
   add("stream", record.stream, LokiLabel::Origin::kStream);
@@ -36,6 +41,27 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
       LokiLabel::Origin::kRecord);
   for (const FieldView& field : record.fields) {
     add(label_name(field.name), field.value, LokiLabel::Origin::kRecord);
+  }
+  if (members == Members::kAdd) add_members(record.fields);
+}
+
+void LokiLabels::add_members(std::span<const FieldView> fields) {
+  const auto is_object = [](const FieldView& field) { return field.value.starts_with('{'); };
+  if (std::ranges::none_of(fields, is_object)) return;
+  // An object may have far more members than find() could compare with each other.
+  std::set<std::string> taken;
+  for (const LokiLabel& label : labels_) taken.insert(label.name);
+  for (const FieldView& field : fields) {
+    if (!is_object(field)) continue;
+    const std::string outer = label_name(field.name);
+    query::any_member_label(field.value, [&](std::string_view suffix, std::string_view value) {
+      std::string name = outer + std::string(suffix);
+      if (!query::may_continue(name.size())) return true;
+      if (!may_name_member(name) || !wants(name) || !taken.insert(name).second) return false;
+      if (!count(name, value)) return true;
+      labels_.push_back({.name = std::move(name), .value = std::string(value)});
+      return false;
+    });
   }
 }
 

@@ -56,23 +56,32 @@ struct LokiLabel {
   return name;
 }
 
+// False for the names that have rules of their own, which a member of a field never receives.
+[[nodiscard]] inline bool may_name_member(std::string_view name) {
+  return !is_error_label(name) && !is_level_label(name) && !name.ends_with(kExtractedSuffix);
+}
+
 // For each base name that a query reads: the position of the last stage that does.
 using LabelUses = std::map<std::string, std::size_t, std::less<>>;
 
 // The labels of a record: `stream`, `level` if the record has one, `detected_level`, and the
-// fields. A name that is already in use gets the suffix "_extracted".
+// fields. A name that is already in use gets the suffix "_extracted". The members of fields
+// (storage/query/member_labels.h) come last, and are omitted if their name is in use.
 //
 // The labels and their line are charged to the request's memory meter as temporary memory. If the
 // meter refuses the charge for a label, the label is not set, so the caller must call
 // MemoryMeter::check().
 class LokiLabels {
  public:
+  // kOmit is for a caller that has already turned the members that it needs into fields.
+  enum class Members : std::uint8_t { kAdd, kOmit };
+
   LokiLabels() = default;
   // If `uses` is not null, other labels are never set. It and `memory` outlive the labels and their
   // copies.
   explicit LokiLabels(const ReadRecord& record,
                       net::MemoryMeter& memory = net::MemoryMeter::unlimited(),
-                      const LabelUses* uses = nullptr);
+                      const LabelUses* uses = nullptr, Members members = Members::kAdd);
 
   // False if setting this label would have no effect.
   [[nodiscard]] bool wants(std::string_view name) const {
@@ -110,6 +119,7 @@ class LokiLabels {
  private:
   void add(std::string_view name, std::string_view value, LokiLabel::Origin origin);
 
+  void add_members(std::span<const FieldView> fields);
   // Counts one more label. Returns false if there is no memory for it.
   [[nodiscard]] bool count(std::string_view name, std::string_view value);
 

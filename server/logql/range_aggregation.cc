@@ -39,6 +39,7 @@
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
+#include "storage/query/matching.h"
 #include "storage/text/secret_hash.h"
 
 namespace lignum::server::logql {
@@ -338,12 +339,12 @@ Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record)
   const bool has_stages = !lines.stages.empty();
   ReadRecord wanted = record;
   std::vector<FieldView> fields;
+  std::vector<std::optional<std::string>> values;
   if (fields_ && !has_stages) {
-    for (const std::string_view name : *fields_) {
-      const auto found = std::ranges::find_if(record.fields, [name](const FieldView& field) {
-        return label_name(field.name) == name.substr(query::kLabelPrefix.size());
-      });
-      if (found != record.fields.end()) fields.push_back(*found);
+    values = query::values_of(*fields_, record);
+    for (std::size_t i = 0; i < values.size(); ++i) {
+      const auto label = std::string_view((*fields_)[i]).substr(query::kLabelPrefix.size());
+      if (const auto& value = values[i]) fields.push_back({.name = label, .value = *value});
     }
     wanted.fields = fields;
   }

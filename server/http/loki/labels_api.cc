@@ -284,9 +284,11 @@ constexpr std::chrono::hours kLabelLookback{6};
 Result<bool> add_counted_names(LokiReader& reader, const Scope& scope,
                                std::set<std::string>& names) {
   bool complete = true;
+  bool has_fields = false;
   const CountBy by{.level = true, .field = std::string(kNoField)};
   TRY(reader.each_count(scope.query, scope.range, by, [&](const Counts& counts) {
     complete = complete && counts.other_fields.size() < query::kOtherFieldsMax;
+    has_fields = has_fields || !counts.other_fields.empty();
     for (const std::string& field : counts.other_fields) {
       const std::string name = logql::label_name(field);
       const bool taken = name == "stream" || name == "detected_level";
@@ -299,7 +301,20 @@ Result<bool> add_counted_names(LokiReader& reader, const Scope& scope,
       if (group.level) names.insert("level");
     }
   }));
-  return complete;
+  if (!complete || !has_fields) return complete;
+  // The nodes count by the names of fields without reading their values, so the members of objects
+  // come from a sample.
+  constexpr std::uint64_t kMemberSampleLines = 200;
+  const auto add_labels = [&](const LokiLine& line) {
+    return std::ranges::all_of(line.row.labels.all(), [&](const logql::LokiLabel& label) {
+      return !is_indexed(label) || !logql::may_name_member(label.name) ||
+             !names.insert(label.name).second ||
+             reader.memory().add(label.name.size() + reply_memory(label.name)).has_value();
+    });
+  };
+  TRY(reader.each_line(scope.query, {.range = scope.range, .limit = kMemberSampleLines},
+                       add_labels));
+  return true;
 }
 
 Result<std::string> labels(LokiReader& reader) {
