@@ -368,6 +368,10 @@ Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) 
   TRY_ASSIGN(after, context_side("-A", arguments.after, arguments.around));
   TRY_ASSIGN(before, context_side("-B", arguments.before, arguments.around));
   options.context = {.before = before, .after = after};
+  if (options.same_source && !options.context.any()) {
+    return fail(Errc::kInvalidArgument,
+                "--same-source selects the context of a match; add -A, -B or -C");
+  }
   if (!options.reverse) return {};
   // In reverse order, the last N records are the first N printed.
   if (options.start.kind == TailStart::Kind::kLast) {
@@ -432,6 +436,8 @@ void ReadArguments::declare(CLI::App& app) {
   command.add_option("-A,--after-context", after, "Also show N records after each match");
   command.add_option("-B,--before-context", before, "Also show N records before each match");
   command.add_option("-C,--around", around, "Also show N records before and after each match");
+  command.add_flag("--same-source", options.same_source,
+                   "Take those records from the match's own pod, host or file");
   command.add_flag("-r,--reverse", options.reverse, "Show the newest records first");
   command.add_option("--order", order, "Order records by append-time or event-time [append-time]");
   command.add_option("-H,--highlight", options.highlight, "Highlight what matches this pattern");
@@ -726,9 +732,11 @@ class Reader {
       return query::value_of(field.name, record).has_value();
     });
     std::string text = print_record(record, options_.print);
+    const std::string source = options_.same_source ? source_key(record) : std::string();
     if (matches) {
-      take(context_.on_match(text));
-    } else if (const auto chunk = context_.on_other(std::move(text))) {
+      take(context_.on_match(text, source));
+    } else if (auto chunk = context_.on_other(std::move(text), source)) {
+      chunk->text.insert(0, separator_before(*chunk));
       if (!keep_last_) {
         session_.terminal.data(chunk->text);
         hidden_ = true;
@@ -762,13 +770,18 @@ class Reader {
     if (kept_.size() > keep_max_) kept_.pop_front();
   }
 
-  void print(const ContextLines::Chunk& match) {
+  [[nodiscard]] std::string_view separator_before(const ContextLines::Chunk& chunk) const {
+    if (!chunk.after_a_break) return {};
     const OutputFormat format = options_.print.format;
     const bool for_programs =
         !options_.print.record_template &&
         (format == OutputFormat::kJson || format == OutputFormat::kJsonPretty ||
          format == OutputFormat::kLogfmt);
-    if (match.after_a_break && shown_ > 0 && !for_programs) session_.terminal.data("--\n");
+    return for_programs ? "" : "--\n";
+  }
+
+  void print(const ContextLines::Chunk& match) {
+    if (match.after_a_break && shown_ > 0) session_.terminal.data(separator_before(match));
     if (match.is_cut) {
       session_.terminal.status(fmt::format("-- the records before the next match are cut to {} --",
                                            exact_size(ContextLines::kBytesMax)));

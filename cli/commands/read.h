@@ -31,6 +31,8 @@ struct ReadOptions : ReadPlan {
   std::optional<std::string> highlight;
   // Also print the records around a match.
   ContextSize context;
+  // Take those records only from the source of the match.
+  bool same_source = false;
   PrintOptions print;
   // Start after the cursor in this file, and keep the file up to date.
   std::optional<std::string> cursor_file;

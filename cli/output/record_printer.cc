@@ -26,6 +26,7 @@
 #include "storage/format/record_fields.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
+#include "storage/query/record_source.h"
 #include "storage/query/unicode.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -61,30 +62,77 @@ std::vector<FieldView> FieldChoice::chosen(const ReadRecord& record) const {
   return fields;
 }
 
-ContextLines::Chunk ContextLines::on_match(const std::string& text) {
-  Chunk chunk{.text = {}, .after_a_break = std::exchange(left_out_, false)};
-  chunk.is_cut = chunk.after_a_break && before_.size() < size_.before;
-  for (const std::string& earlier : before_) chunk.text += earlier;
+ContextLines::Source& ContextLines::use(const std::string& name) {
+  if (const auto known = by_name_.find(name); known != by_name_.end()) {
+    sources_.splice(sources_.end(), sources_, known->second);
+  } else {
+    // It may be a source that was evicted with its records.
+    const auto added = sources_.insert(sources_.end(), {.name = name, .left_out = has_evicted_});
+    by_name_.emplace(added->name, added);
+    bytes_ += name.size();
+  }
+  return sources_.back();
+}
+
+void ContextLines::drop_first(Source& source) {
+  bytes_ -= source.before.front().size();
+  source.before.pop_front();
+  source.left_out = true;
+}
+
+void ContextLines::evict() {
+  // Even an empty deque allocates memory, and every record may come from a new source.
+  constexpr std::size_t kSourceBytes = 1024;
+  while (bytes_ + (sources_.size() - 1) * kSourceBytes > kBytesMax) {
+    Source& oldest = sources_.front();
+    if (!oldest.before.empty()) {
+      drop_first(oldest);
+      continue;
+    }
+    if (sources_.size() == 1) return;
+    bytes_ -= oldest.name.size();
+    after_left_ -= oldest.after_left;
+    by_name_.erase(oldest.name);
+    sources_.pop_front();
+    has_evicted_ = true;
+  }
+}
+
+ContextLines::Chunk ContextLines::on_match(const std::string& text, const std::string& source) {
+  Source& state = use(source);
+  Chunk chunk{.text = {},
+              .after_a_break = state.left_out || source != printed_source_,
+              .is_cut = state.left_out && state.before.size() < size_.before};
+  for (; !state.before.empty(); drop_first(state)) chunk.text += state.before.front();
   chunk.text += text;
-  before_.clear();
-  bytes_ = 0;
-  after_left_ = size_.after;
+  state.left_out = false;
+  after_left_ += size_.after - std::exchange(state.after_left, size_.after);
+  printed_source_ = source;
+  evict();
   return chunk;
 }
 
-std::optional<ContextLines::Chunk> ContextLines::on_other(std::string text) {
-  if (after_left_ > 0) {
+std::optional<ContextLines::Chunk> ContextLines::on_other(std::string text,
+                                                          const std::string& source) {
+  Source& state = use(source);
+  if (state.after_left > 0) {
+    --state.after_left;
     --after_left_;
-    return Chunk{.text = std::move(text)};
+    return Chunk{.text = std::move(text),
+                 .after_a_break = std::exchange(printed_source_, source) != source};
   }
   bytes_ += text.size();
-  before_.push_back(std::move(text));
-  while (before_.size() > size_.before || bytes_ > kBytesMax) {
-    bytes_ -= before_.front().size();
-    before_.pop_front();
-    left_out_ = true;
-  }
+  state.before.push_back(std::move(text));
+  if (state.before.size() > size_.before) drop_first(state);
+  evict();
   return std::nullopt;
+}
+
+std::string source_key(const ReadRecord& record) {
+  std::string key(record.stream);
+  for (const query::SourceField& field : query::source_of(record))
+    key += fmt::format(" {}={}:{}", field.name, field.value.size(), field.value);
+  return key;
 }
 
 Highlighter make_highlighter(std::vector<query::Condition> conditions) {

@@ -10,6 +10,8 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <list>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -55,7 +57,8 @@ struct ContextSize {
 };
 
 // Selects the records to print around matches. The caller formats every record, and passes the text
-// in order to on_match() or on_other(). Buffers the last `before` records, up to kBytesMax.
+// in order to on_match() or on_other(). The context of a match consists of the records with the
+// same `source`. Buffers the last `before` records of each source, up to kBytesMax in total.
 class ContextLines {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{64} << 20;
@@ -65,26 +68,45 @@ class ContextLines {
   // Formatted records that are ready to be printed.
   struct Chunk {
     std::string text;
-    // True if records were omitted since the previous chunk.
+    // True if records were omitted since the previous chunk, or if that had another source.
     bool after_a_break = false;
     // True if some of the records before the match are missing, because of kBytesMax.
     bool is_cut = false;
   };
   // Takes a matching record. Returns the buffered records that precede it, followed by `text`.
-  [[nodiscard]] Chunk on_match(const std::string& text);
+  [[nodiscard]] Chunk on_match(const std::string& text, const std::string& source = {});
   // Takes a record that does not match. Returns it if it is among the `after` records that follow a
   // match. Otherwise buffers it for the next match and returns nullopt.
-  [[nodiscard]] std::optional<Chunk> on_other(std::string text);
-  // True if the last match still lacks some of its `after` records.
+  [[nodiscard]] std::optional<Chunk> on_other(std::string text, const std::string& source = {});
+  // True if a match still lacks some of its `after` records.
   [[nodiscard]] bool continues() const { return after_left_ > 0; }
 
  private:
+  struct Source {
+    std::string name;
+    std::deque<std::string> before = {};
+    std::uint64_t after_left = 0;
+    bool left_out = false;
+  };
+
+  // Returns the state of a source, and moves it to the end of sources_.
+  Source& use(const std::string& name);
+  void drop_first(Source& source);
+  // Frees memory until kBytesMax is met, beginning with the source that was silent the longest.
+  void evict();
+
   const ContextSize size_;
-  std::deque<std::string> before_;
+  std::list<Source> sources_;
+  std::map<std::string_view, std::list<Source>::iterator> by_name_;
+  std::string printed_source_;
+  bool has_evicted_ = false;
+  // Totals of all sources.
   std::size_t bytes_ = 0;
   std::uint64_t after_left_ = 0;
-  bool left_out_ = false;
 };
+
+// Returns a text that is equal for records with the same stream and query::source_of().
+[[nodiscard]] std::string source_key(const ReadRecord& record);
 
 // A function that returns its text with the matches of some query conditions in reverse video.
 using Highlighter = std::function<std::string(std::string_view text)>;
