@@ -30,6 +30,8 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
+#include "storage/query/matching.h"
+#include "storage/query/record_source.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -214,6 +216,31 @@ void append_json_record(const ReadRecord& record, std::string& out) {
   out += R"(,"fields":{)";
   append_json_fields(record.fields, out);
   out += "}}";
+}
+
+void append_json_record_with_derived(const ReadRecord& record, std::string& out) {
+  const std::size_t begin = out.size();
+  append_json_record(record, out);
+  // Every member repeats the names around it, so the lists can be far larger than the record.
+  const std::size_t bytes_max = 2 * (out.size() - begin) + kDerivedSlackBytes;
+  std::string fields;
+  std::string message;
+  std::string source;
+  const auto add = [&](std::string& list, std::string_view name, std::string_view value) {
+    if (fields.size() + message.size() + source.size() > bytes_max) return;
+    list += list.empty() ? "[" : ",[";
+    append_json_text(is_utf8(name) ? std::string(name) : visible(name), list);
+    append_json_text(value, list += ',');
+    list += ']';
+  };
+  for (const query::SourceField& field : query::source_of(record))
+    add(source, field.name, field.value);
+  query::each_scalar(record, std::bind_front(add, std::ref(fields)),
+                     std::bind_front(add, std::ref(message)));
+  out.pop_back();
+  out.append(R"(,"derived":{"fields":[)").append(fields);
+  out.append(R"(],"message":[)").append(message);
+  out.append(R"(],"source":[)").append(source).append("]}}");
 }
 
 Result<void> take_json_record(const json::object& object, Record& record) {

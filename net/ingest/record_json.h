@@ -4,6 +4,7 @@
 // --records`. The schema is in docs/cli.md.
 
 #include <boost/json/object.hpp>
+#include <cstddef>
 #include <string>
 
 #include "net/client/client.h"
@@ -14,6 +15,11 @@ namespace lignum::ingest {
 
 // Appends the record as one object, without white space.
 void append_json_record(const ReadRecord& record, std::string& out);
+
+// The same with the member `derived` (docs/http.md), which lists the fields that queries see. It is
+// cut once it exceeds twice the size of the record by kDerivedSlackBytes.
+inline constexpr std::size_t kDerivedSlackBytes = std::size_t{16} << 10;
+void append_json_record_with_derived(const ReadRecord& record, std::string& out);
 
 // Sets value, event time, key, level and fields of `record` from an object. If the object has no
 // key or level, `record` keeps its own; fields are added after existing ones. Stream, shard, offset

@@ -39,6 +39,7 @@
 #include "server/http/handler_context.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "storage/query/matching.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/row_json.h"
 #include "storage/query/pipeline/stage.h"
@@ -292,6 +293,10 @@ Result<void> RecordSender::take(const ReadRecord& record) {
   if (options_.pipeline != nullptr && !options_.pipeline->columns().empty()) {
     const auto members = query::json_members(options_.pipeline->columns(), record);
     chunk_ += fmt::format("{{{}}}", fmt::join(members, ","));
+  } else if (options_.derived) {
+    TRY(options_.memory->scratch(4 * (json_memory(record) + ingest::kDerivedSlackBytes) +
+                                 query::matching_bytes(record)));
+    ingest::append_json_record_with_derived(record, chunk_);
   } else {
     ingest::append_json_record(record, chunk_);
   }
@@ -520,13 +525,14 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "range_by", "last", "limit", "reverse",
                                 "order", "follow", "shard", "from", "cursor", "after", "group",
-                                "tz", "summary"}));
+                                "tz", "summary", "derived"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   TRY(resume_from_group(backend, request));
   TRY_ASSIGN(selection, parse_record_selection(request, backend.memory));
   TRY_ASSIGN(limit, request.number("limit"));
   selection.count_max = limit;
+  TRY_ASSIGN(derived, request.flag("derived"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
   // The ID of an event is a cursor, but it may be empty if the records have another order.
   const bool is_reordered = (selection.reverse || selection.by_event_time) &&
@@ -548,6 +554,7 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   const RecordSender::Options options{.events = events,
                                       .cursor = cursor && !events,
                                       .full_cursor = request.parameter("group").has_value(),
+                                      .derived = derived,
                                       .limit = limit,
                                       .memory = &backend.memory,
                                       .warnings = &warnings};

@@ -56,6 +56,8 @@ class RecordSender {
     bool cursor = false;
     // That cursor has the offset of every shard, even if it is then too long for a URL.
     bool full_cursor = false;
+    // Add the member `derived` to each record.
+    bool derived = false;
     // The maximum number of records to send.
     std::optional<std::uint64_t> limit;
     // Charged for the JSON of each record.
