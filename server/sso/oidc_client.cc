@@ -53,17 +53,6 @@ std::string pkce_challenge(std::string_view verifier) {
   return encode_base64url({reinterpret_cast<const char*>(hash.data()), hash.size()});
 }
 
-std::string percent_encode(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    const char lower = ascii_lower(c);
-    const bool unreserved = (lower >= 'a' && lower <= 'z') || (c >= '0' && c <= '9') ||
-                            std::string_view("-._~").contains(c);
-    out += unreserved ? std::string(1, c) : fmt::format("%{:02X}", static_cast<unsigned char>(c));
-  }
-  return out;
-}
-
 // Omits parameters without a value (RFC 6749, section 3.1).
 std::string encode_form(std::span<const std::pair<std::string_view, std::string_view>> form) {
   std::string out;

@@ -85,6 +85,22 @@ std::string encode_hex(std::string_view bytes) {
   return out;
 }
 
+std::string percent_encode(std::string_view text) {
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
+  std::string out;
+  for (const char c : text) {
+    const char lower = ascii_lower(c);
+    const auto byte = static_cast<unsigned char>(c);
+    if ((lower >= 'a' && lower <= 'z') || (c >= '0' && c <= '9') ||
+        std::string_view("-._~").contains(c)) {
+      out += c;
+    } else {
+      out += {'%', kDigits[byte >> 4U], kDigits[byte & 15U]};
+    }
+  }
+  return out;
+}
+
 bool is_lowercase_hex(std::string_view text) {
   return text.find_first_not_of(kHexDigits) == std::string_view::npos;
 }

@@ -28,6 +28,9 @@ namespace lignum {
 // True if `text` is empty or consists of lowercase hexadecimal digits.
 [[nodiscard]] bool is_lowercase_hex(std::string_view text);
 
+// Writes each byte as %XX, except for the unreserved characters (RFC 3986, section 2.3).
+[[nodiscard]] std::string percent_encode(std::string_view text);
+
 // Parses all of `text` as decimal digits, after a minus sign if T is signed. Returns nothing for
 // any other character, including a plus sign and white space, and if T cannot hold the number.
 template <std::integral T>
