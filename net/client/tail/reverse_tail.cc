@@ -29,7 +29,12 @@ constexpr Duration kSpanMax{std::int64_t{1} << 55U};
 
 ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range, WallTime oldest,
                          net::MemoryMeter& memory)
-    : client_(client),
+    : ReverseTail([&client](TailOptions window) { return client.tail(std::move(window)); },
+                  std::move(options), range, oldest, memory) {}
+
+ReverseTail::ReverseTail(Opener open, TailOptions options, const Range& range, WallTime oldest,
+                         net::MemoryMeter& memory)
+    : open_(std::move(open)),
       options_(std::move(options)),
       range_(range),
       oldest_(std::max(oldest, range.since)),
@@ -54,7 +59,7 @@ Result<Tail::Item> ReverseTail::extend_range(std::chrono::milliseconds wait) {
   if (std::exchange(must_probe_, false)) {
     TailOptions earlier = options_;
     earlier.until = end_;
-    TRY_ASSIGN(opened, client_.tail(std::move(earlier)));
+    TRY_ASSIGN(opened, open_(std::move(earlier)));
     probe_ = std::move(opened);
   }
   TRY_ASSIGN(item, probe_->next(wait));
@@ -83,7 +88,7 @@ Result<void> ReverseTail::open_window() {
     if (start_ > WallTime()) window.start = {.kind = TailStart::Kind::kTime, .time = start_};
   } else {
     // Fails if the offset lies above the end.
-    if (range_.from) TRY(client_.tail(window));
+    if (range_.from) TRY(open_(window));
     // A search for the newest match would continue before the range and report the gaps there.
     if (range_.from || range_.since > WallTime()) {
       window = {.streams = window.streams,
@@ -94,7 +99,7 @@ Result<void> ReverseTail::open_window() {
     window.start = {.kind = TailStart::Kind::kLast, .count = range_.limit.value_or(1)};
   }
   window.until = end_;
-  TRY_ASSIGN(opened, client_.tail(std::move(window)));
+  TRY_ASSIGN(opened, open_(std::move(window)));
   window_ = std::move(opened);
   return {};
 }

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -52,6 +53,10 @@ class ReverseTail final : public Tail {
   // limit. The client and the meter must outlive the tail.
   ReverseTail(Client& client, TailOptions options, const Range& range, WallTime oldest,
               net::MemoryMeter& memory = net::MemoryMeter::unlimited());
+  // The same, with a function that replaces Client::tail().
+  using Opener = std::function<Result<std::unique_ptr<Tail>>(TailOptions)>;
+  ReverseTail(Opener open, TailOptions options, const Range& range, WallTime oldest,
+              net::MemoryMeter& memory);
 
   Result<Item> next(std::chrono::milliseconds wait) override;
   // A reverse tail cannot be resumed.
@@ -77,7 +82,7 @@ class ReverseTail final : public Tail {
   // True if the gap lies in the range, and was not reported before.
   [[nodiscard]] bool take(const Gap& gap);
 
-  Client& client_;
+  const Opener open_;
   TailOptions options_;
   // Its limit is set only as long as the first tail can supply all records.
   Range range_;
