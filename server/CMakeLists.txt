@@ -111,6 +111,7 @@ lignum_library(lignum_logql
   SOURCES
     logql/block_stages.cc
     logql/filter.cc
+    logql/humanize.cc
     logql/labels.cc
     logql/lexer.cc
     logql/log_query.cc
@@ -337,6 +338,7 @@ lignum_library(lignum_sso FRONT_END
 # The evaluation of alert rules, which is deterministic.
 lignum_library(lignum_alerts FRONT_END
   SOURCES
+    alerts/alert_templates.cc
     alerts/backtest.cc
     alerts/delivery_planner.cc
     alerts/evaluator.cc
@@ -346,13 +348,15 @@ lignum_library(lignum_alerts FRONT_END
     alerts/rule_scanner.cc
     alerts/rule_state.cc
     alerts/rule_window.cc
+    alerts/sample_lines.cc
     alerts/scan.cc
     alerts/scan_queue.cc
+    alerts/series_search.cc
     alerts/state_budget.cc
     alerts/state_log.cc
     alerts/stream_coverage.cc
   PUBLIC lignum_alert_schema lignum_logql lignum_pipeline lignum_query lignum_search lignum_state
-  PRIVATE lignum_text fmt::fmt)
+  PRIVATE lignum_parse lignum_text fmt::fmt PkgConfig::RE2)
 
 # Connects it to the cluster, to receivers and to clients.
 lignum_library(lignum_alert_service FRONT_END

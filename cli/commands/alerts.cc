@@ -64,7 +64,7 @@ The cluster evaluates each rule every minute, and notifies receivers ('logctl re
 
 Examples:
   logctl alerts add errors 'shop-*' 'level:error | stats count() by service' \
-      --window 5m --above 10 --for 2m --notify oncall
+      --window 5m --above 10 --for 2m --samples 3 --notify oncall
   logctl alerts test errors -S 7d     # when would it have fired?
   logctl alerts ls
   logctl alerts describe errors
@@ -75,9 +75,10 @@ Without stages, the value is the number of matching records. With 'stats', each 
 fires on its own. Windows use the time at which records were appended.
 
 Examples:
-  logctl alerts add panics app panic --notify oncall
+  logctl alerts add panics app panic --samples 3 --notify oncall
   logctl alerts add slow web '| stats p99(ms) by path' --above 500 --for 10m --notify oncall
   logctl alerts add no-backup cron '"backup finished"' --window 26h --absent --notify oncall
+  logctl alerts add silent syslog '| stats count() by host' --window 15m --absent --forget-after 7d
   logctl alerts add errors --logql 'sum(rate({app="shop"} |= "error" [5m])) > 1')";
 
 constexpr const char* kAlertsSetHelp = R"(
@@ -193,8 +194,9 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
   const auto add = [&settings](std::string_view name, const std::string& text) {
     if (text != "-") settings.add({std::string(name), text});
   };
-  for (const char* name : {"streams", "query", "logql", "for", "every", "max_delay", "expire",
-                           "notify", "labels", "annotations", "owner", "viewers"}) {
+  for (const char* name :
+       {"streams", "query", "logql", "for", "keep_firing_for", "forget_after", "samples", "every",
+        "max_delay", "expire", "notify", "labels", "annotations", "owner", "viewers"}) {
     add(name, cell_in(rule, name));
   }
   for (const char* name : {"last_evaluation", "muted_until"})
@@ -410,13 +412,14 @@ std::optional<std::string> import_source(const std::string& file, const LokiRule
 // True if importing `settings` would change none of the settings of the stored rule.
 bool keeps_settings(const json::value& stored, json::object settings) {
   settings.emplace("for", "0s");
+  settings.emplace("keep_firing_for", nullptr);
   settings.emplace("every", nullptr);
   settings.emplace("max_delay", nullptr);
   return std::ranges::all_of(settings, [&stored](const auto& setting) {
     const std::string name(setting.key());
     const json::value& value = member_in(stored, name);
     if (value == setting.value()) return true;
-    if (name != "for" && name != "every") return false;
+    if (!name.ends_with("for") && name != "every") return false;
     // The node returns 60s as 1m.
     const Result<Duration> before = parse_duration(json_cell(value));
     const Result<Duration> after = parse_duration(json_cell(setting.value()));
@@ -539,7 +542,7 @@ struct RuleFlag {
 };
 
 // NOLINTBEGIN(modernize-use-designated-initializers): a table
-constexpr std::array<RuleFlag, 15> kRuleFlags = {{
+constexpr std::array<RuleFlag, 18> kRuleFlags = {{
     {"--streams", "streams", RuleFlag::Type::kNames, true,
      "Names and patterns of streams, separated by commas"},
     {"--query", "query", RuleFlag::Type::kText, true, "A query, which may end with '| stats ...'"},
@@ -549,6 +552,12 @@ constexpr std::array<RuleFlag, 15> kRuleFlags = {{
     {"--above", "above", RuleFlag::Type::kNumber, false, "Fire if the value is greater [0]"},
     {"--below", "below", RuleFlag::Type::kNumber, false, "Fire if the value is less"},
     {"--for", "for", RuleFlag::Type::kText, false, "Fire only after this long [0s]"},
+    {"--keep-firing-for", "keep_firing_for", RuleFlag::Type::kText, false,
+     "Resolve only once the condition has not held for this long [0s]"},
+    {"--forget-after", "forget_after", RuleFlag::Type::kText, false,
+     "With --absent and 'stats count() by': fire for each series that falls silent, for this long"},
+    {"--samples", "samples", RuleFlag::Type::kNumber, false,
+     "Send this many matching lines with each alert, up to 10 [0]"},
     {"--every", "every", RuleFlag::Type::kText, true, "The time between evaluations [1m]"},
     {"--max-delay", "max_delay", RuleFlag::Type::kText, true,
      "Ignore records that arrive later than this after their event time, or 'forever'"},
@@ -669,6 +678,7 @@ void declare_alerts(CLI::App& app) {
   CLI::App& import = *alerts.add_subcommand("import", "Import a rule file of Loki");
   add_text_flag(*import.footer(kAlertsImportHelp), "FILE", "The YAML file")->required();
   add_text_flag(import, "--notify", "Receivers, separated by commas");
+  add_text_flag(import, "--samples", "Send this many matching lines with each alert, up to 10");
   add_text_flag(import, "--owner", "The user or role whose permissions apply");
   add_text_flag(import, "--viewers", "Users and roles that may view the rules");
   import.add_flag("--partial")->description("Import the other rules even if some are refused");

@@ -45,7 +45,7 @@ void add_yaml_map(const YAML::Node& map, boost::json::object& out) {
 Result<boost::json::object> settings_of(const YAML::Node& group, const YAML::Node& rule,
                                         const std::string& name) {
   TRY(check_yaml_keys(group, {"name", "interval", "labels", "rules"}));
-  TRY(check_yaml_keys(rule, {"alert", "expr", "for", "labels", "annotations"}));
+  TRY(check_yaml_keys(rule, {"alert", "expr", "for", "keep_firing_for", "labels", "annotations"}));
   if (!rule["alert"] || !rule["expr"]) {
     return fail(Errc::kInvalidArgument, "a rule needs 'alert' and 'expr'");
   }
@@ -59,7 +59,9 @@ Result<boost::json::object> settings_of(const YAML::Node& group, const YAML::Nod
   boost::json::object out = {{"logql", std::string(strip(rule["expr"].as<std::string>()))},
                              {"labels", std::move(labels)},
                              {"annotations", std::move(annotations)}};
-  if (rule["for"] && rule["for"].Scalar() != "0") out["for"] = rule["for"].as<std::string>();
+  for (const char* const key : {"for", "keep_firing_for"}) {
+    if (rule[key] && rule[key].Scalar() != "0") out[key] = rule[key].as<std::string>();
+  }
   if (group["interval"]) out["every"] = group["interval"].as<std::string>();
   return out;
 }

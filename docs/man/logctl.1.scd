@@ -367,7 +367,7 @@ The cluster evaluates each rule every minute, and notifies its receivers. See do
 	Report no new alerts of the rule for some time.
 *alerts pause* _NAME_, *alerts resume* _NAME_, *alerts rm* _NAME_ [*-y*, *--yes*]
 	Stop or continue its evaluation, or delete it. Its alerts are resolved.
-*alerts import* _FILE_ [*--notify* _RECEIVERS_] [*--owner* _USER_] [*--partial*] [*--replace*] [*--dry-run*]
+*alerts import* _FILE_ [*--notify* _RECEIVERS_] [*--samples* _N_] [*--owner* _USER_] [*--partial*] [*--replace*] [*--dry-run*]
 	Add the alerting rules of a rule file of Loki, or update those that were imported from the same
 	file and group. Without *--partial*, nothing is imported if a rule is not supported, or if its name
 	belongs to a rule from elsewhere. *--replace* overwrites such a rule.
@@ -393,6 +393,13 @@ The flags of a rule:
 	A LogQL metric query, instead of the flags above.
 *--for* _DURATION_
 	Fire only once the condition has held for this long.
+*--keep-firing-for* _DURATION_
+	Resolve only once the condition has not held for this long.
+*--forget-after* _DURATION_
+	With *--absent* and a query that ends with _stats count() by FIELD_: remember each series, fire
+	for those without records, and forget one after it has been silent for this long.
+*--samples* _N_
+	Send the newest _N_ matching lines with an alert, up to 10. The default is none.
 *--notify* _RECEIVERS_, *--label* _NAME=VALUE_, *--annotation* _NAME=TEXT_
 	Where alerts are sent, and what is added to them.
 *--every* _DURATION_

@@ -37,6 +37,7 @@
 #include "server/alerts/rule_access.h"
 #include "server/alerts/rule_requests.h"
 #include "server/alerts/rule_state.h"
+#include "server/alerts/sample_lines.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/scan_queue.h"
 #include "server/alerts/state_budget.h"
@@ -79,6 +80,7 @@ class AlertService::Impl {
   // Waits for results or a call of wake(), but no longer than `timeout` if there is one.
   [[nodiscard]] Evaluator::Inputs wait_for_inputs(std::optional<Duration> timeout) EXCLUDES(mutex_);
   void start_scans(std::vector<Scan> scans);
+  void start_sample_read(SampleRead read);
   void start_delivery(Delivery delivery, std::uint64_t generation);
   // Passes results to the evaluator, unless it was replaced since it asked for them.
   void post(std::uint64_t generation, Evaluator::Inputs results) EXCLUDES(mutex_);
@@ -261,9 +263,13 @@ void AlertService::Impl::run_evaluator() {
     publish(evaluator->status());
     start_scans(scan_queue_.take_startable(std::move(outputs.scans)));
     for (Delivery& delivery : outputs.deliveries) start_delivery(std::move(delivery), generation_);
+    for (SampleRead& read : outputs.samples.reads) start_sample_read(std::move(read));
     // Evaluations are due at whole seconds.
     timeout = outputs.again ? Duration::zero()
                             : kSecond + kMillisecond - now().wall.time_since_epoch() % kSecond;
+    if (const auto wake_at = outputs.samples.wake_at) {
+      timeout = std::clamp<Duration>(*wake_at - now().monotonic, Duration::zero(), *timeout);
+    }
   }
 }
 
@@ -301,6 +307,26 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
     }
     finish(std::move(failed));
   }
+}
+
+void AlertService::Impl::start_sample_read(SampleRead read) {
+  // Lines that are too late for the first request still serve its retries and repetitions.
+  constexpr Duration kReadMax = 10 * kSecond;
+  const std::uint64_t generation = generation_;
+  const auto check = [this, generation, deadline = now().monotonic + kReadMax]() -> Result<void> {
+    if (!stopping_ && generation == generation_ && now().monotonic < deadline) return {};
+    return fail(Errc::kTimeout, "they were not read in time");
+  };
+  const std::string name = read.rule.owner();
+  const auto results = std::make_shared<Evaluator::Inputs>();
+  results->samples.push_back(std::move(read));
+  // In a queue of their own, slow reads do not hold up the owner's evaluations.
+  const bool submitted = scan_pool_.submit(name + " (samples)", [=, this] {
+    ClusterRecords::Owner owner(records_, name, check);
+    read_sample_lines(results->samples.front(), owner);
+    post(generation, std::move(*results));
+  });
+  if (!submitted) post(generation, std::move(*results));
 }
 
 void AlertService::Impl::start_delivery(Delivery delivery, std::uint64_t generation) {
@@ -343,6 +369,7 @@ Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
   return send_notification(permitted, {.public_url = deps_.public_url,
                                        .now = now().wall,
                                        .memory = std::move(memory),
+                                       .plan_memory = records_.memory_of(name),
                                        .send = send});
 }
 
@@ -358,6 +385,7 @@ void AlertService::Impl::post(std::uint64_t generation, Evaluator::Inputs result
   const MutexLock lock(mutex_);
   if (generation != generation_) return;
   std::ranges::move(results.scans, std::back_inserter(results_.scans));
+  std::ranges::move(results.samples, std::back_inserter(results_.samples));
   for (DeliveryResult& result : results.deliveries) {
     // The alert of an outage must be retried and repeated even if the evaluator has stalled.
     if (result.rule.empty()) {

@@ -60,7 +60,7 @@ class BacktestRecorder {
       if (fires) firing->second.peak = extreme(firing->second.peak, value);
       if (std::isfinite(value)) TRY(add_point(labels, time, value, fires));
     }
-    return {};
+    return watches_sources(plan_.query()) ? add_silent_points(time) : Result<void>();
   }
 
   Backtest finish() {
@@ -89,6 +89,14 @@ class BacktestRecorder {
  private:
   [[nodiscard]] double extreme(double left, double right) const {
     return plan_.alerts_below() ? std::fmin(left, right) : std::fmax(left, right);
+  }
+
+  Result<void> add_silent_points(WallTime time) {
+    for (const schema::AlertSeries& series : entry_.state().series()) {
+      if (series.value() != 0) continue;
+      TRY(add_point(decode_labels(series.labels()), time, 0, series.firing_us() != 0));
+    }
+    return {};
   }
 
   void take_events(WallTime time) {

@@ -22,6 +22,7 @@
 
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
+#include "net/client/tail/reverse_tail.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/stream_route.h"
@@ -29,6 +30,7 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -315,6 +317,42 @@ Result<void> ClusterRecords::Owner::read_records(const SharedRead& shared,
     TRY(std::holds_alternative<ReadRecord>(item) ? guard.status() : guard.poll());
     TRY(added);
     if (std::holds_alternative<Tail::End>(item)) return {};
+  }
+}
+
+Result<void> ClusterRecords::Owner::read_backward(
+    const BackwardRead& wanted, FunctionRef<Result<bool>(const ReadRecord&)> visit) {
+  query::MatchGuard guard([this] { return pace(check_); });
+  TRY(guard.poll());
+  TRY_ASSIGN(client, records_.clients_.now());
+  TailOptions options{.streams = wanted.streams,
+                      .until = wanted.until,
+                      .query = wanted.filter,
+                      .skip_gaps = true,
+                      .skip_deleted = true,
+                      .while_opening = check_,
+                      .filter_stages = wanted.filter_stages};
+  // Only a search runs the stages on the nodes. This query matches every record.
+  if (options.query.empty() && !options.filter_stages.empty()) options.query = "_line:*";
+  net::Grant grant = memory();
+  net::MemoryMeter meter(grant, {.limit = node_.budgets.memory.options().units / kOptionalShare});
+  const auto open = [&](TailOptions window) {
+    return open_tail(*client, user_for(name_), std::move(window));
+  };
+  ReverseTail tail(open, std::move(options), {.since = wanted.from}, wanted.from, meter);
+  while (true) {
+    TRY_ASSIGN(item, tail.next(kCheckScanEvery));
+    if (std::holds_alternative<Tail::End>(item)) return {};
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    if (record == nullptr || !query::may_continue(sizeof *record + record->value.size())) {
+      TRY(guard.poll());
+      continue;
+    }
+    const Result<bool> wants_more = visit(*record);
+    // This comes first, because matches are arbitrary once the guard has failed.
+    TRY(guard.status());
+    TRY(wants_more);
+    if (!*wants_more) return {};
   }
 }
 

@@ -17,6 +17,7 @@
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -26,6 +27,7 @@
 #include "server/alerts/scan.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
+#include "storage/format/decoded_record.h"
 #include "storage/query/match_cancellation.h"
 
 namespace lignum::net {
@@ -97,6 +99,8 @@ class ClusterRecords::Owner final : public OwnerAccess {
   bool may_read(const std::string& stream) override;
   StreamId id_of(const std::string& stream) override;
   Result<std::vector<Buckets>> read(SharedRead shared, const Check& wanted) override;
+  Result<void> read_backward(const BackwardRead& wanted,
+                             FunctionRef<Result<bool>(const ReadRecord&)> visit) override;
   // Opens a tail with the permissions of `user`, and charges its memory and its searches to the
   // owner. It must not outlive `client`.
   [[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(net::AsioClient& client,

@@ -23,6 +23,7 @@ namespace lignum::server::alerts {
 std::vector<Delivery> DeliveryPlanner::plan(const std::vector<Input>& inputs, const RuleSet& rules,
                                             const Now& now) {
   ++round_;
+  samples_.expire(now.monotonic);
   Candidates candidates;
   for (const Input& input : inputs) add_candidates(input, rules, now, candidates);
   std::erase_if(routes_, [this](const auto& each) { return each.second.round != round_; });
@@ -45,6 +46,9 @@ std::vector<Delivery> DeliveryPlanner::plan(const std::vector<Input>& inputs, co
         {.receiver = rules.receivers.at(name),
          .notification = repeats ? current_alerts(*state, now.wall) : *candidate.notification,
          .state = repeats ? nullptr : state});
+    // Turning the lines off also applies to the notifications that are waiting.
+    if (state->rule().samples() == 0) continue;
+    deliveries.back().samples = samples_.lines_of(deliveries.back().notification.rule());
   }
   return deliveries;
 }
@@ -97,6 +101,9 @@ void DeliveryPlanner::offer(Candidate candidate, const schema::AlertReceiver& re
   }
   const MonotonicTime due_since = route.due_since.value_or(now.monotonic);
   route.due_since = due_since;
+  // The receiver serves other rules meanwhile, so the waits of many rules overlap.
+  if (samples_.must_wait(*candidate.input->state, candidate.notification, due_since, now.monotonic))
+    return;
   if (route.error.empty() && now.monotonic - due_since > kMinute) {
     route.error = receiver.name() +
                   ": a notification has waited for over a minute, because the "

@@ -24,6 +24,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/alerts/rule_state.h"
+#include "server/alerts/sample_lines.h"
 #include "server/base/env.h"
 #include "server/state/meta/rule_table.h"
 
@@ -42,6 +43,7 @@ struct Delivery {
   schema::AlertNotification notification;
   // The state whose outbox contains the notification; null if it is not from an outbox.
   std::shared_ptr<const schema::AlertRuleState> state = nullptr;
+  SampleLines samples = {};
 };
 
 // Used by one thread.
@@ -60,6 +62,8 @@ class DeliveryPlanner {
   void on_result(const DeliveryResult& result, MonotonicTime now);
   // By rule: the last error of a receiver that is being retried, or that is too busy.
   [[nodiscard]] std::map<std::string, std::string, std::less<>> errors() const;
+  // The caller performs the reads that plan() requests here.
+  [[nodiscard]] SampleCache& samples() { return samples_; }
 
  private:
   // What is known about one rule and one receiver.
@@ -108,6 +112,7 @@ class DeliveryPlanner {
   std::map<std::pair<std::string, std::string>, Route> routes_;
   std::map<std::string, Queue> queues_;
   std::uint64_t round_ = 0;
+  SampleCache samples_;
 };
 
 // Tells the receivers of all rules that none is evaluated, because the store fails or the evaluator

@@ -25,6 +25,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
+#include "server/alerts/sample_lines.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/state_log.h"
 #include "server/alerts/stream_coverage.h"
@@ -54,6 +55,13 @@ Duration grace_for(const schema::AlertQuery& query) {
 
 // True if the alerts of `before` continue under `after`.
 bool continues_alerts(const schema::AlertRule& before, const schema::AlertRule& after) {
+  // The sources of another query would all seem to have fallen silent.
+  const schema::AlertQuery& was = before.query();
+  const schema::AlertQuery& is = after.query();
+  const bool reads_other =
+      was.text() != is.text() || !std::ranges::equal(was.streams(), is.streams());
+  if (watches_sources(was) != watches_sources(is) || (watches_sources(is) && reads_other))
+    return false;
   return before.started_us() == after.started_us() && before.paused() == after.paused() &&
          decode_labels(before.labels()) == decode_labels(after.labels());
 }
@@ -101,6 +109,9 @@ bool needs_entry(const schema::AlertRuleState& before, const schema::AlertLogEnt
     return std::ranges::count_if(state.series(), &schema::AlertSeries::notified);
   };
   const schema::AlertRuleState& after = entry.state();
+  // A new source has no event, and neither has a series that is kept firing.
+  const auto kept = &schema::AlertSeries::kept_us;
+  if (!std::ranges::equal(before.series(), after.series(), {}, kept, kept)) return true;
   return !entry.events().empty() || notified(before) != notified(after) ||
          before.failure_notified() != after.failure_notified() || before.late() != after.late();
 }
@@ -130,6 +141,7 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
   const std::shared_ptr<const RuleSet> rules = deps_.store.rules();
   for (ScanResult& result : inputs.scans) take_scan(std::move(result));
   for (const DeliveryResult& result : inputs.deliveries) take_delivery(result);
+  for (SampleRead& read : inputs.samples) planner_.samples().on_result(std::move(read));
   Outputs outputs;
   if (log_.is_loaded()) {
     if (std::exchange(reconciled_, rules) != rules) reconcile(*rules);
@@ -148,6 +160,7 @@ Evaluator::Outputs Evaluator::step(Inputs inputs) {
          .is_current = log_.is_loaded() && !is_throttled(state->rule(), kDeliveryDebtMax)});
   }
   std::ranges::move(planner_.plan(senders, *rules, now_), std::back_inserter(outputs.deliveries));
+  outputs.samples = planner_.samples().take_work();
   outputs.again = outputs.again && log_.is_loaded();
   return outputs;
 }
@@ -194,6 +207,7 @@ Result<void> Evaluator::erase(const std::string& text, const Now& now) {
   reconcile(*rules);
   // A window can contain the text although no series has fired with it yet.
   runners_.clear();
+  planner_.samples().clear();
   reconciled_ = nullptr;
   Redactor redactor(text, *rules);
   const RuleStates before = log_.states();

@@ -26,6 +26,7 @@
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"
+#include "server/alerts/sample_lines.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
@@ -79,12 +80,14 @@ class Evaluator {
     Now now;
     std::vector<ScanResult> scans = {};
     std::vector<DeliveryResult> deliveries = {};
+    std::vector<SampleRead> samples = {};
   };
   // Each delivery, and each scan whose interest has not expired, must lead to one result in a later
   // step.
   struct Outputs {
     std::vector<Scan> scans;
     std::vector<Delivery> deliveries;
+    SampleCache::Work samples;
     // More work is ready, so the next step should follow at once.
     bool again = false;
   };
@@ -94,8 +97,9 @@ class Evaluator {
   // Call it when results have arrived, and at least once a second. Blocks in the store.
   [[nodiscard]] Outputs step(Inputs inputs);
   [[nodiscard]] EvaluatorStatus status() const;
-  // Removes `text` from all states (redaction.h), and commits a checkpoint. Discards all windows
-  // and scans, so that the records are read again. Fails with kUnavailable if the store does.
+  // Removes `text` from all states (redaction.h), and commits a checkpoint. Discards all windows,
+  // scans and sample lines, so that the records are read again. Fails with kUnavailable if the
+  // store does.
   [[nodiscard]] Result<void> erase(const std::string& text, const Now& now);
 
  private:

@@ -1,6 +1,7 @@
 #include "server/alerts/notification_format.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <boost/json/object.hpp>
@@ -9,6 +10,7 @@
 #include <cstdint>
 #include <iterator>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -18,12 +20,15 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/alerts/alert_templates.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
-#include "storage/query/loki_field_names.h"
+#include "server/alerts/sample_lines.h"
+#include "server/alerts/series_search.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -34,8 +39,6 @@ namespace {
 
 namespace json = boost::json;
 
-using LabelMap = std::map<std::string, std::string>;
-
 constexpr std::string_view kFailureAlertName = "LignumRuleFailing";
 
 // A series as receivers see it.
@@ -44,6 +47,8 @@ struct Alert {
   LabelMap annotations;
   WallTime starts{};
   std::optional<WallTime> ends;
+  // Empty without a public URL.
+  std::string link;
 };
 
 std::string value_label(double value) { return fmt::format("{:.15g}", value); }
@@ -59,29 +64,53 @@ std::string fingerprint_of(const auto& labels) {
   return fmt::format("{:016x}", hash);
 }
 
-// A text that exceeds kTemplateGrowthMax is cut, and ends with `cut_mark`.
-void expand_into(const LabelList& templates, const Labels& labels, double value,
-                 std::string_view cut_mark, LabelMap& out) {
-  std::size_t left = kTemplateGrowthMax;
-  for (const schema::AlertLabel& label : templates) {
-    left += label.value().size();
-    // The templates were validated when the rule was stored.
-    std::string text = expand_template(label.value(), labels, value, left).value_or(label.value());
-    if (text.size() > left) text.erase(utf8_boundary(text, left)).append(cut_mark);
-    left -= std::min(left, text.size());
-    out[label.name()] = std::move(text);
-  }
-}
-
 // The rules of a receiver's test and of an outage are not stored.
 bool is_stored(const schema::AlertRule& rule) { return rule.created_us() != 0; }
 
-LabelMap final_labels(const schema::AlertRule& rule, const schema::AlertSeries& series) {
+// Turns the series of one rule into alerts.
+struct AlertBuilder {
+  const schema::AlertRule& rule;
+  const SampleLines& samples;
+  // The address of the web UI without a final slash, or empty.
+  std::string base;
+  AlertTemplates label_templates = {};
+  AlertTemplates annotation_templates = {};
+  // Null if no link leads to a search.
+  std::shared_ptr<const RulePlan> plan = nullptr;
+
+  [[nodiscard]] LabelMap final_labels(const schema::AlertSeries& series) const;
+  [[nodiscard]] std::string link_of(const schema::AlertSeries& series) const;
+  [[nodiscard]] Alert alert_of(const schema::AlertSeries& series) const;
+};
+
+// The link contains the search itself, so it works for a reader who may not view the rule, and
+// after the rule was changed or deleted.
+std::string AlertBuilder::link_of(const schema::AlertSeries& series) const {
+  // Slack refuses longer URLs in the buttons that Alertmanager makes of them.
+  constexpr std::size_t kLinkBytesMax = 3000;
+  if (base.empty()) return {};
+  const auto search =
+      plan && series.error().empty()
+          ? search_of(*plan, decode_labels(series.labels()), wall_time(series.firing_us()))
+          : std::nullopt;
+  if (search) {
+    std::string link = fmt::format(
+        "{}/#streams={}&q={}&since={}&until={}&alert={}", base,
+        percent_encode(search->stream.value_or(fmt::to_string(fmt::join(search->streams, ",")))),
+        percent_encode(search->query), rfc3339(search->since, Zone::kUtc),
+        rfc3339(search->until, Zone::kUtc), rule.name());
+    if (link.size() <= kLinkBytesMax) return link;
+  }
+  return base + "/#/alerts" + (is_stored(rule) ? "/" + rule.name() : "");
+}
+
+LabelMap AlertBuilder::final_labels(const schema::AlertSeries& series) const {
   const Labels own = decode_labels(series.labels());
   LabelMap labels(own.begin(), own.end());
   labels["alertname"] = rule.name();
   // Two series must not become one alert because their difference was cut off.
-  expand_into(rule.labels(), own, series.value(), "..." + fingerprint_of(own), labels);
+  label_templates.expand({.labels = own, .external_url = base}, "..." + fingerprint_of(own),
+                         labels);
   if (!series.error().empty()) labels["alertname"] = kFailureAlertName;
   // No rule can produce, and thereby resolve, the alerts of another, or those of the cluster.
   const bool is_reserved = rule.name() == kFailureAlertName || rule.name() == kTestAlertName;
@@ -91,16 +120,22 @@ LabelMap final_labels(const schema::AlertRule& rule, const schema::AlertSeries& 
   return labels;
 }
 
-Alert alert_of(const schema::AlertRule& rule, const schema::AlertSeries& series) {
-  Alert alert{.labels = final_labels(rule, series),
+Alert AlertBuilder::alert_of(const schema::AlertSeries& series) const {
+  Alert alert{.labels = final_labels(series),
               .annotations = {},
               .starts = wall_time(series.firing_us()),
               .ends = series.resolved_us() == 0 ? std::nullopt
-                                                : std::optional(wall_time(series.resolved_us()))};
+                                                : std::optional(wall_time(series.resolved_us())),
+              .link = link_of(series)};
   if (series.error().empty()) {
     alert.annotations["value"] = value_label(series.value());
-    expand_into(rule.annotations(), decode_labels(series.labels()), series.value(), "...",
-                alert.annotations);
+    const Labels own = decode_labels(series.labels());
+    annotation_templates.expand({.labels = own, .value = series.value(), .external_url = base},
+                                "...", alert.annotations);
+    const auto lines = samples.find({series.firing_us(), own});
+    if (!alert.ends && lines != samples.end() && !lines->second.empty()) {
+      alert.annotations["samples"] = lines->second;
+    }
     // `logctl alerts import` keeps a local path there, which does not concern the receivers.
     alert.annotations.erase("lignum_source");
   } else {
@@ -124,13 +159,14 @@ using GroupMembers = std::span<const GroupMember>;
 
 // Returns the alerts of the rule, those that have changed first. Its labels can overwrite what
 // distinguishes two series. Receivers take those for one alert, which fires while either does.
-std::vector<GroupMember> distinct_alerts(const schema::AlertNotification& notification,
+std::vector<GroupMember> distinct_alerts(const AlertBuilder& builder,
+                                         const schema::AlertNotification& notification,
                                          const std::vector<schema::AlertSeries>& unchanged) {
   std::vector<GroupMember> members;
   std::map<std::string, std::size_t> positions;
   const auto add = [&](GroupMember member) {
-    const auto [known, is_new] = positions.try_emplace(
-        fingerprint_of(final_labels(notification.rule(), *member.series)), members.size());
+    const auto [known, is_new] =
+        positions.try_emplace(fingerprint_of(builder.final_labels(*member.series)), members.size());
     if (is_new) members.push_back(member);
     if (!members[known->second].fires()) members[known->second] = member;
   };
@@ -151,13 +187,14 @@ std::string group_key_of(const schema::AlertRule& rule, bool is_failure) {
 }
 
 // Returns the labels that `member` has because of its group, which are the same in every request.
-LabelMap group_labels_of(const schema::AlertRule& rule, const GroupMember& member) {
+LabelMap group_labels_of(const AlertBuilder& builder, const GroupMember& member) {
+  const schema::AlertRule& rule = builder.rule;
   const bool name_varies =
       !member.is_failure() && std::ranges::any_of(rule.labels(), [](const auto& label) {
         return label.name() == "alertname" && label.value().contains("{{");
       });
   if (name_varies) return {{std::string(kRuleLabel), rule.name()}};
-  LabelMap labels = final_labels(rule, *member.series);
+  LabelMap labels = builder.final_labels(*member.series);
   std::erase_if(labels, [](const auto& label) { return label.first != "alertname"; });
   return labels;
 }
@@ -175,27 +212,27 @@ json::object json_of(const LabelMap& labels) {
   return out;
 }
 
-json::object json_of(const Alert& alert, std::string_view ends, const std::string& link) {
+json::object json_of(const Alert& alert, std::string_view ends) {
   json::object out = {
       {"labels", json_of(alert.labels)},
       {"annotations", json_of(alert.annotations)},
       {"startsAt", rfc3339(alert.starts, Zone::kUtc)},
       {"endsAt", alert.ends ? rfc3339(*alert.ends, Zone::kUtc) : std::string(ends)}};
-  if (!link.empty()) out["generatorURL"] = link;
+  if (!alert.link.empty()) out["generatorURL"] = alert.link;
   return out;
 }
 
 // Log text must not become a link or a mention.
 std::string slack_escaped(std::string_view text) {
-  constexpr std::size_t kLineBytesMax = 1000;
   std::string out;
-  for (const char c : text.substr(0, utf8_boundary(text, kLineBytesMax))) {
+  for (const char c : text) {
     out += c == '&' ? "&amp;" : c == '<' ? "&lt;" : c == '>' ? "&gt;" : std::string(1, c);
   }
   return out;
 }
 
 std::string slack_line(const Alert& alert) {
+  constexpr std::size_t kLineBytesMax = 1000;
   std::string line =
       fmt::format("[{}] {}", alert.ends ? "RESOLVED" : "FIRING",
                   alert.labels.contains("alertname") ? alert.labels.at("alertname") : "");
@@ -206,7 +243,14 @@ std::string slack_line(const Alert& alert) {
   if (notes.contains("summary")) line += ": " + notes.at("summary");
   if (!alert.ends && !notes.contains("summary")) line += ": value " + notes.at("value");
   if (!alert.ends && notes.contains("description")) line += ". " + notes.at("description");
-  return slack_escaped(line) + "\n";
+  line.resize(utf8_boundary(line, kLineBytesMax));
+  const bool has_samples = !alert.ends && notes.contains("samples");
+  std::string samples = has_samples ? notes.at("samples") : "";
+  // Slack has no escape for a backtick, with which log text could end the code block.
+  std::ranges::replace(samples, '`', '\'');
+  line = slack_escaped(line);
+  if (!alert.link.empty()) line += fmt::format(" <{}|Open in Lignum>", slack_escaped(alert.link));
+  return line + (has_samples ? "\n```" + slack_escaped(samples) + "```\n" : "\n");
 }
 
 // Sends one delivery. Only one alert is expanded at a time, and only one request is in memory.
@@ -216,9 +260,9 @@ class NotificationSender {
       : delivery_(delivery),
         rule_(delivery.notification.rule()),
         options_(std::move(options)),
-        base_(strip_right(options_.public_url, "/")) {
-    if (!base_.empty()) link_ = base_ + "/#/alerts" + (is_stored(rule_) ? "/" + rule_.name() : "");
-  }
+        builder_{.rule = rule_,
+                 .samples = delivery.samples,
+                 .base = std::string(strip_right(options_.public_url, "/"))} {}
 
   Result<void> send() {
     // Decoded, a short label takes about ten times its encoded size.
@@ -229,11 +273,12 @@ class NotificationSender {
       unchanged =
           unchanged_alerts(*delivery_.state, notification.number(), delivery_.receiver->name());
     }
-    series_bytes_ = kDecodedPerEncodedByte * notification.ByteSizeLong();
+    if (const Result<void> compiled = compile(); !compiled) return lacks_memory(compiled.error());
+    series_bytes_ = options_.memory.units() + kDecodedPerEncodedByte * notification.ByteSizeLong();
     for (const auto& series : unchanged)
       series_bytes_ += kDecodedPerEncodedByte * series.ByteSizeLong();
     TRY(charge(0));
-    std::vector<GroupMember> members = distinct_alerts(notification, unchanged);
+    std::vector<GroupMember> members = distinct_alerts(builder_, notification, unchanged);
     if (delivery_.receiver->kind() == schema::AlertReceiver::ALERTMANAGER) {
       TRY(send_to_alertmanager(members));
     } else if (delivery_.receiver->kind() == schema::AlertReceiver::SLACK) {
@@ -250,6 +295,22 @@ class NotificationSender {
   }
 
  private:
+  static Result<void> lacks_memory(const Error& error) {
+    return fail(Errc::kUnavailable, "cannot build the notification: " + error.message());
+  }
+
+  Result<void> compile() {
+    net::MemoryMeter memory(options_.memory, {});
+    TRY_ASSIGN(labels, AlertTemplates::parse(rule_.labels(), memory));
+    TRY_ASSIGN(annotations, AlertTemplates::parse(rule_.annotations(), memory));
+    builder_.label_templates = std::move(labels);
+    builder_.annotation_templates = std::move(annotations);
+    if (builder_.base.empty() || !is_stored(rule_)) return {};
+    builder_.plan =
+        RulePlan::compile(rule_.query(), std::move(options_.plan_memory)).value_or(nullptr);
+    return {};
+  }
+
   // Makes the grant cover the series and a request of `request_bytes`.
   Result<void> charge(std::size_t request_bytes) {
     // A small notification, which may report just this lack of memory, is never refused.
@@ -262,15 +323,14 @@ class NotificationSender {
       return {};
     }
     const Result<void> grown = options_.memory.grow(more);
-    if (grown) return {};
-    return fail(Errc::kUnavailable, "cannot build the notification: " + grown.error().message());
+    return grown ? grown : lacks_memory(grown.error());
   }
 
   // Moves alerts from `members` into a JSON array at the end of `body`, until the request is full.
   Result<void> take_alerts(GroupMembers& members, const auto& to_json, std::string& body) {
     for (char separator = '['; !members.empty() && body.size() < kNotificationRequestBytes;
          separator = ',', members = members.subspan(1)) {
-      const std::string text = json::serialize(to_json(alert_of(rule_, *members.front().series)));
+      const std::string text = json::serialize(to_json(builder_.alert_of(*members.front().series)));
       TRY(charge(body.size() + text.size()));
       body.append(1, separator).append(text);
     }
@@ -306,7 +366,7 @@ class NotificationSender {
     const auto to_json = [this](const Alert& alert) {
       // An alert survives three missed repetitions.
       const WallTime ends = std::max(options_.now, alert.starts) + 4 * kRepeatAlertsEvery;
-      return json_of(alert, rfc3339(ends, Zone::kUtc), link_);
+      return json_of(alert, rfc3339(ends, Zone::kUtc));
     };
     while (!members.empty()) {
       std::string body;
@@ -325,8 +385,8 @@ class NotificationSender {
         if (listed++ == 0) common = alert;
         keep_common(alert.labels, common.labels);
         keep_common(alert.annotations, common.annotations);
-        json::object out = json_of(alert, "0001-01-01T00:00:00Z", link_);
-        out["generatorURL"] = link_;
+        json::object out = json_of(alert, "0001-01-01T00:00:00Z");
+        out["generatorURL"] = alert.link;
         out["status"] = alert.ends ? "resolved" : "firing";
         out["fingerprint"] = fingerprint_of(alert.labels);
         return out;
@@ -340,10 +400,10 @@ class NotificationSender {
           {"status", std::ranges::any_of(group, &GroupMember::fires) ? "firing" : "resolved"},
           {"truncatedAlerts", group.size() - listed},
           {"groupKey", group_key_of(rule_, group.front().is_failure())},
-          {"groupLabels", json_of(group_labels_of(rule_, group.front()))},
+          {"groupLabels", json_of(group_labels_of(builder_, group.front()))},
           {"commonLabels", json_of(common.labels)},
           {"commonAnnotations", json_of(common.annotations)},
-          {"externalURL", base_}};
+          {"externalURL", builder_.base}};
       // Without its opening brace, the summary continues the object.
       body.append(",").append(json::serialize(summary), 1);
       TRY(post(delivery_.receiver->url(), std::move(body)));
@@ -353,14 +413,17 @@ class NotificationSender {
 
   Result<void> send_to_slack(GroupMembers changed) {
     constexpr std::size_t kLinesMax = 20;
+    // Slack cuts a message after 40,000 characters.
+    constexpr std::size_t kTextBytesMax = 39'000;
     if (changed.empty()) return {};
     std::string text;
-    for (const GroupMember& member : changed.first(std::min(changed.size(), kLinesMax))) {
-      text += slack_line(alert_of(rule_, *member.series));
+    for (std::size_t lines = 0; lines < kLinesMax && !changed.empty(); ++lines) {
+      const std::string line = slack_line(builder_.alert_of(*changed.front().series));
+      if (lines > 0 && text.size() + line.size() > kTextBytesMax) break;
+      text += line;
+      changed = changed.subspan(1);
     }
-    if (changed.size() > kLinesMax)
-      text += fmt::format("and {} more\n", changed.size() - kLinesMax);
-    if (!link_.empty()) text += fmt::format("<{}|Open in Lignum>", slack_escaped(link_));
+    if (!changed.empty()) text += fmt::format("and {} more", changed.size());
     TRY(charge(text.size()));
     const json::object message = {
         {"text", std::string(strip(text))}, {"unfurl_links", false}, {"unfurl_media", false}};
@@ -370,49 +433,15 @@ class NotificationSender {
   const Delivery& delivery_;
   const schema::AlertRule& rule_;
   SendOptions options_;
-  const std::string base_;
-  std::string link_;
+  AlertBuilder builder_;
+  // Includes the templates.
   std::size_t series_bytes_ = 0;
   int requests_ = 0;
   // The error of the last request that the receiver has rejected.
   Result<void> rejection_;
 };
 
-Result<std::string> expand_action(std::string_view action, const Labels& labels,
-                                  std::optional<double> value) {
-  if (action == "$value" || action == ".Value") {
-    if (value) return value_label(*value);
-    return fail(Errc::kInvalidArgument,
-                "a label cannot contain $value, because each new value would be a new alert");
-  }
-  for (const std::string_view prefix : {"$labels.", ".Labels."}) {
-    const std::string_view name = action.substr(std::min(prefix.size(), action.size()));
-    if (!action.starts_with(prefix) || query::label_name(name) != name) continue;
-    const auto label = std::ranges::find(labels, name, &Labels::value_type::first);
-    return label == labels.end() ? std::string() : label->second;
-  }
-  return fail(Errc::kInvalidArgument,
-              fmt::format("'{{{{ {} }}}}' is not supported; use {{{{ $labels.NAME }}}} or "
-                          "{{{{ $value }}}}",
-                          action));
-}
-
 }  // namespace
-
-Result<std::string> expand_template(std::string_view text, const Labels& labels,
-                                    std::optional<double> value, std::size_t bytes_max) {
-  std::string out;
-  for (std::size_t open = text.find("{{"); open != std::string_view::npos; open = text.find("{{")) {
-    const std::size_t close = text.find("}}", open);
-    if (close == std::string_view::npos) return fail(Errc::kInvalidArgument, "'{{' lacks its '}}'");
-    TRY_ASSIGN(expanded,
-               expand_action(strip(text.substr(open + 2, close - open - 2)), labels, value));
-    out.append(text.substr(0, open)).append(expanded);
-    if (out.size() > bytes_max) return out;
-    text.remove_prefix(close + 2);
-  }
-  return out.append(text);
-}
 
 Result<void> send_notification(const Delivery& delivery, SendOptions options) {
   return NotificationSender(delivery, std::move(options)).send();

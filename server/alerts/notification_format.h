@@ -4,15 +4,12 @@
 
 #include <cstddef>
 #include <functional>
-#include <optional>
-#include <string>
 #include <string_view>
 
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/alerts/delivery_planner.h"
-#include "server/alerts/rule_plan.h"
 #include "server/process/outbound_http.h"
 
 namespace lignum::server::alerts {
@@ -22,16 +19,8 @@ inline constexpr std::string_view kRuleLabel = "lignum_rule";
 // The alert of `logctl receivers test`.
 inline constexpr std::string_view kTestAlertName = "LignumTest";
 
-// The templates of an alert's labels may grow by this much in all, and so may its annotations.
-inline constexpr std::size_t kTemplateGrowthMax = 4096;
 // A request takes no further alert once it has this size. Proxies often refuse more than 1 MB.
 inline constexpr std::size_t kNotificationRequestBytes = std::size_t{512} << 10;
-
-// Replaces {{ $labels.NAME }} and {{ $value }}, but stops once the result exceeds `bytes_max`.
-// Fails with kInvalidArgument for other actions, and for $value if there is none.
-[[nodiscard]] Result<std::string> expand_template(std::string_view text, const Labels& labels,
-                                                  std::optional<double> value,
-                                                  std::size_t bytes_max = std::string::npos);
 
 struct SendOptions {
   // The address of the web UI, or empty.
@@ -39,6 +28,9 @@ struct SendOptions {
   WallTime now{};
   // Is charged for the alerts and the requests.
   net::Grant memory = {};
+  // Is charged for the compiled query. If that does not fit, the links open the rule instead of a
+  // search.
+  net::Grant plan_memory = {};
   // Sends one request, and returns its outcome as DeliveryResult::error.
   std::function<Result<void>(OutboundRequest)> send;
 };

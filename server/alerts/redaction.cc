@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <set>
 #include <string>
@@ -65,6 +66,20 @@ std::string within_label_name(const std::string& text) {
   const std::string name = query::label_name("_" + text).substr(1);
   const auto kept = std::ranges::count_if(name, [](char c) { return c != '_'; });
   return std::cmp_less(kept, Redactor::kTextBytesMin) ? text : name;
+}
+
+// Returns false if a series with a placeholder can be removed at once. An alert stays until the
+// next evaluation resolves it, so that receivers learn of its end.
+bool prepare_end(const schema::AlertQuery& query, schema::AlertSeries& series) {
+  constexpr std::int64_t kLongAgoUs = 1;
+  if (watches_sources(query)) {
+    // No record has the placeholder, so it would otherwise count as a silent source for days.
+    series.set_pending_us(kLongAgoUs);
+    series.clear_kept_us();
+    return series.firing_us() != 0;
+  }
+  if (query.keep_firing_for_ms() != 0) series.set_kept_us(kLongAgoUs);
+  return !query.metric();
 }
 
 // `message` is a state or a notification.
@@ -138,8 +153,7 @@ int Redactor::redact_series(schema::AlertRuleState& state) {
   for (auto at = all.begin(); at != all.end();) {
     const int values = redact_labels(*at->mutable_labels());
     replaced += values;
-    // An alert stays until the next evaluation resolves it, so that receivers learn of its end.
-    at = values > 0 && state.rule().query().metric() ? all.erase(at) : at + 1;
+    at = values > 0 && !prepare_end(state.rule().query(), *at) ? all.erase(at) : at + 1;
   }
   if (replaced == 0 || state.rule().query().metric()) return replaced;
   std::map<Labels, schema::AlertSeries> sorted;

@@ -17,7 +17,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -28,11 +27,13 @@
 #include "net/proto/rules.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/alerts/alert_templates.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/evaluator.h"
 #include "server/alerts/notification_format.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
+#include "server/alerts/sample_lines.h"
 #include "server/process/outbound_http.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/query/loki_field_names.h"
@@ -52,8 +53,11 @@ using TextList = google::protobuf::RepeatedPtrField<std::string>;
 // ---------------------------------------------------------------- reading
 
 constexpr std::array<std::string_view, 3> kConditionMembers = {"above", "below", "absent"};
-constexpr std::array<std::string_view, 8> kAlertOnlyMembers = {
-    "logql", "window", "above", "below", "absent", "for", "labels", "annotations"};
+constexpr std::array<std::string_view, 11> kAlertOnlyMembers = {
+    "logql",  "window",      "above",   "below",           "absent",      "for",
+    "labels", "annotations", "samples", "keep_firing_for", "forget_after"};
+constexpr std::array<std::string_view, 6> kDurationMembers = {
+    "window", "for", "every", "max_delay", "keep_firing_for", "forget_after"};
 
 std::unexpected<Error> expected_json(std::string_view what) {
   return fail(Errc::kInvalidArgument, fmt::format("expected {}", what));
@@ -95,14 +99,12 @@ Result<std::int64_t> milliseconds_in(const json::value& value, std::string_view 
   TRY_ASSIGN(text, text_in(value));
   if (member == "max_delay" && text == "forever") return -1;
   TRY_ASSIGN(duration, parse_duration(text));
-  const Duration least = member == "for" ? Duration::zero() : kSecond;
+  const Duration least = member.ends_with("for") ? Duration::zero() : kSecond;
   if (duration >= least && duration <= 365 * kDay) return to_millis(duration);
   return fail(Errc::kInvalidArgument, fmt::format("must be from {}s to 365d", least / kSecond));
 }
 
-// `sample` stands for $value, if the templates may contain it.
-Result<void> read_templates(const json::value& value, std::optional<double> sample,
-                            LabelList& out) {
+Result<void> read_templates(const json::value& value, bool may_read_value, LabelList& out) {
   Labels labels;
   if (!value.is_null() && !value.is_object()) return expected_json("an object of strings");
   for (const auto& member : value.is_null() ? json::object() : value.get_object()) {
@@ -114,12 +116,18 @@ Result<void> read_templates(const json::value& value, std::optional<double> samp
                               visible(name)));
     }
     TRY_ASSIGN(text, text_in(member.value()));
-    TRY(expand_template(text, {}, sample));
     labels.emplace_back(name, std::move(text));
   }
   std::ranges::sort(labels);
   encode_labels(labels, out);
-  return {};
+  return AlertTemplates::check(out, may_read_value);
+}
+
+Result<void> read_samples(const json::value& value, schema::AlertRule& rule) {
+  boost::system::error_code error;
+  rule.set_samples(value.is_null() ? 0 : value.to_number<std::uint32_t>(error));
+  if (!error && rule.samples() <= kSampleLinesMax) return {};
+  return expected_json(fmt::format("a number of lines from 0 to {}", kSampleLinesMax));
 }
 
 Result<void> read_condition(std::string_view member, const json::value& value, Query& query) {
@@ -144,6 +152,8 @@ Result<void> read_duration(std::string_view member, const json::value& value, Qu
   TRY_ASSIGN(milliseconds, milliseconds_in(value, member));
   if (member == "window") query.set_window_ms(milliseconds);
   if (member == "for") query.set_for_ms(milliseconds);
+  if (member == "keep_firing_for") query.set_keep_firing_for_ms(milliseconds);
+  if (member == "forget_after") query.set_forget_after_ms(milliseconds);
   if (member == "every") query.set_every_ms(milliseconds);
   if (member == "max_delay") query.set_max_delay_ms(milliseconds);
   return {};
@@ -176,13 +186,12 @@ Result<void> read_member(std::string_view member, const json::value& value, Wall
   if (member == "streams") return read_texts(value, *query.mutable_streams());
   if (member == "notify") return read_texts(value, *rule.mutable_receivers());
   if (member == "viewers") return read_texts(value, *rule.mutable_viewers());
-  if (member == "labels") return read_templates(value, std::nullopt, *rule.mutable_labels());
-  if (member == "annotations") return read_templates(value, 0, *rule.mutable_annotations());
+  if (member == "labels") return read_templates(value, false, *rule.mutable_labels());
+  if (member == "annotations") return read_templates(value, true, *rule.mutable_annotations());
   if (std::ranges::count(kConditionMembers, member) > 0)
     return read_condition(member, value, query);
-  if (member == "window" || member == "for" || member == "every" || member == "max_delay") {
-    return read_duration(member, value, query);
-  }
+  if (std::ranges::count(kDurationMembers, member) > 0) return read_duration(member, value, query);
+  if (member == "samples") return read_samples(value, rule);
   if (member == "expire") return read_expiry(value, rule);
   if (member == "mute") {
     TRY_ASSIGN(milliseconds, milliseconds_in(value, member));
@@ -261,11 +270,15 @@ json::array texts_json(const TextList& texts) {
   return out;
 }
 
+std::string_view series_state(const schema::AlertSeries& series) {
+  return series.firing_us() != 0 ? "firing" : series.pending_us() != 0 ? "pending" : "ok";
+}
+
 json::array series_json(const schema::AlertRuleState& state, std::size_t series_max) {
   std::vector<const schema::AlertSeries*> shown;
-  for (const bool fires : {true, false}) {
+  for (const std::string_view wanted : {"firing", "pending", "ok"}) {
     for (const schema::AlertSeries& series : state.series()) {
-      if ((series.firing_us() != 0) == fires) shown.push_back(&series);
+      if (series_state(series) == wanted) shown.push_back(&series);
     }
   }
   shown.resize(std::min(shown.size(), series_max));
@@ -274,8 +287,9 @@ json::array series_json(const schema::AlertRuleState& state, std::size_t series_
     json::object out = {{"labels", labels_json(decode_labels(series->labels()))},
                         {"value", number_json(series->value())}};
     if (!state.rule().query().metric()) {
-      out["state"] = series->firing_us() == 0 ? "pending" : "firing";
-      out["since"] = time_json(std::max(series->pending_us(), series->firing_us()));
+      out["state"] = std::string(series_state(*series));
+      out["since"] =
+          time_json(series->firing_us() != 0 ? series->firing_us() : series->pending_us());
     }
     all.push_back(std::move(out));
   }
@@ -323,6 +337,9 @@ void add_alert_settings(const schema::AlertRule& rule, json::object& out) {
     }
   }
   out["for"] = query.for_ms() == 0 ? json::value("0s") : duration_json(query.for_ms());
+  out["keep_firing_for"] = duration_json(query.keep_firing_for_ms());
+  out["forget_after"] = duration_json(query.forget_after_ms());
+  out["samples"] = rule.samples() == 0 ? json::value() : number_json(rule.samples());
   out["labels"] = labels_json(decode_labels(rule.labels()));
   out["annotations"] = labels_json(decode_labels(rule.annotations()));
 }

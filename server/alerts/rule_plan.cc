@@ -74,12 +74,6 @@ std::unexpected<Error> plan_does_not_fit() {
               "or delete some of the owner's rules, or raise that setting");
 }
 
-// Returns the only grant of a new pool.
-net::Grant limited_grant(std::size_t bytes) {
-  return *net::Budget({.name = "rule", .units = bytes, .bytes = true, .setting = {}})
-              .try_acquire({}, 0);
-}
-
 std::string period_text(Duration duration) {
   return exact_period(std::chrono::ceil<std::chrono::milliseconds>(duration));
 }
@@ -92,17 +86,6 @@ bool matches_stream(const std::string& pattern, const std::string& name) {
   // After a star, the rest of the pattern is tried at each position of the name.
   return !is_internal_stream(name) && query::may_continue(pattern.size() * name.size()) &&
          ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
-}
-
-// Different names and different values must stay different, or two incidents would be one series.
-void add_label(std::string_view name, std::string_view value, Labels& labels) {
-  std::string valid = query::label_name(name);
-  while (std::ranges::count(labels, valid, &Labels::value_type::first) > 0) valid += '_';
-  std::string text = visible(value.substr(0, utf8_boundary(value, kLabelValueBytesMax)));
-  if (value.size() > kLabelValueBytesMax) {
-    text += fmt::format("~{:08x}", crc32c(std::as_bytes(std::span(value))));
-  }
-  labels.emplace_back(std::move(valid), std::move(text));
 }
 
 void finish_labels(Labels& labels) {
@@ -272,6 +255,26 @@ Result<RulePlan::Source> resolve_named(const schema::AlertQuery& query, const qu
 
 }  // namespace
 
+std::string label_value(std::string_view value) {
+  std::string text = visible(value.substr(0, utf8_boundary(value, kLabelValueBytesMax)));
+  if (value.size() > kLabelValueBytesMax) {
+    text += fmt::format("~{:08x}", crc32c(std::as_bytes(std::span(value))));
+  }
+  return text;
+}
+
+// Different names and different values must stay different, or two incidents would be one series.
+void add_label(std::string_view name, std::string_view value, Labels& labels) {
+  std::string valid = query::label_name(name);
+  while (std::ranges::count(labels, valid, &Labels::value_type::first) > 0) valid += '_';
+  labels.emplace_back(std::move(valid), label_value(value));
+}
+
+net::Grant limited_grant(std::size_t bytes) {
+  return *net::Budget({.name = "rule", .units = bytes, .bytes = true, .setting = {}})
+              .try_acquire({}, 0);
+}
+
 void keep_latest(std::optional<Omission>& known, std::optional<Omission> other) {
   if (other && (!known || known->last <= other->last)) known = std::move(other);
 }
@@ -293,6 +296,7 @@ Result<std::shared_ptr<const RulePlan>> RulePlan::compile(schema::AlertQuery que
   std::shared_ptr<RulePlan> plan(new RulePlan(std::move(query), std::move(memory)));
   TRY(plan->query_.logql() ? plan->parse_logql() : plan->parse_pipeline());
   TRY(plan->choose_intervals());
+  TRY(plan->check_sources());
   TRY(plan->choose_delay());
   return plan;
 }
@@ -314,8 +318,10 @@ Result<void> RulePlan::parse_pipeline() {
   if (!memory_.grow(kEmptyPlanBytes + bound)) return plan_does_not_fit();
   auto parsed = query::Pipeline::parse(query_.text());
   const bool is_absent = query_.condition() == schema::AlertQuery::ABSENT;
-  if (parsed && parsed->collects() && is_absent) {
-    return invalid_rule("query: a rule for an absence must not aggregate; remove that stage");
+  if (parsed && parsed->collects() && is_absent && !watches_sources(query_)) {
+    return invalid_rule(
+        "query: a rule for an absence must not aggregate; remove that stage, or add --forget-after "
+        "7d to fire for each series that falls silent");
   }
   if (parsed && !parsed->collects()) {
     // Only one copy is charged, so the first is freed before the second is compiled.
@@ -359,6 +365,25 @@ Result<void> RulePlan::check_pipeline() const {
   if (collector + 1 == stages.end() && (function == Function::kCount || function == Function::kSum))
     return {};
   return invalid_rule("query: a metric must end with 'stats count()' or 'stats sum(FIELD)'");
+}
+
+Result<void> RulePlan::check_sources() const {
+  if (!watches_sources(query_)) return {};
+  const auto counts_by = [](const query::StageSpec& stage) {
+    const auto* const stats = std::get_if<query::StatsSpec>(&stage.operation);
+    return stats != nullptr && !stats->by.empty() && stats->aggregates.size() == 1 &&
+           stats->aggregates.front().function == query::Aggregate::Function::kCount;
+  };
+  // After a `top` or a `limit`, a source would seem silent whenever others have more records.
+  if (!pipeline_ || query_.condition() != schema::AlertQuery::ABSENT ||
+      !counts_by(pipeline_->stages().back())) {
+    return invalid_rule(
+        "forget_after: requires --absent and a query that ends like '| stats count() by host'");
+  }
+  if (query_.forget_after_ms() >= query_.for_ms() + to_millis(every_)) return {};
+  return invalid_rule(
+      "forget_after: must be at least --for plus --every, or a source would be forgotten before it "
+      "fires");
 }
 
 Result<logql::LokiQuery> RulePlan::read_charged_logql() {
@@ -471,6 +496,7 @@ RuleSchedule RulePlan::schedule() const {
 }
 
 bool RulePlan::holds(double value) const {
+  if (watches_sources(query_)) return value > 0;
   return !comparison_ || comparison_->apply(value, threshold_) != 0;
 }
 

@@ -43,6 +43,20 @@ using Labels = logql::SeriesLabels;
 // The value of each series at one evaluation.
 using Samples = std::map<Labels, double>;
 
+// Returns the value of a field as a label has it. Different values stay different.
+[[nodiscard]] std::string label_value(std::string_view value);
+// Appends the label for a field, under a name that `labels` does not have yet.
+void add_label(std::string_view name, std::string_view value, Labels& labels);
+
+// True if the rule remembers its series, and fires for those without records. Its active series
+// are then those that have records, and advance_series() finds the others.
+[[nodiscard]] inline bool watches_sources(const schema::AlertQuery& query) {
+  return query.forget_after_ms() != 0;
+}
+
+// Returns the only grant of a new pool, which may grow to seven eighths of `bytes`.
+[[nodiscard]] net::Grant limited_grant(std::size_t bytes);
+
 inline constexpr Duration kDefaultWindow = 5 * kMinute;
 
 // Called regularly during the work for a rule, which ends with its error. It may block, to keep the
@@ -119,6 +133,8 @@ class RulePlan {
   RulePlan& operator=(const RulePlan&) = delete;
 
   [[nodiscard]] const schema::AlertQuery& query() const { return query_; }
+  // Null for LogQL. Its first collecting stage is a StatsSpec.
+  [[nodiscard]] const query::Pipeline* pipeline() const { return pipeline_.get(); }
   [[nodiscard]] std::span<const Selector> selectors() const { return selectors_; }
   // The level from which every node can evaluate the rule.
   [[nodiscard]] FeatureLevel feature_level() const {
@@ -144,7 +160,8 @@ class RulePlan {
   }
   [[nodiscard]] std::int64_t lag_step() const { return lag_step_; }
 
-  // True if the condition holds for a series with this value.
+  // True if the condition holds for a series with this value, or with watches_sources(), if the
+  // series has records.
   [[nodiscard]] bool holds(double value) const;
   [[nodiscard]] std::optional<double> threshold() const;
   // True if small values meet the condition.
@@ -177,6 +194,7 @@ class RulePlan {
   RulePlan(schema::AlertQuery query, net::Grant memory);
   [[nodiscard]] Result<void> parse_pipeline();
   [[nodiscard]] Result<void> check_pipeline() const;
+  [[nodiscard]] Result<void> check_sources() const;
   [[nodiscard]] Result<logql::LokiQuery> read_charged_logql();
   [[nodiscard]] Result<void> parse_logql();
   void add_selectors(const logql::MetricExpression& expression);

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -22,6 +23,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/principal.h"
+#include "server/alerts/alert_templates.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/delivery_planner.h"
@@ -61,6 +63,16 @@ bool only_silences(const schema::AlertRule& before, schema::AlertRule after) {
   after.set_muted_until_us(before.muted_until_us());
   if (after.paused()) after.set_paused(before.paused());
   return after.SerializeAsString() == before.SerializeAsString();
+}
+
+// Names a part of the rule that needs kAlertExtensionsLevel. Empty if it has none.
+std::string_view extension_in(const schema::AlertRule& rule) {
+  if (rule.samples() != 0) return "sending sample lines";
+  if (rule.query().keep_firing_for_ms() != 0) return "keep_firing_for";
+  if (watches_sources(rule.query())) return "forget_after";
+  const bool are_basic =
+      AlertTemplates::are_basic(rule.labels()) && AlertTemplates::are_basic(rule.annotations());
+  return are_basic ? "" : "a template with more than $labels.NAME and $value";
 }
 
 // For the audit log. `list` is null if there is no restriction.
@@ -271,6 +283,15 @@ class RuleRequest {
                     held, left));
   }
 
+  [[nodiscard]] Result<void> check_feature_level(const schema::AlertRule& rule) const {
+    if (rule.expire_ms() != 0) {
+      TRY(deps_.node.router.require_feature_level(kRuleCoverageLevel, "the expiry of series"));
+    }
+    const std::string_view extension = extension_in(rule);
+    if (extension.empty()) return {};
+    return deps_.node.router.require_feature_level(kAlertExtensionsLevel, extension);
+  }
+
   // Returns the changed rule, if it is valid.
   [[nodiscard]] Result<schema::AlertRule> changed_rule() const {
     TRY_ASSIGN(base, base_of_change());
@@ -290,9 +311,7 @@ class RuleRequest {
       return fail(Errc::kInvalidArgument,
                   "the name of a metric has only letters, digits and '_', and no digit first");
     }
-    if (rule.expire_ms() != 0) {
-      TRY(deps_.node.router.require_feature_level(kRuleCoverageLevel, "the expiry of series"));
-    }
+    TRY(check_feature_level(rule));
     TRY(check_rule(rule, *rules_));
     TRY(check_may_store(rule, before));
     if (before == nullptr ||

@@ -226,10 +226,72 @@ void add_resolved(schema::AlertSeries series, WallTime time,
 void end_series(const SeriesByLabels& ended, WallTime time, schema::AlertNotification& notification,
                 schema::AlertLogEntry& entry) {
   for (const auto& [labels, series] : ended) {
+    if (series.pending_us() == 0) continue;
     add_series_event(series.firing_us() == 0 ? Event::CLEARED : Event::RESOLVED, time, series,
                      entry);
     if (series.notified()) add_resolved(series, time, notification);
   }
+}
+
+// Applies one evaluation to a known series. Returns true if it is pending or firing afterwards.
+bool stays_active(const schema::AlertQuery& query, bool holds, WallTime time,
+                  schema::AlertSeries& series) {
+  if (!holds) {
+    if (series.firing_us() == 0 || query.keep_firing_for_ms() == 0) return false;
+    if (series.kept_us() == 0) series.set_kept_us(to_micros(time));
+    return time - wall_time(series.kept_us()) < query.keep_firing_for_ms() * kMillisecond;
+  }
+  // A source that has had records meanwhile begins a new silence.
+  if (watches_sources(query) && series.kept_us() != 0) series.set_pending_us(to_micros(time));
+  series.clear_kept_us();
+  return !watches_sources(query) || series.pending_us() == 0 ||
+         time - wall_time(series.pending_us()) < query.forget_after_ms() * kMillisecond;
+}
+
+// Updates the values of `all`, and removes and returns the series that end at this evaluation.
+SeriesByLabels take_ended(const schema::AlertQuery& query, const Samples& active, WallTime time,
+                          SeriesByLabels& all) {
+  const bool of_sources = watches_sources(query);
+  SeriesByLabels ended;
+  for (auto at = all.begin(); at != all.end();) {
+    const auto current = at++;
+    auto& [labels, series] = *current;
+    const auto sample = active.find(labels);
+    const bool is_listed = sample != active.end();
+    if (is_listed || of_sources) series.set_value(is_listed ? sample->second : 0);
+    if (stays_active(query, is_listed != of_sources, time, series)) continue;
+    if (is_listed) {
+      // A source with records keeps its place.
+      ended[labels] = series;
+      series.clear_pending_us();
+      series.clear_firing_us();
+      series.clear_kept_us();
+      series.clear_notified();
+    } else {
+      ended.insert(all.extract(current));
+    }
+  }
+  return ended;
+}
+
+// Adds the series of `active` that `all` lacks, as far as they fit.
+Result<void> add_new_series(const Samples& active, SeriesByLabels& all) {
+  std::size_t bytes = 0;
+  for (const auto& [labels, series] : all) bytes += label_bytes(labels);
+  for (const auto& [labels, value] : active) {
+    if (all.contains(labels)) continue;
+    bytes += label_bytes(labels);
+    if (all.size() >= kSeriesMax || bytes > kSeriesLabelBytesMax) {
+      return fail(
+          Errc::kTooLarge,
+          fmt::format("new series are ignored, because a rule has at most {} with {} of labels; "
+                      "group by fewer fields, or shorten --forget-after or --keep-firing-for",
+                      kSeriesMax, human_bytes(kSeriesLabelBytesMax)));
+    }
+    encode_labels(labels, *all[labels].mutable_labels());
+    all[labels].set_value(value);
+  }
+  return {};
 }
 
 // Resolves the current alerts at the receivers that `next` no longer notifies.
@@ -305,38 +367,41 @@ Result<void> advance_series(WallTime time, const Samples& active, Report report,
   schema::AlertRuleState& state = *entry.mutable_state();
   if (active.empty() && state.series().empty()) return {};
   TRY(check_series(active));
-  const Duration pending_for = state.rule().query().for_ms() * kMillisecond;
+  const schema::AlertQuery& query = state.rule().query();
+  const Duration pending_for = query.for_ms() * kMillisecond;
   schema::AlertNotification notification = empty_notification(state, time);
-  SeriesByLabels before = take_series(state);
-  for (const auto& [labels, value] : active) {
+  SeriesByLabels all = take_series(state);
+  // The known series advance even if the new ones do not fit, or they would never make room.
+  const SeriesByLabels ended = take_ended(query, active, time, all);
+  Result<void> added = add_new_series(active, all);
+  for (auto& [labels, taken] : all) {
     schema::AlertSeries& series = *state.add_series();
-    const auto known = before.extract(labels);
-    if (known) {
-      series = known.mapped();
-    } else {
-      encode_labels(labels, *series.mutable_labels());
-      series.set_pending_us(to_micros(time));
-    }
-    series.set_value(value);
+    series.Swap(&taken);
+    const bool begins = series.pending_us() == 0;
+    if (begins && watches_sources(query) && active.contains(labels)) continue;
+    if (begins) series.set_pending_us(to_micros(time));
     if (series.firing_us() == 0 && time - wall_time(series.pending_us()) >= pending_for) {
       series.set_firing_us(to_micros(time));
       add_series_event(Event::FIRING, time, series, entry);
-    } else if (!known) {
+    } else if (begins) {
       add_series_event(Event::PENDING, time, series, entry);
     }
     if (series.firing_us() == 0 || series.notified() || report == Report::kLater) continue;
     series.set_notified(true);
     *notification.add_series() = series;
   }
-  end_series(before, time, notification, entry);
+  end_series(ended, time, notification, entry);
   enqueue(std::move(notification), time, entry);
-  return {};
+  return added;
 }
 
 Samples keep_firing(Samples active, bool is_absence, const schema::AlertRuleState& state) {
-  if (is_absence) active.clear();
+  const bool of_sources = watches_sources(state.rule().query());
+  if (is_absence && !of_sources) active.clear();
   for (const schema::AlertSeries& series : state.series()) {
-    if (series.firing_us() != 0) active.try_emplace(decode_labels(series.labels()), series.value());
+    // A source that does not fire yet may have written the missing records.
+    if ((series.firing_us() != 0) == of_sources) continue;
+    active.try_emplace(decode_labels(series.labels()), series.value());
   }
   return active;
 }

@@ -42,8 +42,10 @@ enum class Report : std::uint8_t { kNow, kLater };
 
 // Fails with kTooLarge if the series exceed the limits above.
 [[nodiscard]] Result<void> check_series(const Samples& active);
-// Advances the series to the evaluation at `time`, at which the condition holds for `active`. Fails
-// like check_series(), and changes nothing then.
+// Advances the series to the evaluation at `time`, at which the condition holds for `active` (but
+// see watches_sources()). Fails like check_series(), and changes nothing then. It also fails if new
+// series do not fit beside those that the rule keeps or remembers, but has advanced all others
+// then.
 [[nodiscard]] Result<void> advance_series(WallTime time, const Samples& active, Report report,
                                           schema::AlertLogEntry& entry);
 // Returns what to pass to advance_series() if records are missing from `active`. No alert ends for

@@ -20,11 +20,13 @@
 #include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
 #include "server/alerts/rule_window.h"
+#include "storage/format/decoded_record.h"
 
 namespace lignum::server::alerts {
 
@@ -96,6 +98,16 @@ struct SharedRead {
   std::vector<RuleScanner::Rule> rules;
 };
 
+// A read of the records that were appended in [from, until), newest first.
+struct BackwardRead {
+  WallTime from{};
+  WallTime until{};
+  std::vector<std::string> streams;
+  // As TailOptions::query and TailOptions::filter_stages, so other records may be returned too.
+  std::string filter;
+  std::string filter_stages;
+};
+
 // Returns the streams of all sources, sorted and without duplicates.
 [[nodiscard]] std::vector<std::string> streams_of(const std::vector<RulePlan::Source>& sources);
 
@@ -122,6 +134,9 @@ class OwnerAccess {
   // Returns one result for each rule. Blocks, and fails like pace().
   [[nodiscard]] virtual Result<std::vector<Buckets>> read(SharedRead shared,
                                                           const Check& wanted) = 0;
+  // Calls `visit`, under a MatchGuard, until it returns false. Blocks, and fails like pace().
+  [[nodiscard]] virtual Result<void> read_backward(
+      const BackwardRead& wanted, FunctionRef<Result<bool>(const ReadRecord&)> visit) = 0;
 };
 
 // Returns lists of scans that may share reads, because they have the same owner, the same time

@@ -27,8 +27,10 @@
 #include <vector>
 
 #include "net/wire/memory_meter.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "server/logql/filter.h"
+#include "server/logql/humanize.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
 #include "server/logql/stages.h"
@@ -59,14 +61,16 @@ struct RenderMemory {
   const LokiLabels& labels;
   // Of the texts that the enclosing calls and earlier stages hold.
   std::size_t held = 0;
+  std::size_t text_bytes_max = kFormattedBytesMax;
 
   // Called when a text grows to `bytes`. It needs three times as much while it is moved.
   [[nodiscard]] Result<void> allow(std::size_t bytes) const {
     TRY(check_size(bytes));
+    if (bytes > text_bytes_max) return invalid("a text is too long");
     return labels.reserve(held + 3 * bytes);
   }
   [[nodiscard]] RenderMemory with(std::size_t bytes) const {
-    return {.labels = labels, .held = held + 2 * bytes};
+    return {.labels = labels, .held = held + 2 * bytes, .text_bytes_max = text_bytes_max};
   }
 };
 
@@ -156,7 +160,7 @@ std::string characters(std::string_view text, std::int64_t begin, std::int64_t e
 }
 
 Result<Value> change_case(const Call& call) {
-  const bool upper = call.name == "upper" || call.name == "ToUpper";
+  const bool upper = call.name == "upper" || call.name.ends_with("Upper");
   // The case mappings of Unicode, whatever the locale of the process is.
   static const locale_t kUnicode = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
   if (kUnicode == nullptr) return invalid("the locale C.UTF-8 is not installed");
@@ -369,7 +373,7 @@ Result<Value> compare(const Call& call) {
 }
 
 // One printf format specifier: flag, width, precision and conversion.
-constexpr std::string_view kSpecifier = R"(%([-0]?)(\d{0,4})(?:\.(\d{1,2}))?([sdfv%]))";
+constexpr std::string_view kSpecifier = R"(%([-0]?)(\d{0,4})(?:\.(\d{1,2}))?([sdfgv%]))";
 
 std::optional<std::string> format_specifier(char specifier, const std::string& precision,
                                             const Value& value) {
@@ -378,6 +382,8 @@ std::optional<std::string> format_specifier(char specifier, const std::string& p
   const auto* const number = std::get_if<double>(&value);
   if (specifier == 'f' && number != nullptr)
     return fmt::format("{:.{}f}", *number, digits.value_or(6));
+  if (specifier == 'g' && number != nullptr)
+    return digits ? fmt::format("{:.{}g}", *number, *digits) : printed(value);
   if (text != nullptr && (specifier == 's' || specifier == 'v')) {
     return digits ? characters(*text, 0, *digits) : *text;
   }
@@ -416,6 +422,59 @@ Result<Value> print_formatted(const Call& call) {
 
 Result<Value> negate(const Call& call) { return !is_true(call.values[0]); }
 Result<Value> or_default(const Call& call) { return call.values[is_true(call.values[1]) ? 1 : 0]; }
+
+// The functions of Prometheus also accept a number in a text, such as a label.
+Result<Value> humanize_number(const Call& call) {
+  const auto* const given = std::get_if<double>(call.values.data());
+  const auto number =
+      given != nullptr ? *given : measure(printed(call.values[0]), MeasureUnit::kNone);
+  if (!number) return invalid(fmt::format("{}: the argument is not a number", call.name));
+  const bool is_ratio = call.name == "humanizePercentage";
+  if (!std::isfinite(*number)) return printed(*number) + (is_ratio ? "%" : "");
+  if (is_ratio) return fmt::format("{:.4g}%", *number * 100);
+  if (call.name == "humanizeDuration") return humanize_duration(*number);
+  return call.name == "humanize" ? humanize(*number) : humanize_1024(*number);
+}
+
+// Unlike regexReplaceAll, reReplaceAll takes the text last.
+Result<Value> replace_in_last(const Call& call) {
+  const std::array<Value, 3> values = {call.values[0], call.values[2], call.values[1]};
+  return replace_matches(
+      {.name = "regexReplaceAll", .values = values, .regex = call.regex, .memory = call.memory});
+}
+
+Result<Value> has_match(const Call& call) {
+  return query::may_capture(*call.regex, call.subject().size()) &&
+         re2::RE2::PartialMatch(call.subject(), *call.regex);
+}
+
+Result<Value> strip_port(const Call& call) {
+  static const re2::RE2 kAddress(R"((?:\[(.*)\]|([^:]*)):[^:]*)");
+  std::string bracketed;
+  std::string plain;
+  const bool has_port = re2::RE2::FullMatch(call.subject(), kAddress, &bracketed, &plain);
+  return has_port ? bracketed + plain : call.subject();
+}
+
+// Capitalizes the words that begin with an ASCII letter.
+Result<Value> capitalize(const Call& call) {
+  std::string text = call.subject();
+  bool is_in_word = false;
+  for (char& c : text) {
+    const bool is_letter = ascii_lower(c) >= 'a' && ascii_lower(c) <= 'z';
+    if (is_letter && !is_in_word) c = static_cast<char>(ascii_lower(c) - 'a' + 'A');
+    is_in_word =
+        is_letter || (c >= '0' && c <= '9') || c == '_' || static_cast<unsigned char>(c) > 127;
+  }
+  return text;
+}
+
+Result<Value> escape_for_url(const Call& call) {
+  static const re2::RE2 kEncodedSpace("%20");
+  std::string text = percent_encode(printed(call.values[0]));
+  re2::RE2::GlobalReplace(&text, kEncodedSpace, "+");
+  return text;
+}
 
 struct Builtin {
   // Separated by spaces.
@@ -457,6 +516,26 @@ constexpr auto kBuiltins = std::to_array<Builtin>({
     {.names = "printf", .parameters = "s*", .run = print_formatted},
 });
 
+// Alerts have these in addition.
+constexpr auto kAlertBuiltins = std::to_array<Builtin>({
+    {.names = "humanize humanize1024 humanizeDuration humanizePercentage",
+     .parameters = "a",
+     .run = humanize_number},
+    {.names = "toLower toUpper", .parameters = "s", .run = change_case},
+    {.names = "title", .parameters = "s", .run = capitalize},
+    {.names = "reReplaceAll", .parameters = "rss", .run = replace_in_last},
+    {.names = "match", .parameters = "rs", .run = has_match},
+    {.names = "stripPort", .parameters = "s", .run = strip_port},
+    {.names = "urlquery", .parameters = "a", .run = escape_for_url},
+});
+
+const Builtin* find_builtin(std::span<const Builtin> table, const std::string& name) {
+  const auto found = std::ranges::find_if(table, [&name](const Builtin& builtin) {
+    return fmt::format(" {} ", builtin.names).contains(' ' + name + ' ');
+  });
+  return found == table.end() ? nullptr : &*found;
+}
+
 }  // namespace
 
 struct TemplateNode {
@@ -464,6 +543,7 @@ struct TemplateNode {
     kConstant,  // `value`
     kLabel,     // the label `name`
     kLine,      // __line__
+    kVariable,  // of an alert; `name` is labels, value or externalURL
     kCall,      // the function `name`, with the children as arguments
     kSequence,  // the text of all children
     kIf,        // the children are the condition, and the two branches
@@ -483,7 +563,7 @@ using Node = TemplateNode;
 // ---------------------------------------------------------------- parsing
 
 // Checks the arguments of a call that are known without a line.
-Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
+Result<Node> checked_call(Node call, net::MemoryMeter& memory, bool is_alert) {
   const std::string_view parameters = call.function->parameters;
   const bool variadic = parameters.ends_with('*');
   const std::size_t needed = parameters.size() - (variadic ? 1 : 0);
@@ -498,8 +578,13 @@ Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
   }
   if (call.name == "printf") {
     static const re2::RE2 kFormat(fmt::format("(?:[^%]|{})*", kSpecifier));
-    if (re2::RE2::FullMatch(*text, kFormat)) return call;
-    return invalid("printf supports only %s, %v, %d and %f, with a width and a precision");
+    // Nodes of version 1.0 also run the stages of a query, and do not know %g.
+    static const re2::RE2 kWithoutG(R"((?:[^%]|%[-.\d]*[sdfv%])*)");
+    if (re2::RE2::FullMatch(*text, kFormat) && (is_alert || re2::RE2::FullMatch(*text, kWithoutG)))
+      return call;
+    return invalid(
+        fmt::format("printf supports only %s, %v, %d{} and %f, with a width and a precision",
+                    is_alert ? ", %g" : ""));
   }
   TRY_ASSIGN(regex, compile_regex(*text, memory));
   call.regex = std::move(regex);
@@ -510,7 +595,8 @@ Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
 class ActionParser {
  public:
   // `in` outlives the parser.
-  explicit ActionParser(LogqlLexer& in) : in_(in) {}
+  ActionParser(LogqlLexer& in, TemplateDialect dialect)
+      : in_(in), is_alert_(dialect == TemplateDialect::kAlert) {}
 
   // a | f b: the value on the left is the last argument of the call on the right.
   Result<Node> read_pipeline() {
@@ -529,22 +615,53 @@ class ActionParser {
 
   Result<Node> read_command(std::optional<Node> piped) {
     const std::string name(LogqlLexer(in_).take_name().value_or(""));
-    const auto function = std::ranges::find_if(kBuiltins, [&](const Builtin& builtin) {
-      return fmt::format(" {} ", builtin.names).contains(' ' + name + ' ');
-    });
-    if (function == kBuiltins.end()) {
+    const Builtin* function = find_builtin(kBuiltins, name);
+    if (function == nullptr && is_alert_) function = find_builtin(kAlertBuiltins, name);
+    if (function == nullptr) {
       TRY_ASSIGN(operand, read_operand());
       if (piped) return invalid("a function must follow '|'");
       return operand;
     }
     in_.take(name);
-    Node call{.kind = Node::Kind::kCall, .name = name, .function = &*function};
+    Node call{.kind = Node::Kind::kCall, .name = name, .function = function};
     while (!in_.at_end() && !in_.sees("|") && !in_.sees(")")) {
       TRY_ASSIGN(argument, read_operand());
       call.children.push_back(std::move(argument));
     }
     if (piped) call.children.push_back(*std::move(piped));
-    return checked_call(std::move(call), in_.memory());
+    return checked_call(std::move(call), in_.memory(), is_alert_);
+  }
+
+  // $labels.pod or .Labels.pod, and the other variables of an alert.
+  Result<Node> read_variable() {
+    std::string path(in_.take_one({"$", "."}));
+    path += in_.take_name().value_or("");
+    const std::size_t dot = std::min(path.find('.', 1), path.size());
+    std::string name = path.substr(1, dot - 1);
+    if (path.starts_with('.') && !name.empty()) name[0] = ascii_lower(name[0]);
+    if (dot == path.size() && (name == "labels" || name == "value" || name == "externalURL")) {
+      return Node{.kind = Node::Kind::kVariable, .name = name};
+    }
+    if (dot + 1 < path.size() && name == "labels") {
+      return Node{.kind = Node::Kind::kLabel, .name = label_name(path.substr(dot + 1))};
+    }
+    // A cluster has no external labels, and a missing label is empty.
+    if (dot + 1 < path.size() && name == "externalLabels")
+      return Node{.kind = Node::Kind::kConstant};
+    return invalid(fmt::format(
+        "'{}' is not supported; use $labels, $labels.NAME, $value or $externalURL", path));
+  }
+
+  Result<Node> read_word(std::string_view word) {
+    if (word == "true" || word == "false")
+      return Node{.kind = Node::Kind::kConstant, .value = word == "true"};
+    if (word == "__line__" && !is_alert_) return Node{.kind = Node::Kind::kLine};
+    if (word == "index" && is_alert_ && !in_.take_one({"$labels", ".Labels"}).empty()) {
+      if (const auto name = in_.take_string())
+        return Node{.kind = Node::Kind::kLabel, .name = label_name(*name)};
+    }
+    return invalid(fmt::format("'{}' is not supported here; see docs/{}.md", word,
+                               is_alert_ ? "alerts" : "logql"));
   }
 
   Result<Node> read_operand() {
@@ -557,31 +674,32 @@ class ActionParser {
       return inner;
     }
     if (auto text = in_.take_string()) return constant(*std::move(text));
+    if (is_alert_ && (in_.sees("$") || in_.sees("."))) return read_variable();
     if (in_.take(".")) {
       auto label = in_.take_label();
       if (!label) return invalid("a label must follow '.', as in {{.status}}");
       return Node{.kind = Node::Kind::kLabel, .name = *std::move(label)};
     }
-    if (const auto name = in_.take_name()) {
-      if (*name == "__line__") return Node{.kind = Node::Kind::kLine};
-      if (*name == "true" || *name == "false") return constant(*name == "true");
-      return invalid(fmt::format("'{}' is not supported here; see docs/logql.md", *name));
-    }
+    if (const auto name = in_.take_name()) return read_word(*name);
     if (in_.sees("$")) return invalid("variables are not supported");
     const std::string_view digits = in_.take_number();
     if (const auto number = parse_integer<std::int64_t>(digits)) return constant(*number);
     if (const auto number = measure(digits, MeasureUnit::kNone)) return constant(*number);
-    return invalid("expected a label such as .status, a string, a number or a function");
+    return invalid(
+        fmt::format("expected a label such as {}.status, a string, a number or a function",
+                    is_alert_ ? "$labels" : ""));
   }
 
   LogqlLexer& in_;
+  const bool is_alert_;
   std::size_t commands_ = 0;
 };
 
 // Text, and the actions in it.
 class TemplateParser {
  public:
-  TemplateParser(std::string_view text, net::MemoryMeter& memory) : rest_(text), memory_(memory) {}
+  TemplateParser(std::string_view text, net::MemoryMeter& memory, TemplateDialect dialect)
+      : rest_(text), memory_(memory), dialect_(dialect) {}
 
   Result<Node> run() {
     TRY_ASSIGN(root, read_sequence(0));
@@ -612,8 +730,8 @@ class TemplateParser {
     }
   }
 
-  static Result<Node> read_value(LogqlLexer& in) {
-    TRY_ASSIGN(node, ActionParser(in).read_pipeline());
+  Result<Node> read_value(LogqlLexer& in) const {
+    TRY_ASSIGN(node, ActionParser(in, dialect_).read_pipeline());
     if (!in.at_end()) return invalid("only a function takes arguments");
     if (!in.check_escapes()) return invalid("a string has an invalid escape; double the backslash");
     return node;
@@ -667,18 +785,52 @@ class TemplateParser {
 
   std::string_view rest_;
   net::MemoryMeter& memory_;
+  const TemplateDialect dialect_;
   // The `else` or `end` at which read_sequence() stopped. Empty at the end of the text.
   std::string_view closing_;
 };
 
 // ---------------------------------------------------------------- rendering
 
+Value variable_of(const AlertVariables& alert, std::string_view name) {
+  if (name == "value") return alert.value;
+  if (name == "externalURL") return std::string(alert.external_url);
+  std::string pairs;
+  for (const auto& [label, value] : alert.labels) {
+    pairs += fmt::format("{}{}:{}", pairs.empty() ? "" : " ", label, value);
+  }
+  return "map[" + pairs + "]";
+}
+
+bool is_alert_value(const Node& node) {
+  return node.kind == Node::Kind::kVariable && node.name == "value";
+}
+
+bool has_alert_value(const Node& node) {
+  return is_alert_value(node) || std::ranges::any_of(node.children, has_alert_value);
+}
+
 struct Renderer {
   std::string_view line;
   RenderMemory memory;
+  // Null for a log line.
+  const AlertVariables* alert = nullptr;
 
   [[nodiscard]] Renderer holding(std::size_t bytes) const {
-    return {.line = line, .memory = memory.with(bytes)};
+    return {.line = line, .memory = memory.with(bytes), .alert = alert};
+  }
+
+  [[nodiscard]] std::string label(const std::string& name) const {
+    if (alert == nullptr) return std::string(memory.labels.get(name));
+    const auto found =
+        std::ranges::find(alert->labels, name, &std::pair<std::string, std::string>::first);
+    return found == alert->labels.end() ? "" : found->second;
+  }
+
+  [[nodiscard]] Result<std::string> text_of(const Node& node) const {
+    TRY_ASSIGN(value, value_of(node));
+    // Go would print a count of a million as 1e+06, and version 1.0 did not.
+    return is_alert_value(node) ? fmt::format("{:.15g}", std::get<double>(value)) : printed(value);
   }
 
   [[nodiscard]] Result<Value> value_of(const Node& node) const {
@@ -686,7 +838,10 @@ struct Renderer {
       case Node::Kind::kConstant:
         return node.value;
       case Node::Kind::kLabel:
-        return std::string(memory.labels.get(node.name));
+        return label(node.name);
+      case Node::Kind::kVariable:
+        CHECK(alert != nullptr);
+        return variable_of(*alert, node.name);
       case Node::Kind::kLine:
         return std::string(line);
       case Node::Kind::kCall:
@@ -702,8 +857,8 @@ struct Renderer {
     }
     std::string out;
     for (const Node& child : node.children) {
-      TRY_ASSIGN(value, holding(out.size()).value_of(child));
-      TRY(memory.allow((out += printed(value)).size()));
+      TRY_ASSIGN(text, holding(out.size()).text_of(child));
+      TRY(memory.allow((out += text).size()));
     }
     return out;
   }
@@ -745,8 +900,9 @@ void add_inputs_of(const Node& node, LokiStage& stage) {
 
 void LogqlTemplate::add_inputs(LokiStage& stage) const { add_inputs_of(*root_, stage); }
 
-Result<LogqlTemplate> LogqlTemplate::parse(std::string_view text, net::MemoryMeter& memory) {
-  TRY_ASSIGN(root, TemplateParser(text, memory).run());
+Result<LogqlTemplate> LogqlTemplate::parse(std::string_view text, net::MemoryMeter& memory,
+                                           TemplateDialect dialect) {
+  TRY_ASSIGN(root, TemplateParser(text, memory, dialect).run());
   LogqlTemplate parsed;
   parsed.root_ = std::make_shared<const TemplateNode>(std::move(root));
   return parsed;
@@ -760,6 +916,22 @@ Result<std::string> LogqlTemplate::render(std::string_view line, const LokiLabel
   TRY(check_size(formatted_bytes += text.size()));
   return std::move(text);
 }
+
+Result<std::string> LogqlTemplate::render(const AlertVariables& alert,
+                                          std::size_t bytes_max) const {
+  const LokiLabels none;
+  const Renderer renderer{.line = {},
+                          .memory = {.labels = none, .text_bytes_max = std::size_t{16} << 10},
+                          .alert = &alert};
+  std::string out;
+  for (const Node& child : root_->children) {
+    TRY_ASSIGN(text, renderer.text_of(child));
+    if ((out += text).size() > bytes_max) break;
+  }
+  return out;
+}
+
+bool LogqlTemplate::reads_value() const { return has_alert_value(*root_); }
 
 Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
                            std::span<const re2::StringPiece> groups,

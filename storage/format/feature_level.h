@@ -34,6 +34,9 @@ inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
 inline constexpr FeatureLevel kComputedFieldsLevel{2};
 // Since version 1.1, the metadata can restrict who owns alert rules and who uses each receiver.
 inline constexpr FeatureLevel kAlertRestrictionsLevel{2};
+// Since version 1.1, an alert can send sample lines, keep firing, watch for silent sources, and use
+// functions in its templates.
+inline constexpr FeatureLevel kAlertExtensionsLevel{2};
 // Since version 1.1, single sign-on stores when claims were issued, matches of domains, and a
 // provider's authentication method and device client.
 inline constexpr FeatureLevel kSsoExtensionsLevel{2};

@@ -283,6 +283,9 @@ class Upgrade(unittest.TestCase):
         if self.old_level == 1:
             self.assert_fails(self.cluster.run("alerts", "restrict", "--admins", programs=self.new),
                               "needs feature level 2")
+            for flag in "--samples=3", "--keep-firing-for=1m", "--forget-after=1d", "--annotation=a={{ $labels }}":
+                self.assert_fails(self.cluster.run("alerts", "add", "early", "*", flag, programs=self.new),
+                                  "needs feature level 2")
         self.assertEqual(self.levels(self.cluster), [(self.old_level, self.new_level)] * 3)
 
     def test_09_finalize_raises_the_level(self):

@@ -149,7 +149,7 @@ if(TARGET logd AND TARGET logctl)
         WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
     endforeach()
-    foreach(test Rules Permissions Quotas InternalAddresses Restore Failover)
+    foreach(test Rules Notifications Permissions Quotas InternalAddresses Restore Failover)
       add_test(NAME alerts_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/alerts_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(alerts_${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)

@@ -17,6 +17,7 @@ import sys
 import threading
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
 
 from node_case import NodeCase, main
@@ -252,6 +253,52 @@ groups:
         self.assertEqual(self.receiver.bodies("/redirected"), [])
         self.assertNotIn("s3cret", self.logctl("receivers", "ls", "-o", "json") +
                          (self.directory / "log").read_text())
+
+
+class Notifications(AlertsCase):
+    flags = (*LOCAL, "--http-public-url", "https://logs.example.com")
+
+    def first_alert(self, name):
+        self.wait_until(lambda: self.receiver.alerts(f"/{name}", name), "the rule fires")
+        return self.receiver.alerts(f"/{name}", name)[0]
+
+    def test_link_finds_the_lines_of_the_series(self):
+        self.append("shop", *({"msg": f"took {ms} ms", "k8s.pod": pod}
+                              for ms, pod in ((700, "a"), (800, "a"), (900, "a"), (5, "a"), (999, "b"))))
+        self.logctl("alerts", "add", "slow", "sho*",
+                    '| extract "took <ms> ms" | where ms>500 | stats count() by k8s.pod',
+                    "--above", "2", "--every", "1s", "--samples", "2", "--notify", self.hook("slow"))
+        alert = self.first_alert("slow")
+        self.assertEqual(alert["annotations"]["samples"], "took 800 ms\ntook 900 ms")
+        self.append("shop", {"msg": "took 777 ms", "k8s.pod": "a"})
+        link = dict(urllib.parse.parse_qsl(alert["generatorURL"].removeprefix("https://logs.example.com/#")))
+        found = self.logctl("read", link["streams"], "--query", link["q"], "-S", link["since"], "-U", link["until"])
+        self.assertEqual(re.findall(r"took (\d+)", found), ["700", "800", "900"])
+
+    def test_silent_source_fires_with_its_last_line(self):
+        self.append("syslog", {"msg": "started"})
+        words = ("alerts", "add", "silent", "syslog", "host:* | stats count() by host", "--window", "1s", "--absent")
+        self.refused(2, "--forget-after", *words)
+        self.logctl(*words, "--forget-after", "7d", "--samples", "1", "--notify", self.hook("silent"))
+        self.append("syslog", {"msg": "halting", "host": "db1"})
+        alert = self.first_alert("silent")
+        self.assertEqual((alert["labels"]["host"], alert["annotations"]),
+                         ("db1", {"value": "0", "samples": "halting"}))
+
+    def test_import_accepts_the_templates_of_prometheus(self):
+        self.append("api", {"msg": "oops", "pod": "a"})
+        path = self.directory / "rules.yml"
+        path.write_text(json.dumps({"groups": [{"name": "api", "interval": "1s", "rules": [{
+            "alert": "Oops", "expr": 'sum by (pod) (rate({stream="api"}[5m])) > 0', "keep_firing_for": "10m",
+            "annotations": {"summary": '{{ $value | humanize }} {{ printf "%.3f" $value }} {{ $labels }}',
+                            "dashboard": "{{ $externalURL }}/explore"}}]}]}))
+        self.logctl("alerts", "import", path, "--samples", "3", "--notify", self.hook("Oops"))
+        self.assertEqual(self.first_alert("Oops")["annotations"] | {"value": ""},
+                         {"summary": "3.333m 0.003 map[pod:a]", "dashboard": "https://logs.example.com/explore",
+                          "samples": "oops", "value": ""})
+        self.assertEqual(self.logctl_json("alerts", "describe", "Oops")[0]["keep_firing_for"], "10m")
+        for value in "11", "-1", "1.5":
+            self.refused(2, "from 0 to 10", "alerts", "set", "Oops", f"--samples={value}")
 
 
 class Permissions(AlertsCase):

@@ -154,9 +154,12 @@ class StageParser {
         return in_.refuse(in_.position(), fmt::format("a pipeline may have at most {} stages",
                                                       Pipeline::kStagesMax));
       }
+      const std::size_t pipe = in_.position();
+      const std::size_t first = stages_.size();
       TRY(stage_name());
       feature_level_ = syntax_->feature_level;
       TRY(std::invoke(syntax_->parse, this));
+      for (std::size_t i = first; i < stages_.size(); ++i) stages_[i].position = pipe;
       if (!at_stage_end()) return expected("'|' or the end of the query");
     }
     return std::move(stages_);

@@ -196,6 +196,8 @@ struct StageSpec {
   Columns output;
   // The level from which all nodes can parse the stage.
   FeatureLevel feature_level = kFirstFeatureLevel;
+  // The byte position of its '|' in the text that was parsed.
+  std::size_t position = 0;
 
   // True if the stage returns nothing until its input has ended.
   [[nodiscard]] bool collects() const {

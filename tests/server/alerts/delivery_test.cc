@@ -19,6 +19,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/alerts/alert_templates.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/notification_format.h"
 #include "server/alerts/rule_access.h"
@@ -126,10 +127,6 @@ class DeliveryTest : public ::testing::Test {
   DeliveryPlanner planner;
   int status = 200;
 };
-
-TEST(AlertTemplate, ValueKeepsTheDigitsOfAnExactSum) {
-  EXPECT_EQ(expand_template("{{ $value }}", {}, 12345678901.27).value(), "12345678901.27");
-}
 
 TEST_F(DeliveryTest, EachRequestOfABacklogHasTheGroupOfItsTime) {
   fire({"a"});

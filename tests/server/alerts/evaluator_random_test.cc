@@ -49,6 +49,14 @@ class RandomRun {
     };
     add(make_rule("errors", "error | stats count() by host", window(), 1 + pick(3)));
     rules_.back().mutable_query()->set_for_ms(pick(3) * to_millis(kMinute));
+    rules_.back().mutable_query()->set_keep_firing_for_ms(pick(4) * to_millis(kMinute));
+    rules_.back().set_samples(1);
+    add(make_rule("silent", "error | stats count() by host", window()));
+    schema::AlertQuery& silent = *rules_.back().mutable_query();
+    silent.set_condition(schema::AlertQuery::ABSENT);
+    silent.set_forget_after_ms((2 + pick(5)) * to_millis(kMinute));
+    silent.set_for_ms(pick(2) * to_millis(kMinute));
+    silent.set_keep_firing_for_ms(pick(3) * to_millis(kMinute));
     add(make_rule("logql", R"(sum(count_over_time({stream="app"} |= "error" [3m])) > 3)", {}));
     rules_.back().mutable_query()->set_logql(true);
     add(make_rule("absent", "error", window()));
@@ -177,15 +185,35 @@ class RandomRun {
     return count > query.threshold() && is_confirmed;
   }
 
+  // The rule "silent".
+  [[nodiscard]] bool is_silent(const schema::AlertQuery& query, const std::string& host,
+                               WallTime time) const {
+    std::optional<WallTime> last;
+    for (const Line& line : cluster_.lines) {
+      if (line.host == host && line.appended < time) last = line.appended;
+    }
+    return last && *last < time - query.window_ms() * kMillisecond;
+  }
+
   [[nodiscard]] Transitions naive_transitions(const schema::AlertQuery& query) const {
     Transitions transitions;
     for (const std::string host : {"a", "b"}) {
       std::int64_t held = 0;
+      std::int64_t calm = 0;
+      bool fires = false;
       const std::int64_t needed = query.for_ms() / to_millis(kMinute) + 1;
       for (WallTime time = kStart; time <= cluster_.now; time += kMinute) {
-        const bool fired = held >= needed;
-        held = holds_naively(query, host, time.time_since_epoch() / kMinute) ? held + 1 : 0;
-        if (fired == (held >= needed)) continue;
+        const bool fired = fires;
+        const bool holds = watches_sources(query)
+                               ? is_silent(query, host, time)
+                               : holds_naively(query, host, time.time_since_epoch() / kMinute);
+        held = holds ? held + 1 : 0;
+        calm = holds ? 0 : calm + 1;
+        fires =
+            held >= needed || (fired && calm <= query.keep_firing_for_ms() / to_millis(kMinute));
+        if (watches_sources(query) && held > query.forget_after_ms() / to_millis(kMinute))
+          fires = false;
+        if (fired == fires) continue;
         transitions.emplace(Labels{{"host", host}}, to_micros(time), !fired);
       }
     }
@@ -220,11 +248,12 @@ class RandomRun {
     }
     EXPECT_EQ(recorded, tested);
     coverage_.transitions += recorded.size();
-    if (rule.name() == "errors") EXPECT_EQ(recorded, naive_transitions(rule.query()));
+    if (rule.name() == "errors" || rule.name() == "silent")
+      EXPECT_EQ(recorded, naive_transitions(rule.query()));
     if (rule.name() == "steady") EXPECT_EQ(recorded, Transitions());
     const Transitions notified = notified_transitions(rule.name());
     // An absence that was over before it was evaluated is not reported.
-    if (rule.name() != "absent") EXPECT_EQ(notified, recorded);
+    if (rule.query().condition() != schema::AlertQuery::ABSENT) EXPECT_EQ(notified, recorded);
     EXPECT_TRUE(std::ranges::includes(recorded, notified));
     EXPECT_EQ(notified.size() % 2, recorded.size() % 2);
   }

@@ -69,6 +69,11 @@ class EvaluatorTest : public ::testing::Test {
     cluster.add_line("panic", "a");
     ASSERT_THAT(pass(1), ElementsAre("+panics"));
   }
+  void watch_sources() {
+    rule.mutable_query()->set_condition(schema::AlertQuery::ABSENT);
+    rule.mutable_query()->set_forget_after_ms(to_millis(5 * kMinute));
+    cluster.put(rule);
+  }
   [[nodiscard]] std::ptrdiff_t events(schema::AlertEvent::Kind kind) const {
     return std::ranges::count(cluster.history()["panics"], kind, &schema::AlertEvent::kind);
   }
@@ -91,6 +96,51 @@ TEST_F(EvaluatorTest, ErrorKeepsAlertsAndIsReportedAfterFiveMinutes) {
   EXPECT_THAT(pass(1), ElementsAre("+failing panics"));
   leader->scan_fails = [] { return false; };
   EXPECT_THAT(pass(1), ElementsAre("-panics", "-failing panics"));
+}
+
+TEST_F(EvaluatorTest, SteadySourceIsStoredOnceAndSurvivesAChangeOfLeader) {
+  watch_sources();
+  for (int i = 0; i < 5; ++i) {
+    cluster.add_line("panic", "steady");
+    EXPECT_THAT(pass(1), IsEmpty());
+  }
+  EXPECT_EQ(
+      std::ranges::count_if(cluster.log, [](const auto& each) { return each.contains("steady"); }),
+      1);
+  EXPECT_THAT(pass(1), IsEmpty());
+  elect();
+  EXPECT_THAT(pass(5), ElementsAre("+panics"));
+  EXPECT_THAT(pass(1), ElementsAre("-panics"));
+}
+
+TEST_F(EvaluatorTest, SourcesOfAnotherQueryAreNotSilent) {
+  watch_sources();
+  cluster.add_line("panic", "a");
+  pass(1);
+  rule.mutable_query()->set_text("other | stats count() by pod");
+  cluster.put(rule);
+  EXPECT_THAT(pass(3), IsEmpty());
+}
+
+TEST_F(EvaluatorTest, ErasedSourcesEndAtOnce) {
+  watch_sources();
+  cluster.add_line("panic", "secret1");
+  pass(2);
+  cluster.add_line("panic", "secret2");
+  EXPECT_THAT(pass(1), ElementsAre("+panics"));
+  cluster.lines.clear();
+  ASSERT_TRUE(leader->evaluator.erase("secret", {.wall = cluster.now, .monotonic = {}}));
+  EXPECT_THAT(pass(1), ElementsAre("-panics"));
+  EXPECT_THAT(pass(3), IsEmpty());
+}
+
+TEST_F(EvaluatorTest, TooManySourcesFailTheRuleUntilOldOnesAreForgotten) {
+  watch_sources();
+  for (int i = 0; i < 1000; ++i) cluster.add_line("panic", std::to_string(i));
+  pass(6);
+  cluster.add_line("panic", "new");
+  EXPECT_THAT(pass(1), ElementsAre("+failing panics"));
+  EXPECT_EQ(pass(1).back(), "-failing panics");
 }
 
 TEST_F(EvaluatorTest, UnusableStoreIsReportedAndNothingUncommittedIsSent) {

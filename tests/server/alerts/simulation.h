@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -24,12 +25,14 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/evaluator.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
+#include "server/alerts/sample_lines.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
@@ -56,6 +59,14 @@ struct Line {
   WallTime event;
   std::string message;
   std::string host;
+
+  [[nodiscard]] ReadRecord record(const FieldView& field) const {
+    return {.stream = "app",
+            .append_time = appended,
+            .event_time = to_millis(event),
+            .value = std::as_bytes(std::span(message)),
+            .fields = {&field, 1}};
+  }
 };
 
 inline schema::AlertRule make_rule(const std::string& name, const std::string& text,
@@ -184,11 +195,7 @@ class Cluster final : public AlertStore {
     for (auto line = std::ranges::lower_bound(lines, shared.from, {}, &Line::appended);
          line != lines.end() && line->appended < shared.until; ++line) {
       const FieldView host{.name = "host", .value = line->host};
-      TRY(block.borrow({.stream = "app",
-                        .append_time = line->appended,
-                        .event_time = to_millis(line->event),
-                        .value = std::as_bytes(std::span(line->message)),
-                        .fields = {&host, 1}}));
+      TRY(block.borrow(line->record(host)));
     }
     if (on_nodes && !requests.empty()) {
       for (const auto& request : requests) TRY(aggregate_on_node(request, block, scanner));
@@ -292,6 +299,16 @@ class Owner final : public OwnerAccess {
     TRY(wanted());
     return cluster_.read_records(shared);
   }
+  Result<void> read_backward(const BackwardRead& wanted,
+                             FunctionRef<Result<bool>(const ReadRecord&)> visit) override {
+    for (const Line& line : std::views::reverse(cluster_.lines)) {
+      if (line.appended < wanted.from || line.appended >= wanted.until) continue;
+      const FieldView host{.name = "host", .value = line.host};
+      TRY_ASSIGN(wants_more, visit(line.record(host)));
+      if (!wants_more) break;
+    }
+    return {};
+  }
 
  private:
   Cluster& cluster_;
@@ -312,6 +329,8 @@ class Leader {
   Evaluator evaluator;
   Duration clock_ahead{};
   std::function<bool()> scan_fails = [] { return false; };
+  // If false, reads of sample lines never end.
+  bool reads_samples = true;
   // Returns the receiver's response.
   std::function<std::optional<Error>(const Delivery&)> receive;
 
@@ -327,7 +346,13 @@ class Leader {
         for (ScanResult& result : results) inputs.scans.push_back(std::move(result));
       });
     }
-    const Evaluator::Outputs outputs = evaluator.step(std::move(inputs));
+    inputs.samples = std::exchange(samples_, {});
+    for (SampleRead& read : inputs.samples) {
+      Owner owner(cluster_, read.rule.owner());
+      read_sample_lines(read, owner);
+    }
+    Evaluator::Outputs outputs = evaluator.step(std::move(inputs));
+    if (reads_samples) samples_ = std::move(outputs.samples.reads);
     scans_ = outputs.scans;
     for (const Delivery& delivery : outputs.deliveries) {
       delivered_.push_back({.rule = delivery.notification.rule().name(),
@@ -335,7 +360,7 @@ class Leader {
                             .number = delivery.notification.number(),
                             .error = receive(delivery)});
     }
-    return outputs.again || !scans_.empty() || !delivered_.empty();
+    return outputs.again || !scans_.empty() || !delivered_.empty() || !samples_.empty();
   }
 
   // Does all that is due, without the passing of time.
@@ -346,6 +371,7 @@ class Leader {
  private:
   Cluster& cluster_;
   std::vector<Scan> scans_;
+  std::vector<SampleRead> samples_;
   std::vector<DeliveryResult> delivered_;
 };
 

@@ -1,0 +1,136 @@
+#include "server/alerts/series_search.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <re2/re2.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+#include "raft/base/time.h"
+#include "server/alerts/rule_plan.h"
+#include "server/logql/filter.h"
+#include "server/logql/labels.h"
+#include "server/logql/logql.h"
+#include "server/logql/stages.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage_spec.h"
+#include "storage/query/query.h"
+#include "storage/text/encoding.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::server::alerts {
+
+namespace {
+
+// Returns the condition that `field` has the value for which a label has the text `label`.
+std::string label_condition(const std::string& field, std::string_view label) {
+  if (field == "level") return label.empty() ? "-level:*" : fmt::format("level:{}", label);
+  const std::string name = query::quoted(field);
+  if (label.empty()) return fmt::format(R"((-{0}:* OR {0}=""))", name);
+  // label_value() escapes some bytes and cuts long values, possibly three bytes early.
+  std::string_view known = label.substr(0, label.find("\\x"));
+  if (label.size() > kLabelValueBytesMax)
+    known = known.substr(0, utf8_boundary(known, kLabelValueBytesMax - 3));
+  const bool is_whole = known.size() == label.size();
+  // After '=', a star is a wildcard even in quotes.
+  if (!known.contains('*'))
+    return name + "=" + query::quoted(std::string(known) + (is_whole ? "" : "*"));
+  return name + "=~" +
+         query::quoted("(?-im)^" + re2::RE2::QuoteMeta(std::string(known)) + (is_whole ? "$" : ""));
+}
+
+// Without the AND, two conditions on one field would mean either.
+std::string conjunction(std::string_view filter, const std::vector<std::string>& conditions) {
+  if (conditions.empty()) return std::string(filter);
+  const std::string joined = fmt::to_string(fmt::join(conditions, " AND "));
+  return filter.empty() ? joined : fmt::format("({}) AND {}", filter, joined);
+}
+
+SeriesSearch pipeline_search(const RulePlan& plan, const Labels& labels) {
+  const auto stages = plan.pipeline()->stages();
+  const auto collector = std::ranges::find_if(stages, &query::StageSpec::collects);
+  const auto& stats = std::get<query::StatsSpec>(collector->operation);
+  SeriesSearch search{.streams = {plan.query().streams().begin(), plan.query().streams().end()}};
+  std::vector<std::string> conditions;
+  Labels named;
+  std::size_t explained = 0;
+  for (const query::Column& column : plan.pipeline()->columns()) {
+    if (column.type == query::Column::Type::kNumber) continue;
+    add_label(column.name, "", named);
+    if (std::ranges::count(stats.by, column.name) == 0) continue;
+    const auto label = std::ranges::find(labels, named.back().first, &Labels::value_type::first);
+    const std::string value = label == labels.end() ? "" : label->second;
+    if (!value.empty()) ++explained;
+    if (column.name == "_stream") {
+      search.stream = value;
+    } else {
+      conditions.push_back(label_condition(column.name, value));
+    }
+  }
+  // In a ratio such as `count() if (status>=500)` to `count()`, the first are the cause.
+  for (const query::Aggregate& aggregate : stats.aggregates) {
+    if (!aggregate.condition) continue;
+    conditions.push_back("(" + aggregate.condition->text() + ")");
+    break;
+  }
+  // A later stage may have renamed a field of `by`, or derived a label from it.
+  search.is_exact = explained == labels.size();
+  const std::string_view head =
+      strip(std::string_view(plan.query().text()).substr(0, collector->position));
+  search.query = collector == stages.begin() || conditions.empty()
+                     ? conjunction(head, conditions)
+                     : fmt::format("{} | where {}", head, conjunction("", conditions));
+  return search;
+}
+
+// The console does not run LogQL, so this has only the conditions that the native language can
+// express without losing a record.
+SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
+  const logql::LokiQuery& lines = plan.selectors().front().aggregation->source.lines;
+  SeriesSearch search{.streams = lines.streams, .query = lines.query};
+  // Agents send a label `stream` with these values (LokiQuery::fall_back_to_fields()).
+  std::erase_if(search.streams,
+                [](const auto& name) { return name == "stdout" || name == "stderr"; });
+  if (search.streams.empty()) search.streams = {"*"};
+  const std::string& text = plan.query().text();
+  if (text.contains("label_replace") || text.contains("label_format")) return search;
+  const bool are_stored =
+      plan.selectors().size() == 1 && std::ranges::all_of(lines.stages, &logql::LokiStage::filters);
+  std::vector<std::string> conditions;
+  for (const auto& [name, value] : labels) {
+    if (name == "stream") search.stream = value;
+    if (are_stored && logql::is_level_label(name)) {
+      conditions.push_back(label_condition("level", value == logql::kUnknownLevel ? "" : value));
+    }
+    const std::optional<std::string> field = logql::field_of_label(name);
+    if (!field) continue;
+    const std::string condition = label_condition(*field, value);
+    conditions.push_back(are_stored ? condition : fmt::format("({} OR -{}:*)", condition, *field));
+  }
+  search.query = conjunction(lines.query, conditions);
+  return search;
+}
+
+}  // namespace
+
+std::optional<SeriesSearch> search_of(const RulePlan& plan, const Labels& labels, WallTime fired) {
+  if (plan.selectors().empty()) return std::nullopt;
+  SeriesSearch search =
+      plan.pipeline() != nullptr ? pipeline_search(plan, labels) : logql_search(plan, labels);
+  const RulePlan::Selector& window = plan.selectors().front();
+  search.until = fired - window.offset * plan.every();
+  search.since = search.until - window.range * plan.every();
+  // The window of an absence is empty. What helps is the records before the silence began.
+  if (plan.schedule().is_absence) {
+    search.since -= (window.range + 1) * plan.every() + plan.query().for_ms() * kMillisecond;
+  }
+  return search;
+}
+
+}  // namespace lignum::server::alerts
