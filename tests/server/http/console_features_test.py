@@ -6,10 +6,12 @@
 SingleSignOn also needs npm's oidc-provider; tests/e2e/sso_test.py says how to install it.
 """
 
+import datetime
 import http.server
 import json
 import pathlib
 import subprocess
+import tempfile
 import threading
 import unittest
 
@@ -24,7 +26,7 @@ BADGES = ".heading .badge"
 class Alerts(PageCase):
     @classmethod
     def flags(cls):
-        return ["--groups", "1", "--outbound-allow", "127.0.0.1"]
+        return ["--groups", "1", "--outbound-allow", "127.0.0.1", "--http-public-url", "http://logs.example.com"]
 
     @classmethod
     def setUpClass(cls):
@@ -49,7 +51,7 @@ class Alerts(PageCase):
     def append(self, stream):
         self.assertEqual(self.call(f"/v1/streams/{stream}/records", b"ERROR failed\n", key=self.admin).status, 200)
 
-    def test_search_becomes_an_alert_in_three_clicks(self):
+    def test_search_becomes_an_alert_in_two_clicks(self):
         page = self.page
         self.append("shop")
         self.show("#streams=shop&q=level:error", self.reader)
@@ -58,12 +60,63 @@ class Alerts(PageCase):
         page.expect("/^Would (not )?have fired/.test(texts('.verdict')[0])")
         page.expect("""['name', 'threshold'].every(name => document.querySelector(`[name=${name}]`)
           .getBoundingClientRect().bottom < document.querySelector('.submit').getBoundingClientRect().top)""")
-        page.click("[name=notify][value=oncall]")
         page.click("[type=submit]")
         page.expect_texts("h1", ["shop-level-error"])
         rule = self.api("/v1/alerts/shop-level-error")
         self.assertEqual([rule[name] for name in ("streams", "query", "notify", "owner")],
                          [["shop"], "level:error", ["oncall"], "reader"])
+
+    def test_threshold_lies_below_the_selected_incident(self):
+        page = self.page
+        self.call("/v1/streams/burst/records", b"ERROR failed\n" * 40, key=self.admin)
+        wait_until(lambda: self.api("/v1/alerts/-/backtest", {"streams": ["burst"], "every": "1s"})["firing"],
+                   "a second has ended")
+        until = datetime.datetime.now(datetime.timezone.utc)
+        since = until - datetime.timedelta(minutes=5)
+        self.show(f"#/alerts?new&streams=burst&since={since:%FT%TZ}&until={until:%FT%TZ}")
+        page.expect_text("The selected time reached 40")
+        page.submit(labels="severity=page, note=a, b", keep_firing_for="10m")
+        page.expect_texts("h1", ["burst"])
+        rule = self.api("/v1/alerts/burst")
+        self.assertEqual([rule[name] for name in ("above", "labels", "samples", "keep_firing_for")],
+                         [20, {"note": "a, b", "severity": "page"}, 3, "10m"])
+        page.act("edit")
+        page.submit(query="| stats count() by host", condition="silent")
+        page.expect_text("A source has no record in 5m")
+        page.act("edit")
+        page.submit(condition="above")
+        page.expect_text("Above 0 in 5m")
+
+    def test_colleague_follows_the_link_and_cannot_change_the_rule(self):
+        page = self.page
+        colleague = self.add_user("colleague", "--read", "pay")
+        self.call("/v1/streams/pay/records", b"declined pod=a\ndeclined pod=a\ndeclined pod=b\n", key=self.admin)
+        self.api("/v1/alerts", {"name": "pay", "streams": ["pay"], "query": "declined | stats count() by pod",
+                                "every": "1s", "above": 1, "notify": ["oncall"]})
+        sent = wait_until(lambda: [one for one in self.notifications if one["groupKey"] == "pay"], "the notification")
+        self.show(sent[0]["alerts"][0]["generatorURL"].removeprefix("http://logs.example.com/"), colleague)
+        page.expect_texts("#rows .msg", ["declined pod=a"] * 2)
+        self.show("#/alerts/pay?edit", colleague)
+        page.expect_texts(BADGES, ["firing", "read-only"])
+        page.expect_texts(".heading .button", [])
+        page.click("[data-key='Active series'] td a")
+        page.expect("texts('#rows .msg').length", 3)
+
+    def test_managed_rule_has_a_notice_and_gets_viewers(self):
+        page = self.page
+        self.append("ops")
+        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "alerts.yaml"
+        path.write_text("alerts:\n  - {name: managed, owner: ada, streams: [ops]}\n")
+        self.logctl("apply", "-f", path, "--set", "platform", "--yes")
+        self.show("#/alerts/managed")
+        page.expect_text("platform")
+        page.act("edit")
+        page.fill(viewers="reader")
+        page.expect_text("platform")
+        page.submit()
+        page.expect_texts("h1", ["managed"])
+        self.show("#/alerts/managed", self.reader)
+        page.expect_text("Only ada and administrators")
 
     def test_owner_is_chosen_and_survives_a_new_query(self):
         self.logctl("streams", "create", "shop")

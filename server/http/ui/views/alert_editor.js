@@ -2,16 +2,26 @@
 
 import {call, getJson, pathTo} from '../lib/api.js';
 import {make} from '../lib/dom.js';
-import {listOf, roundedUp} from '../lib/format.js';
+import {listOf} from '../lib/format.js';
 import {may, me} from '../lib/session.js';
 import {definitionOf, makeBacktest} from './backtest.js';
 import {
   changedMembers, checkField, fieldRow, formValues, handleSubmit, selectField, textField,
 } from './dialogs.js';
-import {action, card, copyable, failure, heading, notice, soft, viewAddress} from './parts.js';
+import {
+  action, card, copyable, failure, heading, managedNotice, managingSet, notice, soft, viewAddress,
+} from './parts.js';
+import {suggestThreshold} from './threshold.js';
 
-const kConditions = {above: 'is above', below: 'is below', absent: 'has no records'};
+const kConditions = {
+  above: 'is above',
+  below: 'is below',
+  absent: 'has no records',
+  silent: 'has a silent source',
+};
 const kTypingMs = 400;
+
+const hasThreshold = condition => condition === 'above' || condition === 'below';
 
 // Derives a name such as shop-level-error from a search.
 function suggestedName(streams, query) {
@@ -19,25 +29,36 @@ function suggestedName(streams, query) {
   return words.slice(0, 4).join('-').slice(0, 60);
 }
 
-// Returns a threshold above the usual values of a back-test, or 0 if any record is unusual.
-function suggestedThreshold({series, from, to, step_ms: step}) {
-  const steps = (Date.parse(to) - Date.parse(from)) / step;
-  const usual = series.map(
-    ({points}) =>
-      points.map(([, value]) => value).sort((a, b) => b - a)[Math.floor(steps * 0.05)] ?? 0,
-  );
-  return Math.ceil(roundedUp(1.5 * Math.max(0, ...usual)));
+// Returns the receiver that most of the user's rules notify, or else the first.
+async function usualReceiver(receivers, signal) {
+  const {rules} = receivers.length > 1 ? await getJson('v1/alerts', signal) : {rules: []};
+  const uses = ({name}) =>
+    rules.filter(rule => rule.editable !== false && rule.notify.includes(name)).length;
+  return receivers.reduce((best, each) => (uses(each) > uses(best) ? each : best)).name;
 }
+
+// Parses "severity=page, team=shop". A value may contain commas and spaces.
+const labelsIn = text =>
+  Object.fromEntries(
+    [...text.matchAll(/(\w+)=(.*?)(?:[,\s]+(?=\w+=)|,?$)/g)].map(match => match.slice(1)),
+  );
 
 function conditionFields(rule) {
   const during = textField('for', 'For at least', {
     value: rule.for ?? '0s',
     hint: 'Before it fires',
   });
-  if (rule.logql) return fieldRow(during);
+  const keep = textField('keep_firing_for', 'Keep firing for', {
+    value: rule.keep_firing_for,
+    placeholder: '0s',
+    hint: 'Before it resolves',
+  });
+  if (rule.logql) return fieldRow(during, keep);
   const kind = rule.absent ? 'absent' : 'below' in rule ? 'below' : 'above';
   return fieldRow(
-    selectField('condition', 'Fire if the result', kConditions, {value: kind}),
+    selectField('condition', 'Fire if the result', kConditions, {
+      value: rule.forget_after ? 'silent' : kind,
+    }),
     textField('threshold', 'Threshold', {
       type: 'number',
       step: 'any',
@@ -45,12 +66,45 @@ function conditionFields(rule) {
       value: rule[kind] === true ? 0 : rule[kind],
       hint: !rule.status && 'Suggested by the back-test',
     }),
+    textField('forget_after', 'Forget a source after', {
+      value: rule.forget_after ?? '7d',
+      required: '',
+      hint: 'Needs | stats count() by FIELD',
+    }),
     textField('window', 'In the last', {
       value: rule.window,
       required: '',
       hint: 'Such as 5m or 1h',
     }),
     during,
+    keep,
+  );
+}
+
+function notificationFields(rule) {
+  return fieldRow(
+    textField('labels', 'Labels', {
+      value: Object.entries(rule.labels)
+        .map(pair => pair.join('='))
+        .join(', '),
+      placeholder: 'severity=page, team=shop',
+      pattern: String.raw`\s*\w+=.*`,
+      title: 'NAME=VALUE, separated by commas',
+      class: 'mono',
+      hint: 'Receivers route alerts by them',
+    }),
+    textField('samples', 'Sample lines', {
+      type: 'number',
+      min: 0,
+      max: 10,
+      value: rule.samples ?? 0,
+      hint: 'These log lines are sent to the receivers',
+    }),
+    textField('viewers', 'Also visible to', {
+      value: rule.viewers?.join(', '),
+      placeholder: 'Roles or users',
+      hint: `Besides those who may read ${rule.logql ? 'every stream' : 'all its streams'}`,
+    }),
   );
 }
 
@@ -85,16 +139,8 @@ function receiverFields(rule, receivers) {
 
 // Returns the rule that the form describes.
 function ruleIn(form, {annotations: {summary: _, ...annotations}}) {
-  const {
-    streams,
-    query,
-    logql,
-    condition,
-    threshold,
-    window,
-    summary,
-    for: during,
-  } = formValues(form);
+  const values = formValues(form);
+  const {streams, query, logql, condition, threshold, window, summary} = values;
   const source =
     logql !== undefined
       ? {logql}
@@ -102,11 +148,16 @@ function ruleIn(form, {annotations: {summary: _, ...annotations}}) {
           streams: listOf(streams),
           query,
           window,
-          [condition]: condition === 'absent' || Number(threshold),
+          ...(hasThreshold(condition) ? {[condition]: Number(threshold)} : {absent: true}),
+          forget_after: condition === 'silent' ? values.forget_after : null,
         };
   return {
     ...source,
-    for: during || '0s',
+    for: values.for || '0s',
+    keep_firing_for: values.keep_firing_for || null,
+    samples: Number(values.samples) || null,
+    viewers: values.viewers ? listOf(values.viewers) : null,
+    labels: labelsIn(values.labels),
     notify: new FormData(form).getAll('notify'),
     annotations: {...annotations, ...(summary && {summary})},
   };
@@ -148,6 +199,7 @@ function ruleForm(rule, {receivers, isNew, backtest}) {
         ),
         source,
         conditionFields(rule),
+        notificationFields(rule),
       ),
     ),
     backtest.element,
@@ -173,43 +225,56 @@ function ruleForm(rule, {receivers, isNew, backtest}) {
   );
 }
 
-function editRule(element, signal, {rule, receivers, isNew}) {
+// Disabled inputs are not validated.
+function showFieldsOfCondition({condition, threshold, forget_after: forget}) {
+  if (!condition) return;
+  threshold.disabled = threshold.parentNode.hidden = !hasThreshold(condition.value);
+  forget.disabled = forget.parentNode.hidden = condition.value !== 'silent';
+}
+
+function editRule(element, signal, {rule, receivers, isNew, incident}) {
   const backtest = makeBacktest(signal);
   const form = ruleForm(rule, {receivers, isNew, backtest});
   const {threshold, condition} = form.elements;
   element.append(form);
+  showFieldsOfCondition(form.elements);
   const before = ruleIn(form, rule);
   let mayGuess = isNew;
   let tested = '';
   let timer;
+  const currentDefinition = () =>
+    definitionOf({every: rule.every, max_delay: rule.max_delay, ...ruleIn(form, rule)});
 
-  async function test() {
-    if (threshold) threshold.disabled = condition.value === 'absent';
-    const definition = definitionOf({
-      every: rule.every,
-      max_delay: rule.max_delay,
-      ...ruleIn(form, rule),
-    });
+  async function test({isSuggested} = {}) {
+    const definition = currentDefinition();
     if (tested === JSON.stringify(definition) || signal.aborted) return;
     tested = JSON.stringify(definition);
     const result = await backtest.run(
       definition.streams?.length === 0 ? null : definition,
       'Name the streams to see when the rule would have fired.',
     );
-    if (!result || !mayGuess || condition.value !== 'above') return;
-    threshold.value = suggestedThreshold(result);
-    test();
+    if (!result || !mayGuess || isSuggested || condition.value !== 'above') return;
+    const {value, reason} = await suggestThreshold(definition, result, incident, signal);
+    // The user may have typed meanwhile.
+    if (!mayGuess || JSON.stringify(currentDefinition()) !== JSON.stringify(definition)) return;
+    threshold.value = value;
+    threshold.nextSibling.textContent = reason;
+    test({isSuggested: true});
   }
   form.addEventListener('input', ({target}) => {
     if (target === threshold && mayGuess) {
       mayGuess = false;
       threshold.nextSibling.remove();
     }
+    showFieldsOfCondition(form.elements);
     clearTimeout(timer);
     timer = setTimeout(test, kTypingMs);
   });
   handleSubmit(form, async ({name = rule.name, owner}) => {
-    const members = isNew ? {name, ...ruleIn(form, rule)} : changedMembers(before, ruleIn(form, rule));
+    const values = ruleIn(form, rule);
+    // During an upgrade, the leader may not know the members that are left at their defaults.
+    const given = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== null));
+    const members = isNew ? {name, ...given} : changedMembers(before, values);
     // Unless the request names the owner, a new query makes the user the owner.
     if (owner && (owner !== rule.owner || ['streams', 'query', 'logql'].some(key => key in members)))
       members.owner = owner;
@@ -219,7 +284,8 @@ function editRule(element, signal, {rule, receivers, isNew}) {
   test();
 }
 
-// Without `name`, the parameters `streams` and `query` describe a new rule.
+// Without `name`, the parameters `streams` and `query` describe a new rule, and `since` and `until`
+// the incident for which it should have fired.
 export async function showRuleEditor(element, signal, name, parameters) {
   element.append(
     heading({
@@ -230,6 +296,7 @@ export async function showRuleEditor(element, signal, name, parameters) {
   try {
     const {receivers} = await getJson('v1/receivers', signal);
     const [streams, query] = ['streams', 'query'].map(key => parameters.get(key) || '');
+    const [since, until] = ['since', 'until'].map(key => Date.parse(parameters.get(key)));
     const rule = name
       ? await getJson(pathTo('alerts', name), signal)
       : {
@@ -239,9 +306,14 @@ export async function showRuleEditor(element, signal, name, parameters) {
           window: '5m',
           above: 0,
           annotations: {},
-          notify: receivers.length === 1 ? [receivers[0].name] : [],
+          labels: {},
+          samples: 3,
+          notify: receivers.length ? [await usualReceiver(receivers, signal)] : [],
         };
-    editRule(element, signal, {rule, receivers, isNew: !name});
+    if (rule.editable === false) return location.replace(viewAddress('alerts', name));
+    if (name) element.append(managedNotice(await managingSet('alerts', name, signal)) || '');
+    const incident = since < until ? {since, until} : null;
+    editRule(element, signal, {rule, receivers, isNew: !name, incident});
   } catch (error) {
     if (!signal.aborted) element.append(card(null, failure(error)));
   }

@@ -4,14 +4,16 @@ import {call, getJson, pathTo, queryOf} from '../lib/api.js';
 import {make, showToast} from '../lib/dom.js';
 import {formatCount, formatNumber, hour, plural, second} from '../lib/format.js';
 import {refusal} from '../lib/session.js';
-import {clock, fullTime, now} from '../lib/time.js';
+import {clock, fullTime, isoTime, now} from '../lib/time.js';
 import {showRuleEditor} from './alert_editor.js';
 import {definitionOf, makeBacktest} from './backtest.js';
 import {ask, askToDelete, selectField} from './dialogs.js';
 import {
-  action, badge, card, chips, code, copyable, emptyState, facts, heading, kPageRows, notice, pageOf,
-  perform, searchAddress, soft, table, timeAgo, viewAddress, watch, watchList,
+  action, badge, card, chips, code, copyable, emptyState, facts, heading, kPageRows, managedNotice,
+  managingSet, notice, pageOf, perform, searchAddress, soft, table, timeAgo, viewAddress, watch,
+  watchList,
 } from './parts.js';
+import {millisecondsOf} from './threshold.js';
 
 const kAllAlerts = ['#/alerts', 'Alerts'];
 // In the order of urgency.
@@ -43,6 +45,7 @@ function ruleBadges(rule) {
   return chips(
     badge(state === 'firing' && firing > 1 ? `${firing} firing` : state, kStateTones[state]),
     isMuted(rule) && badge('muted'),
+    rule.editable === false && badge('read-only'),
     undelivered && badge('not delivered', 'bad'),
   );
 }
@@ -50,9 +53,26 @@ function ruleBadges(rule) {
 function conditionText(rule) {
   const duringText = rule.for && !/^0/.test(rule.for) ? `, for ${rule.for}` : '';
   if (rule.logql) return `LogQL returns a series${duringText}`;
+  if (rule.forget_after) return `A source has no record in ${rule.window}${duringText}`;
   if (rule.absent) return `No record in ${rule.window}${duringText}`;
   const side = 'below' in rule ? 'Below' : 'Above';
   return `${side} ${formatNumber(rule[side.toLowerCase()])} in ${rule.window}${duringText}`;
+}
+
+// Links `content` to the search of the window that ended at `time`.
+function linkToWindow(rule, time, content) {
+  if (!rule.streams) return content;
+  const until = Date.parse(time);
+  // The window of an absence is empty, so this includes the records before it.
+  const earlier = 'above' in rule ? 0 : millisecondsOf(rule.window) + millisecondsOf(rule.for);
+  const href = searchAddress({
+    streams: rule.streams.join(','),
+    q: rule.query,
+    since: isoTime(until - millisecondsOf(rule.window) - earlier),
+    until: isoTime(until),
+    tab: 'records',
+  });
+  return make('a', {href, title: 'Show the records of that time'}, content);
 }
 
 async function readRules(signal) {
@@ -158,8 +178,9 @@ function ruleActions(rule, refresh) {
   ];
 }
 
-function ruleSummary(rule, refresh) {
+function ruleSummary(rule, set, refresh) {
   const {status} = rule;
+  const isEditable = rule.editable !== false;
   const series = status.series.slice(0, kPageRows);
   const search =
     rule.streams &&
@@ -169,8 +190,14 @@ function ruleSummary(rule, refresh) {
       title: rule.name,
       parent: kAllAlerts,
       badges: ruleBadges(rule),
-      actions: ruleActions(rule, refresh),
+      actions: isEditable && ruleActions(rule, refresh),
     }),
+    !isEditable &&
+      notice(
+        `Only ${rule.owner ? `${rule.owner} and ` : ''}administrators can change or mute this rule.`,
+        '',
+      ),
+    managedNotice(set),
     status.error && notice(`The rule cannot be evaluated: ${status.error}`, 'bad'),
     status.delivery_error &&
       notice(`A notification is not delivered: ${status.delivery_error}`, 'bad'),
@@ -187,7 +214,12 @@ function ruleSummary(rule, refresh) {
           ['Streams', rule.streams && chips(rule.streams.map(code))],
           ['Condition', conditionText(rule)],
           ['Notifies', rule.notify.join(', ') || 'no receiver'],
+          ['Keeps firing for', rule.keep_firing_for],
+          ['Forgets a source after', rule.forget_after],
+          ['Sample lines', rule.samples],
+          ['Summary', rule.annotations.summary],
           ['Owner', rule.owner],
+          ['Also visible to', rule.viewers?.join(', ')],
           ['Labels', Object.keys(rule.labels).length > 0 && labelChips(rule.labels)],
           ['Evaluated', status.last_evaluation ? timeAgo(status.last_evaluation) : 'not yet'],
         ),
@@ -195,7 +227,7 @@ function ruleSummary(rule, refresh) {
       search && action('Open in search', search),
     ),
     series.length > 0 &&
-      card('Active series', [
+      card(rule.forget_after ? 'Sources' : 'Active series', [
         table(
           [
             [
@@ -204,7 +236,7 @@ function ruleSummary(rule, refresh) {
             ],
             ['State', one => badge(one.state, kStateTones[one.state])],
             ['Value', one => typeof one.value === 'number' && formatNumber(one.value), 'number'],
-            ['Since', one => timeAgo(one.since)],
+            ['Since', one => one.since && linkToWindow(rule, one.since, timeAgo(one.since))],
           ],
           series,
           {keyOf: one => JSON.stringify(one.labels)},
@@ -255,19 +287,23 @@ function showRule(element, signal, name) {
   const backtest = makeBacktest(signal);
   const rest = make('div', {class: 'stack', hidden: ''}, backtest.element);
   let shown = '';
+  let set;
   const refresh = watch(
     element,
     signal,
     async request => {
       const rule = await getJson(pathTo('alerts', name), request);
-      if (rest.hidden) backtest.run(definitionOf(rule));
+      if (rest.hidden) {
+        set = await managingSet('alerts', name, request);
+        backtest.run(definitionOf(rule));
+      }
       rest.hidden = false;
       const {state, muted_until: muted, delivery_error: error} = rule.status;
       const {firing_count: firing, pending_count: pending} = rule.status;
       const summary = String([state, firing, pending, muted, error]);
       if (shown && shown !== summary) refreshHistory();
       shown = summary;
-      return ruleSummary(rule, refresh);
+      return ruleSummary(rule, set, refresh);
     },
     {ms: 5 * second, fallback: heading({title: name, parent: kAllAlerts})},
   );

@@ -9,12 +9,15 @@ import {card, notice, sentence} from './parts.js';
 
 const kBacktestSpans = {'6h': '6 hours', '1d': '1 day', '7d': '7 days'};
 
+const kDefinition = [
+  'streams', 'query', 'logql', 'window', 'above', 'below', 'absent', 'for', 'keep_firing_for',
+  'forget_after', 'every', 'max_delay',
+];
+
 // Returns the members of a rule that decide when it fires.
 export const definitionOf = rule =>
   Object.fromEntries(
-    Object.entries(rule).filter(([name]) =>
-      /^(streams|query|logql|window|above|below|absent|for|every|max_delay)$/.test(name),
-    ),
+    Object.entries(rule).filter(([name, value]) => kDefinition.includes(name) && value !== null),
   );
 
 // Returns the time ranges in which any series fires, in order.
