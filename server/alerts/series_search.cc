@@ -63,10 +63,11 @@ SeriesSearch pipeline_search(const RulePlan& plan, const Labels& labels) {
   for (const query::Column& column : plan.pipeline()->columns()) {
     if (column.type == query::Column::Type::kNumber) continue;
     add_label(column.name, "", named);
-    if (std::ranges::count(stats.by, column.name) == 0) continue;
+    if (std::ranges::count(collector->output, column.name, &query::Column::name) == 0) continue;
     const auto label = std::ranges::find(labels, named.back().first, &Labels::value_type::first);
     const std::string value = label == labels.end() ? "" : label->second;
     if (!value.empty()) ++explained;
+    if (std::ranges::count(stats.by, column.name) == 0) continue;
     if (column.name == "_stream") {
       search.stream = value;
     } else {
