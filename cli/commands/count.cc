@@ -124,7 +124,7 @@ class CountCommand final : public Command {
                     "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
         ->required();
     command.add_option("--by", by_,
-                       "level, a duration such as 1m, a field, or several: host,status");
+                       "level, _stream, a duration such as 1m, a field, or several: host,status");
     command.add_option("--of", of_,
                        "Also show the sum, average and percentiles of this numeric field");
     records_.declare_range(command);

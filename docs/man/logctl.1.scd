@@ -238,6 +238,8 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	patterns are combined with OR.
 *-A*, *--after-context*, *-B*, *--before-context*, *-C*, *--around* _N_
 	Print N records of context after, before, or around each match.
+*--same-source*
+	Take that context only from the stream, host, service, pod, and container or file of the match.
 *-r*, *--reverse*
 	Print the newest records first.
 *--order* _append-time_|_event-time_

@@ -40,6 +40,7 @@ lignum_fuzz(http_request SOURCE http_request_fuzz.cc LIBRARIES lignum_http)
 lignum_fuzz(kafka_message SOURCE kafka_message_fuzz.cc LIBRARIES lignum_kafka)
 lignum_fuzz(kafka_session SOURCE kafka_session_fuzz.cc
   LIBRARIES lignum_kafka lignum_client lignum_peer lignum_sim)
+lignum_fuzz(line_format SOURCE line_format_fuzz.cc LIBRARIES lignum_columns lignum_parse)
 lignum_fuzz(log_frame SOURCE log_frame_fuzz.cc LIBRARIES lignum_log)
 lignum_fuzz(logql SOURCE logql_fuzz.cc LIBRARIES lignum_http_formats lignum_query)
 lignum_fuzz(connection_string SOURCE connection_string_fuzz.cc LIBRARIES lignum_client)

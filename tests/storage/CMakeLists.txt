@@ -33,8 +33,9 @@ lignum_test(storage_verify_tests
 
 lignum_test(encoding_tests SOURCES text/encoding_test.cc LIBRARIES lignum_formats LABELS unit)
 lignum_test(object_tests SOURCES object/ca_bundle_test.cc LIBRARIES lignum_object LABELS unit)
-lignum_test(query_tests SOURCES query/match_cancellation_test.cc query/query_test.cc
-  LIBRARIES lignum_query lignum_formats LABELS unit)
+lignum_test(query_tests
+  SOURCES query/fields_test.cc query/match_cancellation_test.cc query/query_test.cc
+  LIBRARIES lignum_query lignum_formats lignum_parse LABELS unit)
 lignum_test(pipeline_tests
   SOURCES query/exec/sinks_test.cc query/pipeline/approximation_test.cc query/pipeline/patterns_test.cc
     query/pipeline/pushdown_test.cc query/pipeline/random_pipeline_test.cc

@@ -298,7 +298,8 @@ class StatsStage final : public Collector {
     TRY_ASSIGN(cells, block.arena().allocate<Vector>(spec_.by.size()));
     for (std::size_t i = 0; i < cells.size(); ++i) {
       TRY_ASSIGN(cell, reader_.text(block, i, rows));
-      cells[i] = cell;
+      TRY_ASSIGN(keys, group_keys(block.arena(), spec_.by[i], cell));
+      cells[i] = keys;
     }
     TRY_ASSIGN(tags, spec_.interval ? read_intervals(block, rows) : skip_missing(block, cells));
     return KeyTable::Rows{.count = rows.size(), .tags = tags, .cells = cells};

@@ -118,7 +118,7 @@ TEST_F(SearchTest, UnknownFieldNamesProduceHint) {
             "some records have unit=ssh.service; unit:ssh finds them, too\n");
   EXPECT_EQ(hint({"tail", "app", "unit:ssh missing"}), "");
   EXPECT_THAT(hint({"read", "app", "body:x"}), HasSubstr("msg:timeout"));
-  EXPECT_THAT(hint({"read", "app", "stream=app"}), HasSubstr("outside the query"));
+  EXPECT_THAT(hint({"read", "app", "stream=app"}), HasSubstr("is _stream"));
   EXPECT_THAT(hint({"read", "app", "colour=red"}), HasSubstr("available fields: host, region"));
   EXPECT_THAT(hint({"read", "app", "--query", "07:23:15"}), HasSubstr("not part of its text"));
 }
@@ -316,7 +316,7 @@ TEST_F(SearchTest, CountByUnknownFieldListsAvailableFields) {
               HasSubstr("no record has a field 'hots'; did you mean 'host'?"));
   EXPECT_THAT(hint({"count", "app", "--by", "colour"}),
               HasSubstr("no record has a field 'colour'; available fields: host, pid"));
-  EXPECT_THAT(hint({"count", "app", "--by", "_stream"}), HasSubstr("| stats count() by _stream"));
+  EXPECT_THAT(hint({"count", "app", "--by", "stream"}), HasSubstr("--by _stream"));
 }
 
 TEST_F(SearchTest, RejectsEndTimeBeforeStartTime) {

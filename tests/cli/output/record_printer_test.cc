@@ -298,6 +298,19 @@ TEST(ReadBack, InvalidRecordErrorNamesMember) {
   }
 }
 
+TEST(ContextLines, SourcesHaveSeparateContextsAndShareTheByteLimit) {
+  ContextLines context({.before = 1, .after = 1});
+  const std::string half(ContextLines::kBytesMax / 2, 'x');
+  EXPECT_FALSE(context.on_other(half, "a"));
+  EXPECT_FALSE(context.on_other("before ", "b"));
+  EXPECT_FALSE(context.on_other(half, "c"));
+  EXPECT_EQ(context.on_match("match", "b").text, "before match");
+  EXPECT_FALSE(context.on_other("other", "c"));
+  EXPECT_TRUE(context.on_other("after", "b"));
+  EXPECT_FALSE(context.continues());
+  EXPECT_TRUE(context.on_match("match", "a").is_cut);
+}
+
 TEST(ContextLines, ReportsWhenByteLimitTruncatesLeadingContext) {
   ContextLines context({.before = 2});
   for (const std::size_t extra : {0U, 1U}) {

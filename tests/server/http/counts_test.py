@@ -57,7 +57,7 @@ class Counts(unittest.TestCase):
         self.fill("hints", ['{"host":"web1","pid":7}', "user=ada"])
         for by, advice in [("day", "'day'; to count by time, give a duration: --by 1d"),
                            ("host,hours", "'hours'; to count by time, give a duration: --by 1h"),
-                           ("stream", "'stream'; to count by stream, read with the query '| stats count() by _stream'"),
+                           ("stream", "'stream'; to count by stream, use --by _stream"),
                            ("severity", "'severity'; to count by level, use --by level"),
                            ("hots", "'hots'; did you mean 'host'?"),
                            ("colour", "'colour'; available fields: host, pid, user")]:

@@ -64,6 +64,7 @@ class RandomLogql {
     while (records.size() < 80) {
       // Several records of one layout.
       const std::string line = expand("L");
+      const std::string other_value = expand(pick({"#", "#", R"({"b":%,"extracted":1,M})"}));
       std::vector<std::string> fields(random_.below(3));
       for (std::string& field : fields) field = expand("K");
       for (std::uint64_t left = repeats_min + random_.below(12); left > 0; --left) {
@@ -73,7 +74,7 @@ class RandomLogql {
         if (random_.chance(1, 2))
           record.headers.push_back({.key = "level", .value = pick({"9", "17", "18"})});
         for (const std::string& field : fields)
-          record.headers.push_back({.key = field, .value = with_values("#")});
+          record.headers.push_back({.key = field, .value = with_values(pick({"#", other_value}))});
       }
     }
     return records;

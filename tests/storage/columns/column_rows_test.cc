@@ -270,6 +270,15 @@ TEST_F(RowsOfOneBlock, EqualLogfmtValuesShareAnEntry) {
             (std::vector<std::string_view>{"", "200", "201", "202"}));
 }
 
+TEST_F(RowsOfOneBlock, AccessLogIsParsedOncePerTemplate) {
+  store([](std::size_t i) {
+    return fmt::format(R"(::1 - - [1/Nov/2026] "GET /{} HTTP/1.1" {} 5)", i, 200 + i % 2);
+  });
+  const query::Vector status = must(all_.block->text("status", all_.rows));
+  EXPECT_EQ(std::vector(status.entries.begin(), status.entries.end()),
+            (std::vector<std::string_view>{"", "200", "201"}));
+}
+
 TEST_F(RowsOfOneBlock, NestedValueReadsOnlyItsColumn) {
   store([](std::size_t i) {
     return fmt::format(R"({{"tags":[{{"id":{0}}}],"long":"x{0:0100}"}})", i);

@@ -132,7 +132,14 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
       {.message = "id=7", .query = "id<7.00000000000000000001"},
       {.message = "id=-7.50", .query = "id<-7.4"},
       {.message = "id=1 (id=7)", .query = "id=7", .matches = false},
-      {.message = "a _line=7, b", .query = "_line=7"},
+      {.message = "a _line=7, b", .query = "_line=7", .matches = false},
+      {.message = R"(::1 - - [1/Nov/2026] "GET /a1 HTTP/1.1" 502 5)",
+       .query = "status>500 path=/a1"},
+      {.message = R"(a b status=1 ::1 - - [1] "-" 502 5 status=2)",
+       .query = "status>500",
+       .matches = false},
+      {.message = R"(CEF:0|a|b|1|2|c|3|cs1=CORP\\nina b cs2=x)", .query = R"(cs1="CORP\nina b")"},
+      {.message = "a=1\n  f(x, a=7 )\na=2", .query = "a>5", .matches = false},
       {.message = "ОШИБКА 5", .query = "ошибка"},
   };
   ColumnWriterOptions options = fixture::default_options();
@@ -145,6 +152,18 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
     EXPECT_EQ(oracle.difference(must(Query::parse(each.query))), std::nullopt) << each.query;
     EXPECT_EQ(oracle.matches(), each.matches ? 1U : 0U) << each.query;
   }
+}
+
+TEST(ColumnSearch, LabelIsOnlyTheFirstOfSeveralMembers) {
+  SegmentBuilder builder;
+  const TestRecord record{
+      .headers = {{.key = "a", .value = R"({"b_c":1})"}, {.key = "a_b", .value = R"({"c":2})"}}};
+  builder.add_records(shard_number(0), std::vector{record});
+  const PlainSegment segment = builder.seal();
+  SearchOracle oracle(segment, must(open_bytes(convert(segment, fixture::default_options()))));
+  for (const std::string_view query : {"_label.a_b_c=1", "_label.a_b_c=2"})
+    EXPECT_EQ(oracle.difference(must(Query::parse(query))), std::nullopt) << query;
+  EXPECT_EQ(oracle.matches(), 1U);
 }
 
 // Requests in two shards: JSON in the first, text in the second.

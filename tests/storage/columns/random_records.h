@@ -13,7 +13,9 @@
 
 #include "raft/base/random.h"
 #include "storage/format/compression.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/record_batch.h"
+#include "storage/parse/line_format.h"
 #include "storage/query/query.h"
 #include "storage/text/encoding.h"
 #include "tests/storage/columns/segment_builder.h"
@@ -61,13 +63,19 @@ class RandomRecords {
       name = header.key;
       whole = header.value.value_or("");
     }
+    // A format does not spell its names, so field_query() would rarely guess a value.
+    if (const auto line = storage::parse_line_format(whole); line && !line->fields.empty()) {
+      const FieldView field = line->fields[random_.below(line->fields.size())];
+      if (random_.chance(1, 2)) return field_query(std::string(field.name), field.value);
+    }
     return random_.chance(1, 2) ? text_query(cut(whole)) : field_query(name, whole);
   }
 
   [[nodiscard]] std::string field_name() {
     if (random_.chance(1, 4)) {
       return pick({"msg", "_line", "key", "_label.host", "_label.user_id", "level_", "a.b.id",
-                   "user.user", "tags.id", "__ns", "message"});
+                   "user.user", "tags.id", "__ns", "message", "_label.a_b", "_label.a_b_id",
+                   "_label.user_status", "_stream", "path", "thread", "name"});
     }
     return name();
   }
@@ -119,7 +127,7 @@ class RandomRecords {
                      "\xE6\x94", "\u00A0"});
       default:
         return pick({"\\n", "\\", "\\\\", "\\\"", "\\u0031", "\\u652f", "\x1b[31m", "\x1b[0m", "\"",
-                     "\x01", "\x07", std::string_view("\0", 1), "\n", "{", "[", "\\t"});
+                     "\x01", "\x07", std::string_view("\0", 1), "\n", "{", "[", "\\t", "\n "});
     }
   }
   std::string text() {
@@ -127,6 +135,25 @@ class RandomRecords {
     for (std::size_t left = 1 + random_.below(6); left > 0; --left) {
       out += token();
       if (left > 1) out += pick({" ", " ", " ", " ", "", ",", ", ", ".", "-", "_", ":"});
+    }
+    return out;
+  }
+
+  // Each ^ becomes a token, and each ~ a text, so some lines do not quite have their format.
+  std::string formatted_line() {
+    std::string out;
+    for (
+        const char c : fill(pick(
+            {R"(10.0.0.# - ^ [2#/Nov/2026:10:00:0# +0000] "GET /^?^ HTTP/1.1" 50# 1# "-" "~" ~)",
+             R"(2001:db8::% - - [2#/Nov/2026:10:00:00 +0000] "^" ^ - "^" "-" # 0.# [^] [] ^, ^ # ~)",
+             R"(CEF:0|^|a\|b|1.#|#|~|#|id=~ cs#=^ user=^\\^\=^ ~)",
+             "2026-11-2#T10:00:00.###Z  INFO # --- [^] [^] c.e.App# : ~",
+             "2026-11-2# 10:00:00.### UTC [4#] ^@shop ERROR:  ~"}))) {
+      if (c == '^') {
+        out += token();
+      } else {
+        out += c == '~' ? text() : std::string(1, c);
+      }
     }
     return out;
   }
@@ -171,6 +198,7 @@ class RandomRecords {
     time_ += static_cast<TimeMs>(random_.below(900)) - 100;
     TestRecord made{.time = time_};
     std::string message = random_.chance(1, 2) ? text() : json_object(0);
+    if (random_.chance(1, 5)) message = formatted_line();
     if (odd_ && random_.chance(1, 10)) message.resize(random_.below(message.size() + 1));
     if (!random_.chance(1, 40)) made.value = varied(messages_, message);
     if (random_.chance(1, 6)) made.key = token();
@@ -232,7 +260,8 @@ class RandomRecords {
       case 4:
         return '~' + regex(piece);
       case 5:
-        return pick({"level:>=warn", "level=error", "_time:>=@1700000020", "-level:info"});
+        return pick(
+            {"level:>=warn", "level=error", "_time:>=@1700000020", "-level:info", "_stream=app"});
       case 6:
         return query::quoted(token());
       default:
@@ -255,7 +284,8 @@ class RandomRecords {
       case 0:
         return name + ":*";
       case 1:
-        return name + pick({">=", "<", ">"}) + pick({"0", "12.5", "503", "0.00002", "100000"});
+        return name + pick({">=", "<", ">"}) +
+               pick({"0", "12.5", "503", "0.00002", "100000", "3ms", "1kB"});
       case 2:
         return name + ":~" + regex(value);
       case 3:

@@ -52,9 +52,9 @@ TEST_F(LineParserTest, WebServersAndProxies) {
       {"2026/12/19 10:00:01 [notice] 1#1: start worker processes", "notice",
        "2026-12-19T10:00:01Z"},
       {"10.0.0.7 - ada [19/Dec/2026:11:00:02 +0100] \"GET /error HTTP/1.1\" 500 12 \"-\" \"curl\"",
-       "", "2026-12-19T10:00:02Z"},
-      {"shop.example:443 2001:db8::1 - - [19/Dec/2026:10:00:02 +0000] \"GET / HTTP/2\" 200 5", "",
-       "2026-12-19T10:00:02Z"},
+       "error", "2026-12-19T10:00:02Z"},
+      {"shop.example:443 2001:db8::1 - - [19/Dec/2026:10:00:02 +0000] \"GET / HTTP/2\" 200 5",
+       "info", "2026-12-19T10:00:02Z"},
       {"[Sat Dec 19 10:00:03.123456 2026] [core:error] [pid 12:tid 34] [client 10.0.0.7:5] AH00124",
        "error", "2026-12-19T10:00:03.123456Z"},
       {"[Sun Dec 04 04:47:44 2005] [notice] workerEnv.init() ok "

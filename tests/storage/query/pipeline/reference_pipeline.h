@@ -274,7 +274,11 @@ class ReferencePipeline {
     if (spec.by.empty() && !spec.interval) groups.emplace();
     for (const ReadRecord& row : rows_) {
       Values key;
-      for (const std::string& name : spec.by) key.push_back(value(name, row));
+      for (const std::string& name : spec.by) {
+        const auto whole = value(name, row);
+        const auto element = grouped_element(name, whole.value_or(""));
+        key.push_back(element ? element : whole);
+      }
       if (spec.skips_missing && !spec.interval && key == Values(key.size())) continue;
       const TimeMs time =
           spec.interval ? to_millis(interval_start(row.event_time, {.interval = *spec.interval}))
