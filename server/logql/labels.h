@@ -17,6 +17,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
+#include "storage/query/member_labels.h"
 
 namespace lignum::server::logql {
 
@@ -58,7 +59,8 @@ struct LokiLabel {
 
 // False for the names that have rules of their own, which a member of a field never receives.
 [[nodiscard]] inline bool may_name_member(std::string_view name) {
-  return !is_error_label(name) && !is_level_label(name) && !name.ends_with(kExtractedSuffix);
+  return !query::is_reserved_label(name) && !is_level_label(name) &&
+         !name.ends_with(kExtractedSuffix);
 }
 
 // For each base name that a query reads: the position of the last stage that does.

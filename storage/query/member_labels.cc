@@ -50,7 +50,7 @@ bool any_member_label(std::string_view text,
 }
 
 std::string_view member_suffix(std::string_view label, std::string_view field) {
-  if (!label.contains('_')) return {};
+  if (!label.contains('_') || is_reserved_label(label)) return {};
   const std::string outer = label_name(field);
   if (!label.starts_with(outer)) return {};
   label.remove_prefix(outer.size());

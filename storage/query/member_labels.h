@@ -16,6 +16,11 @@ namespace lignum::query {
 bool any_member_label(std::string_view text,
                       FunctionRef<bool(std::string_view suffix, std::string_view value)> accept);
 
+// No member receives such a label. Otherwise a writer could forge __tenant_id__ with an object.
+[[nodiscard]] inline bool is_reserved_label(std::string_view label) {
+  return label.starts_with("__");
+}
+
 // Returns the suffix that a member of the field `field` needs to have `label`, or an empty view if
 // none can. The result points into `label`.
 [[nodiscard]] std::string_view member_suffix(std::string_view label, std::string_view field);

@@ -186,6 +186,15 @@ class Upgrade(unittest.TestCase):
             result = json.loads(self.cluster.https(f"/loki/api/v1/query?query={logql}", node=node))["data"]["result"]
             self.assertEqual([each["value"][1] for each in result], [str(sum(range(300)))])
 
+    def check_new_fields_on_old_nodes(self):
+        """Version 1.0 knows neither _stream nor the fields of an access log, and would find nothing."""
+        line = '203.0.113.7 - - [23/Nov/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 5\n'
+        self.cluster.logctl("append", "requests", "--create", stdin=line)
+        for stream, words in itertools.product(("requests", "wide"), (["_stream=wide"], ["--by", "_stream"])):
+            self.assert_fails(self.cluster.run("count", stream, *words, programs=self.new), "feature level 2")
+        self.cluster.logctl("erase", "requests", "client_ip=203.0.113.7", "--yes", programs=self.new)
+        self.assertEqual(self.cluster.logctl("read", "requests"), "")
+
     def erase_and_purge(self, text):
         """Returns the names of each node's column files afterwards."""
         def groups_of(node):
@@ -271,6 +280,8 @@ class Upgrade(unittest.TestCase):
         self.cluster.logctl("verify", "--cluster")
         self.assertEqual(self.levels(self.cluster), [(self.old_level, self.old_level)] * 3)
         self.assertNotIn("upgrade", self.status())
+        if self.old_level == 1:
+            self.check_new_fields_on_old_nodes()
 
     def test_07_second_upgrade(self):
         self.replace(self.cluster.nodes, self.new)

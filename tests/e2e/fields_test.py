@@ -49,7 +49,7 @@ class Fields(NodeCase):
         self.assertEqual(self.logctl_json("read", "web", "status>=500 | top 10 client_ip"),
                          [{"client_ip": "203.0.113.7", "count": 1}])
         self.assertEqual(self.counts("web", "--by", "level"), {"info": 2, "error": 1})
-        self.logctl("erase", "web", "client_ip=203.0.113.7", "--since", "2000-01-01", "--yes")
+        self.logctl("erase", "web", "client_ip=203.0.113.7", "--yes")
         self.assertEqual(self.logctl("read", "web"), "")
 
     def test_members_of_stored_objects_are_labels(self):

@@ -384,6 +384,11 @@ TEST(QuerySetTest, AgreesWithEachQueryOnRandomRecords) {
   }
 }
 
+TEST(QuerySetTest, MatchesStreamNameThatTheRecordDoesNotContain) {
+  QuerySet set({query::Query::parse("_stream=shop").value()});
+  EXPECT_EQ(set.matching({.stream = "shop"}).size(), 1);
+}
+
 TEST(QuerySetTest, EvaluatesOnlyQueriesWhoseWordOccurs) {
   std::vector<query::Query> queries;
   for (int i = 1000; i < 2000; ++i)

@@ -132,6 +132,11 @@ TEST(RecordFields, LabelIsTheFieldOrElseTheFirstMember) {
   EXPECT_FALSE(selects("_label.a_b_c=2 OR _label.a_g:* OR _label.a_h:* OR _label.cut_b:*", record));
 }
 
+TEST(RecordFields, MemberCannotForgeTheTenant) {
+  EXPECT_FALSE(selects("_label.__tenant_id__:*",
+                       shop_record("", {{.name = "__tenant", .value = R"({"id__":"a"})"}})));
+}
+
 TEST(RecordFields, BoundWithUnitComparesValuesOfItsKind) {
   const ReadRecord record = shop_record("took=1m1.5s size=2MB n=2048");
   EXPECT_TRUE(selects("took>500ms took>=61500ms took<1d size<2MiB size>1.9mb n>=2KiB", record));
