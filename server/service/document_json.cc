@@ -111,6 +111,8 @@ Result<void> read_time_text(const json::value& value, WallTime now, std::string&
 }
 
 Result<void> read_search_owner(const json::value& value, Document& search) {
+  // An empty text asks for a search without an owner, and null for the default owner.
+  if (value.is_null()) return {};
   const std::string of_id = search.owner();
   TRY(read_string(value, *search.mutable_owner()));
   if (!of_id.empty() && search.owner() != of_id) {

@@ -170,7 +170,7 @@ class DocumentRequest {
 
   [[nodiscard]] Result<DocumentDecision> put(Document named) const {
     TRY_ASSIGN(document, read_document(std::move(named), request_.json(), in_.now));
-    if (kind_ == Document::SEARCH && document.owner().empty())
+    if (kind_ == Document::SEARCH && !document.has_owner())
       document.set_owner(implied_owner(document));
     const std::string id = document_id(document);
     TRY(check_may_change(id));
