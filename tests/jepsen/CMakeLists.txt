@@ -49,6 +49,10 @@ foreach(first RANGE 0 ${last} 10)
   set_tests_properties(Simulator.Corpus.${first} PROPERTIES LABELS "${labels}" TIMEOUT 1200 COST 30)
 endforeach()
 
+add_test(NAME Simulator.Documents COMMAND jepsen sim --lifecycle --seeds 100..105)
+set_tests_properties(Simulator.Documents PROPERTIES LABELS "sim;slow" TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "6 seeds, 0 failed.*document changed")
+
 # Each of the 15 pairs of six background jobs must have been at work on one node within a second.
 add_test(NAME Simulator.JobsMeet COMMAND jepsen sim --lifecycle --seeds 1..20)
 string(REPEAT " meets [^\n]*" 15 every_pair)

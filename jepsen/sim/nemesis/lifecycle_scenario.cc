@@ -279,6 +279,7 @@ void LifecycleScenario::load_step(std::uint64_t steps_left, std::uint64_t until_
          count > 0 && open_appends_ < kOpenAppendsMax; --count)
       append(stream);
   }
+  if (changes_documents_) documents_.step();
   // Each kind of change happens about every two seconds.
   if (random_.chance(std::to_underlying(Change::kCount), 40)) change_stream();
 }
@@ -602,6 +603,7 @@ void LifecycleScenario::play() {
   for (SimNode* node : nodes_) node->disk().crash_at(UINT64_MAX);
   if (!restore_policies()) return;
   if (!wait_for([this] {
+        if (!documents_.idle()) return std::string("documents: a request has no outcome");
         return open_appends_ > 0 ? "recovers: an append has no outcome" : unrepaired();
       }))
     return;
@@ -610,6 +612,7 @@ void LifecycleScenario::play() {
     return acked_.size() < wanted ? "recovers: appends are still refused" : "";
   });
   if (!appends || !wait_for([this] { return unsettled(); })) return;
+  for (SimNode* node : nodes_) documents_.verify(*node);
   for (const SimNode* node : nodes_) {
     if (!verify_records(*node)) return;
   }

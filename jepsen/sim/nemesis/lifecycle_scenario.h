@@ -24,6 +24,7 @@
 #include "jepsen/sim/nemesis/log_corruption.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
 #include "jepsen/sim/workload/backup_workload.h"
+#include "jepsen/sim/workload/document_workload.h"
 #include "jepsen/sim/workload/placement_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "net/peer/peer_message.h"
@@ -45,6 +46,7 @@ namespace lignum::jepsen {
 //   recovers  afterwards all replicas are complete, appends succeed, and erased bytes are gone
 //   rests     without appends, the nodes stop writing
 //   ledger    the accounts then match the files, and a node above its limit paces appends and warns
+//   documents policies and the other documents behave as registers (DocumentWorkload)
 //
 // Backups run during the load, and each is restored and compared with the acknowledged records.
 // Logs are corrupted, and must be repaired in the space that is left.
@@ -152,6 +154,10 @@ class LifecycleScenario final : public NodeObserver {
   // The nodes whose logs were ever corrupted.
   std::set<HostNumber> corrupted_;
   std::unique_ptr<SimClient> client_;
+  DocumentWorkload documents_{world_, *client_};
+  // Every other hundred of seeds changes documents. The seeds that are known to expose bugs of the
+  // disk jobs lie in the rest, and additional requests would change their runs.
+  const bool changes_documents_ = world_.seed() / 100 % 2 == 1;
   std::vector<Stream> streams_;
   // Which of the changes and faults this run uses, one bit each.
   std::uint64_t features_ = 0;
