@@ -40,11 +40,14 @@ SETUP = [
     "metrics add lines app level:error --every 1s",
     "alerts add errors app level:error --window 1h --every 1s --above 0 --label a=b --annotation a=b --owner ada",
     "alerts mute errors 1h",
+    "policies add k8s-* --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h",
+    "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada --viewers staff --private",
     "contexts add local 127.0.0.1:1",
 ]
 RECORDS = '{"level":"error","msg":"failed","host":"web1","ms":12}\n{"level":"info","msg":"done","ms":3}\n'
 
 JSON_COMMANDS = [
+    "policies ls", "searches describe slow", "searches ls",
     "alerts describe errors", "alerts history errors", "alerts ls", "alerts test errors", "append app --json",
     "backups create URL", "backups ls URL", "backups verify URL", "balance", "cluster status",
     "consumers describe billing", "consumers ls", "consumers seek billing app --from start", "contexts ls",
@@ -53,12 +56,14 @@ JSON_COMMANDS = [
     "users ls", "verify --cluster", "version",
 ]
 JSON_REQUESTS = [
+    "/v1/policies", "/v1/searches", "/v1/searches/ada/slow", "/v1/ingest_rules", "/v1/markers",
     "/v1/alerts", "/v1/alerts/errors", "/v1/alerts/errors/history", "/v1/cluster", "/v1/consumers",
     "/v1/consumers/billing", "/v1/receivers", "/v1/roles", "/v1/sso", "/v1/streams/app",
     "/v1/streams/app/counts?by=host&of=ms", "/v1/streams/app/counts?step=1h", "/v1/streams/app/records?cursor=true",
     "/v1/streams/missing", "/v1/streams?counters=true&limit=9", "/v1/users", "/v1/whoami",
 ]
 ROUTES_WITH_PARAMETERS = [
+    "GET /v1/policies", "GET /v1/searches", "GET /v1/ingest_rules", "GET /v1/markers",
     "GET /readyz", "GET /v1/alerts", "GET /v1/alerts/*/history", "GET /v1/consumers/-", "GET /v1/streams",
     "GET /v1/streams/*/counts", "GET /v1/streams/*/records", "POST /v1/alerts/-/backtest",
     "POST /v1/streams/*/records",

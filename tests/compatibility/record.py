@@ -125,12 +125,14 @@ def add_compacted_stream(cluster):
 
 
 def add_clients(cluster):
-    """Leaves consumers, a producer, agents and an alert. Returns the producer's ID."""
+    """Leaves consumers, a producer, agents, an alert and documents. Returns the producer's ID."""
     cluster.logctl("read", "app", "-n", "700", "--group", "billing")
     cluster.logctl("consumers", "seek", "archive", "moved/0", "--from", "41")
     cluster.logctl("receivers", "add", "pager", "--webhook", "https://pager.example.com/hook")
     cluster.logctl("alerts", "add", "errors", "app", "level:error", "--above", "1000000", "--for", "10m",
                    "--notify", "pager", "--label", "team=shop", "--owner", "shop")
+    cluster.logctl("policies", "add", "k8s-*", "--shards", "2", "--retention", "30d", "--evict", "never")
+    cluster.logctl("searches", "add", "slow", "app", "timeout", "--since", "1h", "--columns", "host", "--owner", "shop")
     (cluster.directory / "followed.log").write_text("".join(f"line {n}\n" for n in range(50)))
     for stream, state in ("agent", "positions.json"), ("agent-stateless", "lost.json"):
         cluster.logctl("follow", FOLLOWED_FILE, stream, "--once", "--create", "-F", "host=golden",
@@ -157,7 +159,7 @@ def observe(cluster):
                  ["read", "app", "--since", "2026-01-01T00:03:00Z", "--until", "2026-01-01T00:03:20Z"],
                  ["count", "app", "--by", "host,level"], ["count", "app", "--query", "timeout"],
                  ["consumers", "describe", "billing"], ["consumers", "describe", "archive"],
-                 *([name, "ls"] for name in ["users", "roles", "sso", "alerts", "receivers"])]
+                 *([name, "ls"] for name in ["users", "roles", "sso", "alerts", "receivers", "policies", "searches"])]
     outputs = [{"command": words, "output": stable(cluster.json(*words))} for words in commands]
     assert all(each["output"] for each in outputs if each["command"] != ["read", "limited"])
     events = cluster.json("read", "__audit")

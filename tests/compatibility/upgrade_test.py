@@ -294,6 +294,9 @@ class Upgrade(unittest.TestCase):
         if self.old_level == 1:
             self.assert_fails(self.cluster.run("alerts", "restrict", "--admins", programs=self.new),
                               "needs feature level 2")
+            for command in "policies add a --shards 1", "searches add a a", "alerts add a a --viewers a":
+                self.assert_fails(self.cluster.run(*command.split(), programs=self.new), "needs feature level 2")
+            self.assertEqual(output_of(self.cluster.run("policies", "ls", programs=self.new)), "")
             for flag in "--samples=3", "--keep-firing-for=1m", "--forget-after=1d", "--annotation=a={{ $labels }}":
                 self.assert_fails(self.cluster.run("alerts", "add", "early", "*", flag, programs=self.new),
                                   "needs feature level 2")

@@ -35,6 +35,7 @@ WITHOUT_CASE = {
         "stat", "cluster", "read_group", "bulk", "watch", "consumers.find", "consumers.list",
         "shards.load", "section.load", "section.offer_us", "alerts.LIST", "alerts.GET", "alerts.CHECK_ONLY",
         "alerts.HISTORY", "alerts.BACKTEST", "alerts.LIST_RECEIVERS", "alerts.TEST_RECEIVER",
+        "documents.LIST", "documents.GET", "documents.CHECK_ONLY",
         *(f"POST /loki/api/v1/{path}" for path in (
             "query", "query_range", "labels", "label/*/values", "series", "index/stats", "index/volume",
             "index/volume_range", "detected_labels", "detected_fields", "detected_field/*/values")),
@@ -163,6 +164,23 @@ class Coverage(audit_test.Case):
                      ("REMOVE", "remove metric", "lines", "metrics rm lines -y")]:
             self.command(who, "alerts." + case[0], *case[1:])
 
+    def change_documents(self, who):
+        for case in [("CREATE", "add policy", "k8s-*", "policies add k8s-* --retention 1d"),
+                     ("REPLACE", "change policy", "k8s-*", "policies set k8s-* --shards 2"),
+                     ("REMOVE", "remove policy", "k8s-*", "policies rm k8s-* -y")]:
+            self.command(who, "documents." + case[0], *case[1:])
+
+    def change_documents_over_http(self):
+        query = {"streams": ["none"], "query": "hunter2"}
+        for kind, noun, body in [("policies", "policy", {"shard_count": 1}),
+                                 ("searches", "search", query | {"owner": ""}),
+                                 ("ingest_rules", "ingest rule", query | {"drop": True})]:
+            self.route(f"POST /v1/{kind}", [], body | {"name": "x"}, f"add {noun}", "x")
+            self.route(f"PUT /v1/{kind}/*", ["x"], body, f"change {noun}", "x")
+            self.route(f"DELETE /v1/{kind}/*", ["x"], None, f"remove {noun}", "x")
+        self.route("PUT /v1/searches/*/*", ["ada", "x"], query, "change search", "ada/x")
+        self.route("DELETE /v1/searches/*/*", ["ada", "x"], None, "remove search", "ada/x")
+
     def change_nodes(self, who):
         self.nodes += 1
         number = str(self.nodes)
@@ -275,8 +293,10 @@ class Coverage(audit_test.Case):
             self.change_streams(who)
             self.change_access(who)
             self.change_rules(who)
+            self.change_documents(who)
         self.log_in_and_out()
         self.change_over_http()
+        self.change_documents_over_http()
         self.create_streams_with_records()
         kafka = self.node.kafka(self.ada)
         self.change_over_kafka(kafka)

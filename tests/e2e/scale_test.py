@@ -76,6 +76,7 @@ WITHOUT_CASE = {
     "is sent by the node itself in the cases of 'shards'": ["section.load", "section.command"],
     # HTTP handlers have their own threads, so only the requests that they send reach a reactor.
     "sends the native request of the same purpose": [
+        *(route for route in http_routes() if re.search("/v1/(policies|searches|ingest_rules|markers)", route)),
         *(f"{method} /v1/streams/*" for method in ("GET", "PUT", "PATCH", "DELETE")),
         *(f"{method} /v1/{kind}" for kind in ("users", "roles", "alerts") for method in ("GET", "POST")),
         *(f"{method} /v1/{kind}/*" for kind in ("users", "roles", "alerts") for method in ("PATCH", "DELETE")),
@@ -196,7 +197,7 @@ class Scale(audit_test.Case):
         if name in VARIANTS:
             bodies = [{**(common or {}), VARIANTS[name][variant]: body} for body in bodies]
         connection, replies = via or self.user, [None] * len(bodies)
-        window = 32 if name == "alerts" else 200
+        window = 32 if name in ("alerts", "documents") else 200
         failures = []
 
         def send_unanswered(indexes):
@@ -428,6 +429,22 @@ class Scale(audit_test.Case):
         for action in "SET_RECEIVER", "REMOVE_RECEIVER":
             self.alerts(action, ("h99", hook))
 
+    def use_documents(self):
+        actions = numbers_in("net/proto/documents.proto", "enum Action")
+        kinds = numbers_in("net/proto/documents.proto", "enum Kind")
+
+        def send(action, kind, documents):
+            self.native(f"documents.{action}", *({1: actions[action], 2: kinds[kind], 3: name, 4: json.dumps(body)}
+                                                 for name, body in documents), via=self.admin)
+
+        search = {"streams": NAMES[:2], "query": "w" * 3900}
+        send("CREATE", "POLICY", [(f"p{n}*", {"shard_count": 1}) for n in range(100)])
+        send("CREATE", "SEARCH", [(f"ada/{n}", search) for n in range(2000)])
+        send("CREATE", "INGEST_RULE", [(f"r{n}", {"streams": [f"{n}-{k}*" for k in range(64)], "query": "x", "drop": True})
+                                       for n in range(100)])
+        for action in "LIST", "GET", "CHECK_ONLY", "REPLACE", "REMOVE":
+            send(action, "SEARCH", [("ada/0", search)])
+
     def use_users(self):
         for variant, body in [("add_key", "last"), ("remove_key", {1: "last", 2: 1}), ("remove", "last"),
                               ("set_role", {1: "all", 2: PERMISSIONS[-10:], 75: "p0:sub=*"}),
@@ -446,6 +463,7 @@ class Scale(audit_test.Case):
         self.use_kafka_topics()
         self.use_metadata()
         self.use_alerts()
+        self.use_documents()
         self.use_users()
 
         exempt = {request for requests in WITHOUT_CASE.values() for request in requests}

@@ -243,6 +243,24 @@ TEST_F(MissedRecordsTest, NewOwnerSeesOnlyItsOwnSeries) {
   }
 }
 
+// The readers of the remaining streams may view the new version of the rule.
+TEST_F(MissedRecordsTest, NarrowedRuleKeepsNoLabelsOfItsFormerStreams) {
+  use_pattern();
+  start();
+  EXPECT_THAT(hosts(), ElementsAre("a"));
+  query.set_streams(0, "web");
+  cluster.put(rule);
+  pass(2);
+  for (const std::string& value : cluster.log) {
+    schema::AlertLogEntry entry;
+    ASSERT_TRUE(entry.ParseFromString(value));
+    const auto& streams = entry.state().rule().query().streams();
+    if (streams.empty() || streams[0] != "web") continue;
+    EXPECT_EQ(entry.state().series_size(), 0);
+    for (const auto& event : entry.events()) EXPECT_EQ(event.labels_size(), 0);
+  }
+}
+
 TEST_F(MissedRecordsTest, ScanThatNeverEndsIsReportedButAFailoverIsNot) {
   start();
   cluster.now += 30 * kMinute;

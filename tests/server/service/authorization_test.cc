@@ -108,6 +108,7 @@ const std::map<Body, Kind>& kinds() {
       // These requests omit streams that the caller may not access.
       {Body::kBulk, kind(kLogin, [](auto& r, auto&, auto) { r.mutable_bulk(); })},
       {Body::kWatch, kind(kLogin, [](auto& r, auto&, auto) { r.mutable_watch(); })},
+      {Body::kDocuments, kind(kLogin, [](auto& r, auto&, auto) { r.mutable_documents(); })},
       {Body::kListStreams, kind(kLogin, [](auto& r, auto&, auto) { r.mutable_list_streams(); })},
       {Body::kResolve,
        kind(kAny, [](auto& r, auto& name, auto) { r.mutable_resolve()->add_names(name); })},

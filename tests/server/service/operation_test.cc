@@ -50,7 +50,7 @@ TEST(Operation, MatchesTheRecordedDescriptions) {
     EXPECT_EQ(operation_row(request), line.substr(space + 1));
     bodies.insert(request.body_case());
   }
-  EXPECT_GE(bodies.size(), 33U);
+  EXPECT_GE(bodies.size(), 34U);
 }
 
 }  // namespace
