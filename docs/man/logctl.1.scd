@@ -17,6 +17,8 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *receivers* *add*|*set*|*ls*|*test*|*restrict*|*rm*++
 *logctl* *metrics* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
+*logctl* *policies* *add*|*set*|*ls*|*rm*++
+*logctl* *searches* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
 *logctl* *shards* *ls*|*move*++
 *logctl* *balance* [*on*|*off*]++
@@ -231,6 +233,8 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	*read*: stop before this offset or time.
 *-p*, *--priority* _LEVEL_
 	This level and above, by name or syslog number, or a range: info..error.
+*--search* _NAME_
+	Run a saved search. Streams, times and *--fields* replace its own, and filters narrow it.
 *--query* _QUERY_
 	Only records that match this query.
 *-g*, *--grep*, *-v*, *--exclude* _PATTERN_
@@ -414,6 +418,8 @@ The flags of a rule:
 	series is dropped only if a new one needs its place.
 *--owner* _USER_
 	The user or role whose permissions apply. Only administrators can name another.
+*--viewers* _NAMES_
+	Users and roles that may view the rule, besides those who may read all its streams.
 
 # STREAMS
 
@@ -436,6 +442,36 @@ The flags of a rule:
 	*--dry-run* only shows what would be deleted. Trimming the audit log requires the cluster token.
 *delete* _STREAM_ [*-y*, *--yes*] [*--dry-run*]
 	Delete a stream and its records.
+
+# POLICIES
+
+A new stream takes each setting that its creator leaves open from the longest matching policy that has it.
+_PATTERN_ is a name, or a prefix followed by an asterisk. Existing streams keep their settings.
+
+*policies add* _PATTERN_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_]
+	Add a policy. Needs the permission to manage the whole pattern, and feature level 2.
+*policies set* _PATTERN_ _FLAG_...
+	Change its settings. An empty value removes one.
+*policies ls*, *policies rm* _PATTERN_ [*-y*, *--yes*]
+	List the policies, or delete one.
+
+# SAVED SEARCHES
+
+A search is visible to the users who may read all its streams, and runs with the permissions of the user who
+opens it. If several have the same _NAME_, write _OWNER/NAME_. See docs/sharing.md.
+
+*searches add* _NAME_ _STREAMS_ [_QUERY_] [*--owner* _USER_] [_FLAG_...]
+	Save a search. Needs feature level 2.
+*searches set* _NAME_ [*--streams* _NAMES_] [*--query* _QUERY_] [_FLAG_...]
+	Change it. An empty value removes a setting.
+*searches ls*, *searches describe* _NAME_, *searches rm* _NAME_ [*-y*, *--yes*]
+	List the searches, show one, or delete it.
+*-S*, *--since* _TIME_, *-U*, *--until* _TIME_
+	Its time range. A duration counts back from the time at which it is run.
+*--columns* _FIELDS_, *--by* _FIELD_, *--description* _TEXT_
+	The fields to show, the field by which the web UI groups its chart, and what the search is for.
+*--viewers* _NAMES_, *--private*, *--shared*
+	Further users and roles that may view it, and whether it is hidden from the readers of its streams.
 
 # CONSUMER GROUPS
 
