@@ -314,12 +314,12 @@ void Evaluator::update_state(const schema::AlertRule& rule) {
     const schema::AlertRule& before = known->second->rule();
     if (before.changed_us() == rule.changed_us()) return;
     starts_over = resets_coverage(*known->second, rule);
+    const bool has_results = !known->second->series().empty() || !known->second->error().empty();
     // Series have labels from all streams that the rule could read. They must not reach a new owner
     // who is no administrator, or the users who may read only the streams that remain.
-    const bool hides =
-        (before.owner() != rule.owner() && !rule.owner().empty() &&
-         !deps_.is_admin(rule.owner())) ||
-        (!known->second->series().empty() && narrows_streams(before.query(), rule.query()));
+    const bool hides = (before.owner() != rule.owner() && !rule.owner().empty() &&
+                        !deps_.is_admin(rule.owner())) ||
+                       (has_results && narrows_streams(before.query(), rule.query()));
     if (hides || !continues_alerts(before, rule)) {
       // A separate entry, so that these events remain those of the previous rule and its owner.
       schema::AlertLogEntry entry = log_.edit(rule.name());

@@ -170,8 +170,9 @@ class RuleRequest {
   [[nodiscard]] std::string shown(const schema::AlertRule& rule, const EvaluatorStatus& status,
                                   std::size_t series_max) const {
     // The evaluator may still have the series of an earlier version, which read other streams.
-    const bool hides = !may_view(state_of(rule, status).rule());
-    return rule_json(rule, status, hides ? 0 : series_max, now_, acts_for(rule.owner()));
+    const schema::AlertRuleState& state = state_of(rule, status);
+    if (state.has_rule() && !may_view(state.rule())) return rule_json(rule, {}, 0, now_, false);
+    return rule_json(rule, status, series_max, now_, acts_for(rule.owner()));
   }
 
   // Also reports the receivers that a rule may not use, before a notification fails for that
