@@ -85,7 +85,7 @@ std::optional<net::Section> Router::learned(ShardKey shard, std::uint32_t sectio
 
 std::shared_ptr<const DocumentSet> Router::documents() const {
   const MutexLock lock(mutex_);
-  return documents_;
+  return documents_ ? documents_ : std::make_shared<const DocumentSet>();
 }
 
 void Router::set_documents(std::shared_ptr<const DocumentSet> documents) {

@@ -33,13 +33,13 @@
 #include "server/group/compaction_queue.h"
 #include "server/group/requests.h"
 #include "server/group/trim_cause.h"
-#include "server/state/meta/document_table.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
 struct AuditTicket;
 class DataGroup;
+struct DocumentSet;
 class HostedGroup;
 class MetaGroup;
 struct RuleSet;
@@ -248,8 +248,7 @@ class Router {
   std::map<ShardKey, net::Section> learned_ GUARDED_BY(mutex_);
   std::atomic<bool> has_learned_ = false;
   std::shared_ptr<const RuleSet> rules_ GUARDED_BY(mutex_);
-  std::shared_ptr<const DocumentSet> documents_ GUARDED_BY(mutex_) =
-      std::make_shared<const DocumentSet>();
+  std::shared_ptr<const DocumentSet> documents_ GUARDED_BY(mutex_);
   std::string cluster_token_ GUARDED_BY(mutex_);
   UsersPtr users_ GUARDED_BY(mutex_) = std::make_shared<const AccessTable>();
   HostedGroupsPtr hosted_groups_ GUARDED_BY(mutex_) = std::make_shared<const HostedGroups>();
