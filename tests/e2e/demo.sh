@@ -1,19 +1,23 @@
 #!/usr/bin/env bash
-# Appends real logs to a three-node cluster while killing servers, then verifies that nothing is lost.
-# usage: demo.sh DIRECTORY_OF_BINARIES [--fast]      (./dev demo calls it)
+# Appends real logs to a three-node cluster while killing servers, verifies that nothing is lost, and
+# searches the logs.
+# usage: demo.sh DIRECTORY_OF_BINARIES [--fast] [--keep]      (./dev demo calls it)
 set -euo pipefail
 
 bin=$(cd "${1:?}" && pwd)
 # Each producer writes this many records, twenty times per second.
 burst=500
-case ${2:-} in
-  "") ;;
-  --fast) burst=100 ;;
-  *)
-    printf 'demo: unknown option %s (--fast)\n' "$2" >&2
-    exit 2
-    ;;
-esac
+keep=
+for option in "${@:2}"; do
+  case $option in
+    --fast) burst=100 ;;
+    --keep) keep=yes ;;
+    *)
+      printf 'demo: unknown option %s (--fast, --keep)\n' "$option" >&2
+      exit 2
+      ;;
+  esac
+done
 # shellcheck source=tests/support/node.sh
 . "${BASH_SOURCE[0]%/*}/../support/node.sh"
 
@@ -159,6 +163,47 @@ check() { # stream
       }' || die "$1: the stored records differ from the acknowledged records"
 }
 
+# ---------------------------------------------------------------- using the cluster
+
+# Shows a search of all streams with its result and its duration.
+search() { # description, query
+  local started rows
+  say "   $1:"
+  say "   \$ logctl read '*' '$2'"
+  started=$(now_ms)
+  rows=$(logctl read '*' "$2")
+  [ -n "$rows" ] || die "the search found nothing"
+  say "   ${rows//$'\n'/$'\n'   }"
+  say "   ($(($(now_ms) - started)) ms)"
+  say
+}
+
+# Lets the servers outlive this script, and says how to use and to stop them.
+keep_cluster() {
+  say
+  say "The cluster is still running:"
+  say "   console   http://$console"
+  # A container ends with its first process, and takes the servers with it.
+  if [ -n "${LIGNUM_DEMO_WAITS:-}" ]; then
+    say "   Press Ctrl-C to stop it and delete its data."
+    wait
+    return
+  fi
+  cat >"$work_dir/stop-cluster" <<END
+#!/usr/bin/env bash
+# Stops the servers of the demo, and deletes their data. A process ID may have been reused by now.
+work_dir=${work_dir@Q}
+for process in ${processes[*]}; do
+  while grep -qsF "\$work_dir/data-" "/proc/\$process/cmdline" && kill -9 "\$process"; do sleep 0.1; done
+done
+rm -rf "\$work_dir"
+END
+  chmod +x "$work_dir/stop-cluster"
+  say "   logctl    ${bin#"$PWD"/}/logctl --endpoints ${endpoints[4]} tail '*'"
+  say "   stop it   ${work_dir#"$PWD"/}/stop-cluster"
+  trap - EXIT
+}
+
 # ---------------------------------------------------------------- the demo
 
 # The first three logs that this machine has.
@@ -218,8 +263,9 @@ say "   It has copied every record from the others after $(seconds_since "$kille
 
 say
 say "5. Server 4 replaces server 1, which is drained and removed"
-start_node "$bin" 4 --join "${endpoints[2]}"
-say "   \$ logd --data data-4 --listen ${endpoints[4]} --join ${endpoints[2]}"
+console=127.0.0.1:$(free_port)
+start_node "$bin" 4 --join "${endpoints[2]}" --http "$console"
+say "   \$ logd --data data-4 --listen ${endpoints[4]} --join ${endpoints[2]} --http $console"
 wait_until joined "${endpoints[4]}" || die "server 4 did not join"
 show logctl nodes drain 1
 end_node 1 TERM
@@ -239,14 +285,24 @@ for stream in "${streams[@]}"; do check "$stream"; done
 show logctl verify --cluster
 
 say
-say "7. The servers stop, and their data directories are checked"
-for node in 2 3 4; do end_node "$node" TERM; done
-for node in 2 3 4; do
-  (cd "$work_dir" && show logctl verify "data-$node")
-done
-
 total=$(cat "$work_dir"/*.written | awk '{ n += $1 } END { print n }')
-say
+say "7. The $total records are searched"
+search "Find records by a field" 'line=77'
+search "Compute the share of debug messages in each log" \
+  '| stats count() as all, count() if (level:debug) as debug by _stream | math 100 * debug / all as percent'
+search "Reduce the logs to their most frequent kinds of messages" \
+  '| patterns | fields count, level, pattern | limit 5'
+
+if [ -z "$keep" ]; then
+  say "8. The servers stop, and their data directories are checked"
+  for node in 2 3 4; do end_node "$node" TERM; done
+  for node in 2 3 4; do
+    (cd "$work_dir" && show logctl verify "data-$node")
+  done
+  say
+fi
+
 say "Every acknowledged record is stored exactly once and in order:" \
   "$total in $((took / 1000)) s," \
   "$((total * 1000 / took)) per second."
+if [ -n "$keep" ]; then keep_cluster; fi

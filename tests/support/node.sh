@@ -47,7 +47,7 @@ start_node() { # directory of binaries, number, flags...
   shift 2
   rm -f "$work_dir/port-$number"
   "$bin/logd" --listen "${endpoints[number]:-127.0.0.1:0}" --data "$work_dir/data-$number" \
-    --port-file "$work_dir/port-$number" "$@" 2>>"$work_dir/logd-$number.log" </dev/null &
+    --port-file "$work_dir/port-$number" "$@" &>>"$work_dir/logd-$number.log" </dev/null &
   processes[number]=$!
   wait_until serving "$number" || {
     cat "$work_dir/logd-$number.log" >&2
