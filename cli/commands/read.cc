@@ -73,10 +73,13 @@ Examples:
   logctl read web '| sort -duration_ms | limit 20'
 
 Stages after a '|' process the matching records (docs/pipelines.md):
-  extract "took <ms> ms", regexp "(?P<ms>\d+)", json, logfmt   set fields; also: from FIELD
+  extract "took <ms> ms", regexp "(?P<ms>\d+)", json, logfmt, parse   set fields; also: from FIELD
+  math 100 * a / b as c        compute a number; duration(a) and bytes(a) convert units
+  set a=1 if (QUERY)   rename a as b   mask "password=(\S+)"   change the fields of the result
   where QUERY                  filter again
   fields a, b   fields -a      keep only these fields, or remove them
-  stats F, ... by 5m, a, b     count(), or count_uniq, sum, avg, min, max or p99 of a field
+  stats F, ... by 5m, a, b     count(), or count_uniq, sum, avg, min, max, first, last or p99 of a
+                               field; also: count() if (status>=500), max(duration(took))
   top 10 a   uniq a            the most frequent values, or all distinct ones
   sort -a, b   limit 20        sort returns 1,000 rows unless a limit follows
   patterns                     group similar messages; -o verbose shows a query for each

@@ -282,18 +282,30 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 # PIPELINES
 
 In *read* and *tail*, one query may end with stages, each after a |, that process the matching records:
-'status>=500 | top 10 client_ip'. *tail* runs only *extract*, *regexp*, *json*, *logfmt*, *where* and
-*fields*.
+'status>=500 | top 10 client_ip'. *tail* cannot run *stats*, *top*, *uniq*, *sort*, *limit* and
+*patterns*.
 
 *extract* "took <ms> ms", *regexp* "took (?P<ms>[0-9]+)", *json*, *logfmt*
 	Set fields from the message, or from another field with *from* _FIELD_.
+*parse* [*from* _FIELD_]
+	Set the fields of an access log, CEF, Spring Boot or PostgreSQL line, without replacing any.
+*math* _EXPRESSION_ *as* _NAME_
+	Compute a number with + - \* / %, parentheses, abs(), round(), duration() and bytes(). Operators
+	need spaces around them.
+*set* _NAME_=_VALUE_, ... [*if* (_QUERY_)]
+	Assign texts, in all rows or in those that match.
+*rename* _NAME_ *as* _NAME_, ...
+	Rename fields or columns.
+*mask* "_PATTERN_"
+	Hide secrets in the message, the key and all fields of the result, like *append --mask*.
 *where* _QUERY_
 	Keep the rows that match.
 *fields* _NAME_, ...
 	Return a table of these fields or, if each name starts with a dash, remove them.
-*stats* _FUNCTION_ [*as* _NAME_], ... [*by* _KEY_, ...]
-	Aggregate groups of rows. A function is count(), or count, count_uniq, sum, avg, min, max or a
-	percentile of a field, as in p99(ms). A key is a field, or one duration such as 5m.
+*stats* _FUNCTION_ [*if* (_QUERY_)] [*as* _NAME_], ... [*by* _KEY_, ...]
+	Aggregate groups of rows. A function is count(), or count, count_uniq, sum, avg, min, max, first,
+	last or a percentile of a field, as in p99(ms). For values with units, write max(duration(took)) or
+	sum(bytes(size)). A key is a field, or one duration such as 5m.
 *top* [_N_] _NAME_, ...
 	The N most frequent values, with their counts. Default: 10.
 *uniq* _NAME_, ...
@@ -302,8 +314,9 @@ In *read* and *tail*, one query may end with stages, each after a |, that proces
 	Sort in ascending or, with a dash, descending order. Returns 1,000 rows unless *limit* follows.
 *limit* _N_
 	Keep the first N rows.
-*patterns* [*from* _FIELD_]
-	Group similar messages. *-o verbose* and *-o json* also show a query that selects each group.
+*patterns* [*from* _FIELD_] [*by* _DURATION_]
+	Group similar messages by level. *-o verbose* and *-o json* also show a query that selects each group,
+	and with *by*, its count in each interval.
 
 A table is printed in aligned columns, or with *-o cat* as tab-separated values. A stage may use
 64 MiB. If the result is approximate or truncated, a warning is printed to standard error, even with

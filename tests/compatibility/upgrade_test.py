@@ -179,6 +179,9 @@ class Upgrade(unittest.TestCase):
             self.assertEqual([row["records"] for row in counts], [100] * 3)
             newest = self.cluster.json("read", "wide", "msg:miss", "--reverse", programs=programs)
             self.assertEqual(sorted(int(each["fields"]["n"]) for each in newest), list(range(300, 400)))
+        # An old node does not know these stages, and sends its records instead.
+        computed = "| math n % 2 as odd | stats sum(odd) if (msg:hit) as hits"
+        self.assertEqual(self.cluster.json("read", "wide", computed, programs=self.new), [{"hits": 150}])
         logql = urllib.parse.quote('sum(sum_over_time({stream="wide"} |= "hit" | unwrap n [1d]))')
         for node in self.cluster.nodes:
             path = f"/v1/streams/wide/records?query={urllib.parse.quote(stats)}"
@@ -292,6 +295,8 @@ class Upgrade(unittest.TestCase):
         self.assert_fails(self.finalize(), "--yes", 2)
         output_of(self.finalize("--dry-run"))
         if self.old_level == 1:
+            self.assert_fails(self.cluster.run("alerts", "add", "gauge", "wide", "| stats last(n)", "--above", "1",
+                                               programs=self.new), "needs feature level 2")
             self.assert_fails(self.cluster.run("alerts", "restrict", "--admins", programs=self.new),
                               "needs feature level 2")
             for command in "policies add a --shards 1", "searches add a a", "alerts add a a --viewers a":

@@ -160,6 +160,8 @@ class Pushdown(NodeCase):
     QUERIES = ("| stats count()", "level:warn | top 3 host", "took | stats count() by 7m, host, x", "| uniq host, n",
                "| stats count() by 1d, level", "| top 3 _stream, host", "| top hots", "| patterns",
                SLOW + " | stats sum(ms), p90(n), count_uniq(n), min(_time), avg(host) by 1h, host",
+               "| stats count() if (level:warn)", "| stats first(level), last(host)", "| patterns by 5m",
+               "| math n % 3 as m | rename host as h | set h=x if (m=0) | mask 'web1' | stats sum(m) by h",
                SLOW + " | sort -ms | limit 7", "| sort host", "| fields host, n | sort -host | limit 1100")
 
     def assert_same_as_client(self, streams, *flags):

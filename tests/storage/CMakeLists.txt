@@ -39,7 +39,7 @@ lignum_test(query_tests
 lignum_test(pipeline_tests
   SOURCES query/exec/sinks_test.cc query/pipeline/approximation_test.cc query/pipeline/patterns_test.cc
     query/pipeline/pushdown_test.cc query/pipeline/random_pipeline_test.cc
-    query/pipeline/random_plan_test.cc
+    query/pipeline/computed_fields_test.cc query/pipeline/random_plan_test.cc
     query/pipeline/stage_parser_test.cc query/pipeline/stages_test.cc
   LIBRARIES lignum_pipeline lignum_column_search lignum_formats PkgConfig::RE2 PkgConfig::XXHASH
   LABELS "unit;stress")

@@ -309,7 +309,10 @@ class MathMap final : public AssigningMap {
     for (IgnoredValues& each : total_.ignored) each.merge_state(in);
   }
   void add_to_report(PipelineReport& report) const override {
+    const std::size_t missing = report.missing_fields.size();
     AssigningMap::add_to_report(report);
+    // A hint would displace the caller's better one about a misspelled name.
+    if (report.missing_fields.size() > missing) return;
     for (std::size_t i = 0; i < total_.ignored.size(); ++i) {
       if (auto hint = total_.ignored[i].hint(spec_.operands[i])) report.add_hint(*std::move(hint));
     }

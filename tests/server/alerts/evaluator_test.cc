@@ -268,6 +268,19 @@ TEST_F(EvaluatorTest, LongWindowsAreExact) {
   }
 }
 
+TEST_F(EvaluatorTest, RatioAndLastValueSpanTheIntervalsOfAWindow) {
+  for (int minute = 1; minute <= 4; ++minute, cluster.now += kMinute)
+    cluster.add_line("n=" + std::to_string(minute), "a");
+  for (const auto& [text, value] : std::vector<std::pair<std::string, double>>{
+           {"| stats last(n) by host", 4},
+           {"| stats count() if (n>1) as bad, count() | math bad / count as x | fields x", 0.75}}) {
+    const Backtest result =
+        cluster.backtest(make_rule("r", text, 10 * kMinute), cluster.now - kMinute, cluster.now);
+    ASSERT_EQ(result.series.size(), 1) << text;
+    EXPECT_EQ(result.series.front().points.rbegin()->second, value) << text;
+  }
+}
+
 TEST(RulePlanTest, RejectsQueriesWithoutOneValuePerSeries) {
   for (const auto& [text, message] : std::vector<std::pair<std::string, std::string>>{
            {"| stats count(), avg(ms) by host", "2 columns of numbers"},

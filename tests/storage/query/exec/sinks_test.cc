@@ -119,7 +119,9 @@ std::string written_state(const Stage& stage) {
 
 class EachCollector : public testing::TestWithParam<const char*> {};
 INSTANTIATE_TEST_SUITE_P(Sinks, EachCollector,
-                         testing::Values("| top key5", "| patterns", "| sort n desc | limit 100",
+                         testing::Values("| top key5", "| patterns",
+                                         "| stats first(msg), last(msg) if (n>5) by level",
+                                         "| sort n desc | limit 100",
                                          "| stats count_uniq(n), p50(n), sum(msg) by 1s, key5"));
 
 TEST_P(EachCollector, RejectedBlockLeavesNoTrace) {

@@ -101,7 +101,9 @@ std::vector<TestRecord> rare_then_frequent() {
 
 TEST(Approximation, FrequentValueSurvivesManyRareOnes) {
   for (const std::size_t parts : {1U, 3U}) {
-    for (const char* text : {"| top 1 msg", "| patterns | limit 1 | fields pattern, count"}) {
+    for (const char* text :
+         {"| top 1 msg", "| stats last(msg), count() by msg | limit 1 | fields -msg",
+          "| patterns | limit 1 | fields pattern, count"}) {
       const auto result =
           run_pipeline(text, rare_then_frequent(), {.bytes_max = kSmallBudget}, parts);
       ASSERT_TRUE(result);

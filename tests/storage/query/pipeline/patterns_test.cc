@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <fmt/format.h>
 #include <algorithm>
 #include <array>
 #include <cstddef>
@@ -12,12 +13,14 @@
 #include <vector>
 
 #include "raft/base/random.h"
+#include "storage/format/level.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
 namespace lignum::query {
 namespace {
 
 using testing::ElementsAre;
+using testing::HasSubstr;
 
 std::vector<TestRecord> with_messages(const std::vector<std::string>& messages) {
   std::vector<TestRecord> records;
@@ -67,7 +70,7 @@ TEST(PatternsStage, UsesOnlyFirstLine) {
 TEST(PatternsStage, ReportsTimesAndQuery) {
   EXPECT_THAT(rows_of("| patterns", {{.message = "took 1 ms", .time = 2'000},
                                      {.message = "took 2 ms", .time = 1'000}}),
-              ElementsAre("2|1970-01-01T00:00:01.000000Z|1970-01-01T00:00:02.000000Z|took <*> ms|"
+              ElementsAre("2|-|1970-01-01T00:00:01.000000Z|1970-01-01T00:00:02.000000Z|took <*> ms|"
                           R"(_line:~"(?-i)^\s*took\s+\S*\d\S*\s+ms\s*$")"));
 }
 
@@ -81,6 +84,62 @@ TEST(PatternsStage, QuerySelectsOnlyItsMessages) {
       EXPECT_THAT(rows_of(query + " | stats count()", records), ElementsAre("1")) << query;
     }
   }
+}
+
+void expect_exact_queries(const std::vector<TestRecord>& records) {
+  for (const std::string& row : rows_of("| patterns | fields count, query", records)) {
+    const std::size_t bar = row.find('|');
+    EXPECT_THAT(rows_of(row.substr(bar + 1) + " | stats count()", records),
+                ElementsAre(row.substr(0, bar)))
+        << row;
+  }
+}
+
+TEST(PatternsStage, HeaderDoesNotMakeMessagesSimilar) {
+  for (const char* layout :
+       {"2026-11-23T10:00:01.123Z  INFO 1 --- [shop] [exec-{}] c.e.Orders : {}",
+        "2026-11-23 10:00:01.123 [pool-{}] INFO  c.e.Orders - {}",
+        "2026-11-23 10:00:01,12{} - shop.orders - INFO - {}",
+        "2026-11-23 10:00:01.123 UTC [{}] ada@shop LOG:  {}", "Nov 23 10:00:01 web shop[{}]: {}",
+        "I1123 10:00:01.123456 {} orders.go:12] {}",
+        R"(ts={} level=info app=shop msg="{}" env=prod)",
+        R"({{"ts":{},"level":"info","app":"shop","msg":"{}"}})"}) {
+    std::vector<std::string> lines;
+    for (const char* text :
+         {"payment accepted", "payment declined", "login of bob failed", "login of eve failed"})
+      lines.push_back(fmt::format(fmt::runtime(layout), lines.size(), text));
+    EXPECT_THAT(patterns_of(lines),
+                ElementsAre(HasSubstr("login of <*> failed"), HasSubstr("payment accepted"),
+                            HasSubstr("payment declined")));
+    expect_exact_queries(with_messages(lines));
+  }
+}
+
+TEST(PatternsStage, ReducesRequestToMethodPathAndStatus) {
+  std::vector<std::string> lines;
+  for (const char* request : {R"(/users/1 HTTP/1.1" 200)", R"(/users/2?a=b HTTP/2.0" 200)",
+                              R"(/users/3 HTTP/1.1" 503)", R"(/users HTTP/1.1" 200)"})
+    lines.push_back(
+        fmt::format(R"(::1 - - [23/Nov/2026:10:00:00 +0000] "GET {} 5 "-" "curl")", request));
+  EXPECT_THAT(patterns_of(lines),
+              ElementsAre("2|GET /users/<*> 200", "1|GET /users 200", "1|GET /users/<*> 503"));
+  expect_exact_queries(with_messages(lines));
+}
+
+TEST(PatternsStage, RareErrorHasItsOwnPatternAndTrend) {
+  const std::vector<TestRecord> records = {
+      {.message = "job 1 ended well", .level = Level::kInfo, .time = -1},
+      {.message = "job 2 ended well", .level = Level::kInfo, .time = 2'500},
+      {.message = "job 3 ended early", .level = Level::kInfo, .time = 2'000},
+      {.message = "job 4 ended badly", .level = Level::kError, .time = 2'000},
+      {.message = "job 5 ended well"}};
+  for (const std::size_t parts : {1U, 3U}) {
+    EXPECT_THAT(
+        run_pipeline("| patterns by 1s | fields level, pattern, trend", records, {}, parts)->rows,
+        ElementsAre("info|job <*> ended <*>|-1000:1 2000:2", "error|job <*> ended badly|2000:1",
+                    "-|job <*> ended well|0:1"));
+  }
+  expect_exact_queries(records);
 }
 
 std::string random_message(Random& random) {

@@ -41,7 +41,8 @@ TEST(Pushdown, UsesOrdinaryCountIfThatSuffices) {
 
 TEST(Pushdown, SendsOtherCollectingPipelinesAsStages) {
   for (const std::string_view text :
-       {"| top a", "| top level", "| stats count(a)", "| json | top a", "| sort a", "| patterns"}) {
+       {"| top a", "| top level", "| stats count(a)", "| stats count() if (a)", "| json | top a",
+        "| sort a", "| patterns"}) {
     EXPECT_EQ(plan_of(text), "stages") << text;
   }
 }
@@ -160,7 +161,9 @@ INSTANTIATE_TEST_SUITE_P(
     Stages, EncodedState,
     testing::Values(
         R"(| extract "took <ms> " | stats p50(ms), count_uniq(ms), max(_time) by 1h, host)",
-        "| where host:* | sort -host | limit 2", "| fields _time, msg | patterns"));
+        "| where host:* | sort -host | limit 2", "| fields _time, msg | patterns",
+        "| patterns by 1s",
+        "| set a=1 | math a / host as b | stats count() if (a=1), last(msg) by host"));
 
 TEST(Pushdown, StateHasDocumentedEncoding) {
   // 6 records; the field was seen; 2 groups, each with its time, value and count.

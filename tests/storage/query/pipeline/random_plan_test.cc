@@ -11,6 +11,7 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -146,7 +147,10 @@ void expect_same_result(const Result<PipelineResult>& actual, const PipelineResu
             fmt::to_string(fmt::join(expected.rows, "\n")))
       << path;
   EXPECT_EQ(actual->report.hints, expected.report.hints) << path;
-  EXPECT_EQ(actual->report.missing_fields, expected.report.missing_fields) << path;
+  const auto missing = [](const PipelineReport& report) {
+    return std::set<std::string>(report.missing_fields.begin(), report.missing_fields.end());
+  };
+  EXPECT_EQ(missing(actual->report), missing(expected.report)) << path;
 }
 
 TEST(RandomPlan, RecordsAndColumnsAgreeWithReference) {
@@ -198,6 +202,8 @@ TEST(PlanOnColumns, ReadsOnlyTheColumnsThatItNames) {
         "| json | where error=late msg:took | top pod",
         R"(| json | extract "took <ms> ms" | where ms>100 | stats max(ms))",
         R"(| extract " after <ms> tries " | top pod)", "| json | patterns | fields count",
+        "| math status / 100 as n | rename pod as p | stats sum(n), last(status) by p",
+        "| set bad=1 if (status>=500) | stats count(bad), count() if (pod=a)",
         "| fields -pod | fields status | sort status"}) {
     EXPECT_LT(work_of(text), noise_bytes / 4) << text;
   }

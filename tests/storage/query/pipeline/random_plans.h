@@ -83,6 +83,7 @@ class RandomPlans {
   std::string value(int depth) {
     if (depth > 0 && random_.chance(1, 3)) return message(depth - 1);
     if (random_.chance(1, 3)) return number();
+    if (random_.chance(1, 6)) return pick({"900ms", "1.5s", "2KiB", "2023-11-14T22:15:00"});
     return pick({"x", "x", "y", "x_7", "1_x", "warn", "", "1,", "[1,\"x\"]", "y\nx",
                  "\x1b[1mx\x1b[0m", "y_a=1", "?b=x"});
   }
@@ -112,7 +113,15 @@ class RandomPlans {
     return fmt::format("{{{}}}", fmt::join(members, ","));
   }
 
+  std::string formatted_line() {
+    return pick({R"(10.0.0.1 - - [14/Nov/2023:22:13:20 +0000] "GET /x/1 HTTP/1.1" 200 5)",
+                 R"(10.0.0.1 - - [14/Nov/2023:22:13:20 +0000] "GET /x/2 HTTP/1.1" 503 5)",
+                 "2023-11-14T22:13:20.123Z  INFO 1 --- [main] c.e.App : took 7 ms",
+                 "CEF:0|x|y|1|2|warn|7|a=1 b=x y"});
+  }
+
   std::string message(int depth) {
+    if (random_.chance(1, 10)) return formatted_line();
     if (random_.chance(1, 2)) return object(depth);
     if (random_.chance(1, 8)) return "10:00 " + object(depth);
     std::string text = pick({"took 12 ms", "took 7 ms", "x_1", "warn_y"});
@@ -135,6 +144,14 @@ class RandomPlans {
   }
 
   std::string map() {
+    if (random_.chance(1, 3)) {
+      const std::string text =
+          fill({"set S=warn", "set S=1 if ", "set _time=1700000150 if ", "rename N as S",
+                "rename N as S", "rename N as _time", "math S / (S - 1) as S",
+                "math duration(N) + 1 as S", "math _time + 50000 as _time", "mask \"took\"",
+                "parse", "parse from N"});
+      return text.ends_with(' ') ? text + '(' + condition(1) + ')' : text;
+    }
     return fill({"json", "json", "json", "json", "logfmt", "logfmt", "json from N", "logfmt from N",
                  "extract \"took <S> ms\"", "extract \"<S>_<S>\" from N", "extract \":<S>}\"",
                  "regexp \"(?P<S>[0-9]*)(?P<S>_x)?\" from N", R"(regexp "(?P<S>took|warn).[17y]")",
@@ -142,10 +159,17 @@ class RandomPlans {
   }
 
   std::string collector() {
+    if (random_.chance(1, 4)) {
+      const std::string text =
+          fill({"stats count() as all, count()", "stats sum(S) as all, avg(S)",
+                "stats first(N), last(N)", "stats count_uniq(bytes(S)), max(duration(S))"});
+      const std::string chosen = " if (" + condition(1) + ')';
+      return text + chosen + fill({"", " by N"});
+    }
     return fill({"top 50 N", "uniq N, N", "stats count()", "stats count() by 1m, N",
                  "stats sum(S), count_uniq(N) by N", "stats avg(S), p50(S), count(N)",
                  "stats min(S), max(_time) by N", "sort N", "sort -N, N | limit 5",
-                 "patterns | fields -query", "patterns from N | fields -query"});
+                 "patterns | fields -query", "patterns from N by 1m | fields -query, -trend"});
   }
 
   Random random_;

@@ -25,14 +25,19 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/parse/line_format.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/vector.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/edit_stages.h"
+#include "storage/query/pipeline/field_reader.h"
+#include "storage/query/pipeline/math_expression.h"
 #include "storage/query/pipeline/message_pattern.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage.h"
@@ -40,6 +45,7 @@
 #include "storage/query/query.h"
 #include "storage/query/statistic_format.h"
 #include "storage/query/unicode.h"
+#include "storage/text/measure.h"
 #include "storage/text/units.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
@@ -118,6 +124,8 @@ class ReferencePipeline {
       }
     } else if (std::holds_alternative<ParseSpec::Logfmt>(format)) {
       any_logfmt_pair(text, [&](const LogfmtPair& pair) { return add(pair.name, pair.value); });
+    } else if (std::holds_alternative<ParseSpec::KnownFormat>(format)) {
+      if (const auto line = storage::parse_line_format(text)) line->any_field(add);
     } else if (text.contains('{')) {
       each_json_scalar(text.substr(text.find('{')), add);
     }
@@ -150,22 +158,160 @@ class ReferencePipeline {
     for (ReadRecord& row : rows_) {
       const Value text = value(spec.source, row);
       if (!text) continue;
-      const std::vector<FieldView> found = parse(spec.format, keep(storage::without_colors(*text)));
-      assign(found, row);
+      std::vector<FieldView> found = parse(spec.format, keep(storage::without_colors(*text)));
       ++parsed;
       has_found = has_found || !found.empty();
+      if (stage_->name == "parse") {
+        std::erase_if(found, [&](const FieldView& field) {
+          return names_message(field.name) || cell_of(field.name, row);
+        });
+      }
+      assign(found, row);
     }
     if (parsed == 0 || has_found) return;
     report_.hints.push_back(
         fmt::format("'{}' found nothing in any of {} rows", stage_->name, grouped(parsed)));
   }
 
+  static bool passes(const std::optional<Query>& condition, const ReadRecord& row) {
+    return !condition || condition->matches(row);
+  }
+
+  void need_fields_of(const std::optional<Query>& condition) {
+    if (std::ranges::any_of(rows_, [&](const ReadRecord& row) { return passes(condition, row); }))
+      return;
+    for (const std::string& name : queried_names(condition)) need(name);
+  }
+
   void apply(const WhereSpec& spec) {
-    const auto fails = [&](const ReadRecord& row) { return !spec.query.matches(row); };
-    if (std::ranges::all_of(rows_, fails)) {
-      for (const QueriedField& field : spec.query.queried_fields()) need(field.name);
+    need_fields_of(spec.query);
+    std::erase_if(rows_, [&](const ReadRecord& row) { return !spec.query.matches(row); });
+  }
+
+  void remove(std::string_view name, ReadRecord& row) {
+    std::vector<FieldView>& fields = fields_.emplace_back(row.fields.begin(), row.fields.end());
+    std::erase_if(fields, [&](const FieldView& field) { return field.name == name; });
+    row.fields = fields;
+    if (names_message(name)) row.value = {};
+    if (name == "key") row.key.reset();
+    if (name == kLevelName) row.level.reset();
+  }
+
+  // Returns the fields that give the target this value, or nothing if it is not valid there.
+  std::optional<std::vector<FieldView>> assignment(std::string_view target, Value text,
+                                                   ReadRecord& row) {
+    const bool is_record = stage_->input.empty();
+    if (text && (target == kTimeName || (target == kLevelName && is_record))) {
+      text = attribute_text(target, *text, row.event_time);
+      if (!text) ++unparsed_;
     }
-    std::erase_if(rows_, fails);
+    if (!text) return std::nullopt;
+    if (target == kTimeName) row.event_time = to_millis(parse_calendar_time(*text).value());
+    if (target == kTimeName && is_record) return std::vector<FieldView>();
+    return std::vector<FieldView>{{.name = target, .value = keep(*text)}};
+  }
+
+  void report_unparsed() {
+    if (unparsed_ == 0) return;
+    report_.hints.push_back(
+        fmt::format("'{}' ignored the values that are not a level or a time ({})", stage_->name,
+                    std::exchange(unparsed_, 0)));
+  }
+
+  // This and the next support only one target.
+  void apply(const SetSpec& spec) {
+    need_fields_of(spec.condition);
+    for (ReadRecord& row : rows_) {
+      if (!passes(spec.condition, row)) continue;
+      if (const auto fields = assignment(spec.targets[0], spec.values[0], row))
+        assign(*fields, row);
+    }
+  }
+
+  void apply(const RenameSpec& spec) {
+    const std::string& from = spec.sources[0];
+    const std::string& to = spec.targets[0];
+    need(from);
+    for (ReadRecord& row : rows_) {
+      auto fields = assignment(to, value(from, row), row);
+      if (fields && to != kTimeName && to != kLevelName) move_stored(from, row, *fields);
+      if (!stage_->input.empty()) remove(to, row);
+      if (fields || !stage_->input.empty()) remove(from, row);
+      if (fields) assign(*fields, row);
+    }
+    report_unparsed();
+  }
+
+  // Adds the stored fields of a name to `fields`, which has its first value under the new name.
+  static void move_stored(std::string_view from, const ReadRecord& row,
+                          std::vector<FieldView>& fields) {
+    const FieldView first = fields[0];
+    for (const FieldView& field : row.fields) {
+      if (field.name == from) fields.push_back({.name = first.name, .value = field.value});
+    }
+    if (fields.size() == 1) return;
+    const FieldView stored{.name = "x", .value = fields[1].value};
+    if (stored.value == first.value || value_of("x", {.fields = {&stored, 1}}) == first.value)
+      fields.erase(fields.begin());
+  }
+
+  [[nodiscard]] std::optional<double> number(const Operand& operand, const ReadRecord& row) const {
+    const Value text = value(operand.field, row);
+    if (!text) return std::nullopt;
+    if (operand.is_time) return static_cast<double>(to_millis(parse_calendar_time(*text).value()));
+    return operand.unit == MeasureUnit::kNone ? number_in(*text) : measure(*text, operand.unit);
+  }
+
+  void report_ignored(const Operand& operand, const std::optional<Query>& condition) {
+    IgnoredValues ignored;
+    for (const ReadRecord& row : rows_) {
+      if (passes(condition, row) && !number(operand, row))
+        ignored.add(value(operand.field, row).value_or(""), 1);
+    }
+    if (const auto hint = ignored.hint(operand)) report_.add_hint(*hint);
+  }
+
+  [[nodiscard]] Value calculate(const MathSpec& spec, const ReadRecord& row) const {
+    static constexpr NumberVector::Kind kKind = NumberVector::Kind::kNumber;
+    std::deque<double> numbers;
+    std::vector<NumberVector> operands;
+    for (const Operand& operand : spec.operands) {
+      const std::optional<double> read = number(operand, row);
+      if (!read) return std::nullopt;
+      operands.push_back({.kinds = {&kKind, 1}, .values = {&numbers.emplace_back(*read), 1}});
+    }
+    return evaluate_math(spec, operands, 0).transform(printed_result).transform(statistic_json);
+  }
+
+  void apply(const MathSpec& spec) {
+    const std::size_t missing = report_.missing_fields.size();
+    for (const Operand& operand : spec.operands) need(operand.field);
+    Rows changed = rows_;
+    std::size_t undefined = 0;
+    for (ReadRecord& row : changed) {
+      const Value result = calculate(spec, row);
+      if (!result) ++undefined;
+      if (!stage_->input.empty()) remove(spec.target, row);
+      if (const auto fields = assignment(spec.target, result, row)) assign(*fields, row);
+    }
+    report_unparsed();
+    if (undefined > 0 && report_.missing_fields.size() == missing) {
+      for (const Operand& operand : spec.operands) report_ignored(operand, std::nullopt);
+      report_.hints.push_back(
+          fmt::format("'math' has no result for the rows that lack a number or divide by zero ({})",
+                      undefined));
+    }
+    rows_ = std::move(changed);
+  }
+
+  // The pattern must match no name, key, number or time.
+  void apply(const MaskSpec& spec) {
+    for (ReadRecord& row : rows_) {
+      std::vector<FieldView>& fields = fields_.emplace_back(row.fields.begin(), row.fields.end());
+      for (FieldView& field : fields) field.value = keep(spec.mask->json(field.value));
+      row.fields = fields;
+      row.value = std::as_bytes(std::span(keep(spec.mask->json(message_of(row)))));
+    }
   }
 
   void apply(const KeepFieldsSpec& /*spec*/) {
@@ -196,15 +342,17 @@ class ReferencePipeline {
     rows_.resize(std::min<std::size_t>(rows_.size(), spec.rows));
   }
 
-  // Numbers come before texts, and those before missing values.
+  // The order is numbers, durations, sizes, texts and missing values.
   [[nodiscard]] std::tuple<int, double, std::string> sort_key(const std::string& name,
                                                               const ReadRecord& row) const {
     const Value text = value(name, row);
-    if (!text) return {2, 0, ""};
+    if (!text) return {4, 0, ""};
     if (const auto level = level_from_name(*text); level && name == kLevelName)
       return {0, static_cast<int>(*level), ""};
     if (const auto number = number_in(*text)) return {0, *number, ""};
-    return {1, 0, *text};
+    if (const auto quantity = quantity_in(*text))
+      return {static_cast<int>(quantity->unit), quantity->value, ""};
+    return {3, 0, *text};
   }
 
   // Unlike the executor, this does not order integers that round to the same double.
@@ -224,13 +372,19 @@ class ReferencePipeline {
     apply(LimitSpec{.rows = spec.limit.value_or(SortSpec::kDefaultRows)});
   }
 
-  [[nodiscard]] Value aggregate(const Aggregate& call, const Rows& members) const {
+  [[nodiscard]] Value aggregate(const Aggregate& call, Rows members) const {
     using enum Aggregate::Function;
-    if (!call.field) return std::to_string(members.size());
+    std::erase_if(members, [&](const ReadRecord& row) { return !passes(call.condition, row); });
+    std::ranges::sort(members, {}, [](const ReadRecord& row) {
+      return std::tie(row.event_time, row.append_time, row.stream_id, row.shard, row.offset);
+    });
+    if (!call.operand) return std::to_string(members.size());
     std::vector<std::string> texts;
     Numbers numbers;
     for (const ReadRecord& row : members) {
-      const Value text = value(*call.field, row);
+      const Value text = call.operand->unit == MeasureUnit::kNone
+                             ? value(call.operand->field, row)
+                             : number(*call.operand, row).transform(statistic_json);
       if (!text) continue;
       texts.push_back(*text);
       if (const auto number = number_in(*text)) add_number(numbers, *number, 1);
@@ -238,7 +392,10 @@ class ReferencePipeline {
     if (call.function == kCount) return std::to_string(texts.size());
     if (call.function == kCountUniq)
       return std::to_string(std::set<std::string>(texts.begin(), texts.end()).size());
-    if (call.of_time && !texts.empty())
+    if (texts.empty()) return std::nullopt;
+    if (call.function == kFirst) return texts.front();
+    if (call.function == kLast) return texts.back();
+    if (call.operand->is_time)
       return call.function == kMin ? std::ranges::min(texts) : std::ranges::max(texts);
     if (numbers.count == 0) return std::nullopt;
     if (call.function == kPercentile) return statistic_json(percentile(numbers, call.percent));
@@ -249,22 +406,14 @@ class ReferencePipeline {
 
   void report_on(const StatsSpec& spec) {
     for (const std::string& name : spec.by) need(name);
-    std::set<std::string> names;
     for (const Aggregate& call : spec.aggregates) {
-      if (!call.field || !names.insert(*call.field).second) continue;
-      const std::string& name = *call.field;
-      need(name);
-      const bool needs_numbers = std::ranges::any_of(spec.aggregates, [&](const Aggregate& each) {
-        return each.field == name && each.function > Aggregate::Function::kCountUniq &&
-               !each.of_time;
-      });
-      const auto ignored = std::ranges::count_if(rows_, [&](const ReadRecord& row) {
-        const std::string text = value(name, row).value_or("");
-        return !number_in(text) && !text.empty() && text != "-" && text != "null";
-      });
-      if (!needs_numbers || ignored == 0) continue;
-      report_.hints.push_back(fmt::format("ignored the values of '{}' that are not numbers ({})",
-                                          name, grouped(static_cast<std::uint64_t>(ignored))));
+      need_fields_of(call.condition);
+      if (!call.operand) continue;
+      need(call.operand->field);
+      const bool needs_numbers = call.function > Aggregate::Function::kCountUniq &&
+                                 call.function < Aggregate::Function::kFirst;
+      if (needs_numbers || call.operand->unit != MeasureUnit::kNone)
+        report_ignored(*call.operand, call.condition);
     }
   }
 
@@ -295,24 +444,28 @@ class ReferencePipeline {
     replace_rows(table);
   }
 
-  // The column `query` is left out.
+  // The columns `query` and `trend` are left out.
   void apply(const PatternsSpec& spec) {
     need(spec.source);
-    std::map<std::string, std::multiset<TimeMs>> templates;
+    using Template = std::pair<std::string, std::optional<Level>>;
+    std::map<Template, std::multiset<TimeMs>> templates;
     for (const ReadRecord& row : rows_) {
       if (const Value text = value(spec.source, row))
-        templates[message_template(storage::without_colors(*text))].insert(row.event_time);
+        templates[{line_template(storage::without_colors(*text)).encoded, row.level}].insert(
+            row.event_time);
     }
-    std::multimap<std::size_t, std::string> by_size;
+    std::multimap<std::size_t, Template> by_size;
     for (const auto& [mask, times] : templates) by_size.emplace(~times.size(), mask);
     PatternClusterer clusterer;
-    std::map<std::size_t, std::multiset<TimeMs>> patterns;
-    for (const auto& [size, mask] : by_size) patterns[clusterer.add(mask)].merge(templates[mask]);
+    std::map<std::pair<std::size_t, std::optional<Level>>, std::multiset<TimeMs>> patterns;
+    for (const auto& [size, mask] : by_size)
+      patterns[{clusterer.add(mask.first, mask.second), mask.second}].merge(templates[mask]);
     Table table;
-    for (const auto& [number, times] : patterns) {
-      table.emplace(std::pair(0, ~times.size()),
-                    Values{std::to_string(times.size()), time_cell(*times.begin()),
-                           time_cell(*times.rbegin()), clusterer.text(number)});
+    for (const auto& [key, times] : patterns) {
+      table.emplace(
+          std::pair(0, ~times.size()),
+          Values{std::to_string(times.size()), Value(key.second.transform(level_name)),
+                 time_cell(*times.begin()), time_cell(*times.rbegin()), clusterer.text(key.first)});
     }
     replace_rows(table);
   }
@@ -330,6 +483,7 @@ class ReferencePipeline {
   const StageSpec* stage_ = nullptr;
   Rows rows_;
   PipelineReport report_;
+  std::size_t unparsed_ = 0;
   // The rows point into these.
   std::deque<std::string> texts_;
   std::deque<std::vector<FieldView>> fields_;

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "storage/format/feature_level.h"
 #include "storage/query/lexer.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -44,9 +45,18 @@ TEST(StageParser, SeparatesFilterFromStages) {
   EXPECT_EQ(outline("| where a OR (b c) | where d|limit 1"), "[] where where limit");
 }
 
-TEST(StageParser, WhereSeesStreamNameOnlyInATable) {
-  EXPECT_THAT(outline("| where a -_stream=app"), HasSubstr("only in a table"));
-  EXPECT_EQ(outline("| uniq _stream | where _stream=app"), "[] uniq where -> _stream");
+TEST(StageParser, SyntaxThatTheFirstReleaseLacksNeedsItsFeatureLevel) {
+  for (const char* text :
+       {"| set a=1 | top a", "| rename a as b", "| parse", "| mask 'a'", "| top a | math 1 as b",
+        "| stats count() if (a)", "| stats last(a)", "| stats max(bytes(a))", "| sort by (a) desc",
+        "| where _stream=a", "took>1s"}) {
+    EXPECT_EQ(Pipeline::parse(text).value().feature_level(), kComputedFieldsLevel) << text;
+  }
+  EXPECT_EQ(
+      Pipeline::parse("get|set a | json | stats sum(bytes), max(duration) by if | sort if desc")
+          .value()
+          .feature_level(),
+      kFirstFeatureLevel);
 }
 
 TEST(StageParser, PipeInQuotesOrInWordIsText) {
@@ -65,8 +75,10 @@ TEST(StageParser, PlainQueryRefusesPipeWithinWord) {
     EXPECT_THAT(query.error().message(), HasSubstr("pipes are not supported here"));
     EXPECT_THAT(outline(text), testing::Not(HasSubstr("unknown stage")));
   }
-  EXPECT_EQ(outline("| wc"), fmt::format("character 3 ('wc'): unknown stage; use one of {}",
-                                         fmt::join(kStageNames, ", ")));
+  EXPECT_EQ(outline("| wc"),
+            fmt::format(
+                "character 3 ('wc'): unknown stage; use one of {}, math, rename, set, parse, mask",
+                fmt::join(kStageNames, ", ")));
 }
 
 TEST(StageParser, NamesColumns) {
@@ -77,7 +89,7 @@ TEST(StageParser, NamesColumns) {
   EXPECT_EQ(outline(R"(| uniq "5m", 'a b')"), "[] uniq -> 5m a b");
   EXPECT_EQ(outline(R"(| fields a, b | extract "<c>.<a>" from b | fields -b)"),
             "[] fields extract fields -> c a");
-  EXPECT_EQ(outline("| patterns"), "[] patterns -> count first last pattern query");
+  EXPECT_EQ(outline("| patterns"), "[] patterns -> count level first last pattern query");
 }
 
 TEST(StageParser, AcceptsSpellingsOfOtherTools) {
@@ -136,6 +148,19 @@ TEST(StageParser, RefusesInvalidStages) {
       {.text = "| top 3 5m", .error = "does not group by time"},
       {.text = "| top limit=3 a", .error = "'| top 10 host'"},
       {.text = "| limit -1", .error = "a number of rows"},
+      {.text = "| math a*2 as b", .error = "need spaces"},
+      {.text = "| uniq a | math a/2 as b", .error = "spaces around each operator"},
+      {.text = "| math a + 1", .error = "'as' and a name"},
+      {.text = "| math log(a) as b", .error = "unknown function"},
+      {.text = "| math round(a, 0.1) as b", .error = "decimal places"},
+      {.text = "| set a", .error = "NAME=VALUE"},
+      {.text = "| set level=loud", .error = "expected a level"},
+      {.text = "| set _stream=a", .error = "cannot be set"},
+      {.text = "| rename a as c, b as c", .error = "occurs twice"},
+      {.text = "| stats count() if a=1", .error = "needs parentheses"},
+      {.text = "| uniq a | stats count() if (b=1)", .error = "no column 'b'"},
+      {.text = "| mask 'a*'", .error = "matches the empty string"},
+      {.text = "| patterns by host", .error = "expected a duration"},
       {.text = "| uniq a | json", .error = "needs records"}};
   for (const Case& one : cases) EXPECT_THAT(outline(one.text), HasSubstr(one.error)) << one.text;
 }
@@ -153,6 +178,7 @@ TEST(StageParser, RefusesPipelineAboveLimits) {
   for (std::size_t i = 0; i < Pipeline::kStagesMax; ++i) stages += "| json ";
   EXPECT_TRUE(Pipeline::parse(stages));
   EXPECT_THAT(outline(stages + "| json"), HasSubstr("at most 32 stages"));
+  EXPECT_THAT(outline("| math " + std::string(10'000, '(')), HasSubstr("at most 64 terms"));
   std::string names = "| fields a";
   for (std::size_t i = 0; i < Pipeline::kColumnsMax; ++i) names += fmt::format(", a{}", i);
   EXPECT_THAT(outline(names), HasSubstr("at most 64"));
