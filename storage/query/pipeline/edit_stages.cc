@@ -36,7 +36,6 @@
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
-#include "storage/query/matching.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/mapped_rows.h"
 #include "storage/query/pipeline/math_expression.h"
@@ -142,18 +141,14 @@ class AssigningMap : public RecordMap {
       if (target == names.size() || name.contains('.') || names_message(name) ||
           owner_.is_parsed(name))
         return MappedRows::changed_text(name, rows);
-      TRY_ASSIGN(values, make_vector(arena(), rows.size(), [&](std::size_t i) {
-                   // A stage sees only the first element of an array.
-                   const RowText text = owner_.value(target, rows[i]);
-                   return text.value_or("").starts_with('[') ? std::nullopt : text;
-                 }));
+      TRY_ASSIGN(values, make_vector(arena(), rows.size(),
+                                     [&](std::size_t i) { return owner_.value(target, rows[i]); }));
       VectorUnion all(rows);
       all.insert(rows, values);
-      RowSet same = names.size() == 1 ? all.absent() : RowSet();
-      std::erase_if(same, [&](Row row) { return owner_.value(target, row).has_value(); });
-      TRY(all.add(rows_except(all.absent(), same),
-                  [&](Selection part) { return MappedRows::changed_text(name, part); }));
-      TRY(all.add(same, [&](Selection part) { return input().text(name, part); }));
+      // A row without a value is unchanged, unless there is another target.
+      TRY(all.add(all.absent(), [&](Selection part) {
+        return names.size() == 1 ? input().text(name, part) : MappedRows::changed_text(name, part);
+      }));
       return all.finish(arena());
     }
 
@@ -201,24 +196,18 @@ class AssigningMap : public RecordMap {
   }
 
   // `text` is only the first value of a name. A renamed field keeps all, or an ingest rule would
-  // lose the other elements of an array.
+  // lose the others, such as the elements of an array after `json`.
   void add_assigned(std::size_t target, std::string_view text, const ReadRecord& record,
                     std::vector<FieldView>& assigned) const {
     const std::string& name = targets_[target];
     const bool moves = !sources_.empty() && !is_parsed(name);
     const RowText stored = moves ? cell_of(sources_[target], record) : std::nullopt;
     // The message and the key come before the fields of the same name.
-    if (!stored || (*stored != text && first_element(*stored) != text))
-      assigned.push_back({.name = name, .value = text});
+    if (stored != text) assigned.push_back({.name = name, .value = text});
     for (const FieldView& field : record.fields) {
       if (stored && field.name == sources_[target])
         assigned.push_back({.name = name, .value = field.value, .null_value = field.null_value});
     }
-  }
-
-  static std::optional<std::string> first_element(std::string_view array) {
-    const FieldView field{.name = "array", .value = array};
-    return value_of(field.name, {.fields = {&field, 1}});
   }
 
   static Result<void> remove(std::span<const std::string_view> names, ReadRecord& record,

@@ -249,10 +249,7 @@ class ReferencePipeline {
     for (const FieldView& field : row.fields) {
       if (field.name == from) fields.push_back({.name = first.name, .value = field.value});
     }
-    if (fields.size() == 1) return;
-    const FieldView stored{.name = "x", .value = fields[1].value};
-    if (stored.value == first.value || value_of("x", {.fields = {&stored, 1}}) == first.value)
-      fields.erase(fields.begin());
+    if (fields.size() > 1 && fields[1].value == first.value) fields.erase(fields.begin());
   }
 
   [[nodiscard]] std::optional<double> number(const Operand& operand, const ReadRecord& row) const {
