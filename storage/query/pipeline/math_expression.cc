@@ -67,7 +67,10 @@ class MathParser {
       spec_.steps.push_back({.kind = Kind::kBinary, .sign = '-'});
       return {};
     }
-    if (take('(')) return sum().and_then([this] { return close(); });
+    if (take('(')) {
+      TRY(sum());
+      return close();
+    }
     QueryLexer ahead = in_;
     TRY_ASSIGN(word, ahead.stage_argument());
     if (!word.bare) return operand();
@@ -76,7 +79,8 @@ class MathParser {
     const std::optional<Quantity> quantity = quantity_in(word.characters);
     if (const auto number = quantity ? quantity->value : number_in(word.characters)) {
       spec_.steps.push_back({.kind = Kind::kConstant, .number = *number});
-      return in_.stage_argument().transform([](const Text& /*number*/) {});
+      TRY(in_.stage_argument());
+      return {};
     }
     if (is_bare_name(name) && name != "as") return operand();
     return in_.refuse(word.begin,

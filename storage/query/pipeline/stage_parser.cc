@@ -338,9 +338,11 @@ class StageParser {
   }
 
   Result<void> math() {
-    TRY_ASSIGN(spec, parse_math(in_, [this] {
-                 return argument().and_then(std::bind_front(&StageParser::operand_for, this));
-               }));
+    const auto take_operand = [this]() -> Result<Operand> {
+      TRY_ASSIGN(field, argument());
+      return operand_for(field);
+    };
+    TRY_ASSIGN(spec, parse_math(in_, take_operand));
     if (!take_keyword("as")) return expected("an operator, or 'as' and a name");
     TRY_ASSIGN(name, field_name());
     if (name.characters == kLevelName) {
