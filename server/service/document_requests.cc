@@ -77,12 +77,23 @@ class DocumentRequest {
     return check_access(in_.users, in_.access, in_.caller, permission, name);
   }
 
+  // check_access() would report a pattern as an invalid name.
+  [[nodiscard]] Result<void> check_manages_pattern(std::string_view pattern) const {
+    const User* const user = principal_.user();
+    if (principal_.is_admin() || user->may(Permission::kManage, pattern)) return {};
+    return fail(Errc::kPermissionDenied,
+                fmt::format("user '{0}' may not manage all of '{1}'; an administrator can allow it "
+                            "with: {2} --manage '{1}'",
+                            user->name, pattern, user->grant_command()));
+  }
+
   // For a document this depends only on its ID, so a refusal does not reveal whether it exists.
   [[nodiscard]] Result<void> check_may_change(std::string_view document) const {
     const auto [list, id] = kind_ == Document::MARKER
                                 ? MarkedObject::of(document)
                                 : MarkedObject{.list = info_.list, .id = document};
-    if (list == "streams" || list == "policies") return require(Permission::kManage, id);
+    if (list == "streams") return require(Permission::kManage, id);
+    if (list == "policies") return check_manages_pattern(id);
     if (list == "users" || list == "roles") return require(Permission::kChangeUsers);
     std::string_view owner;
     if (list == "searches") {

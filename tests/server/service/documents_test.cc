@@ -108,7 +108,11 @@ class DocumentsTest : public ::testing::Test {
   // Returns the users who see the document, with a '+' after those who may change it. All actions
   // must agree about that.
   [[nodiscard]] std::string audience(Ask::Kind kind, const std::string& id) const {
-    const std::string json = decide("ada", Ask::GET, kind, id).value().json;
+    std::string json = decide("ada", Ask::GET, kind, id).value().json;
+    // With null, each user would store a search of their own.
+    constexpr std::string_view kNoOwner = R"("owner":null)";
+    if (json.contains(kNoOwner))
+      json.replace(json.find(kNoOwner), kNoOwner.size(), R"("owner":"")");
     std::string users;
     for (const auto& [name, user] : *state.users().table()) {
       const auto got = decide(name, Ask::GET, kind, id);
