@@ -4,6 +4,8 @@
 #include <re2/re2.h>
 
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
 #include <initializer_list>
 #include <memory>
 #include <optional>
@@ -12,6 +14,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::cli {
 
@@ -22,6 +25,20 @@ constexpr std::string_view kTraceback = "Traceback (most recent call last):";
 
 bool begins_with_any(std::string_view line, std::initializer_list<std::string_view> beginnings) {
   return std::ranges::any_of(beginnings, [&](auto text) { return line.starts_with(text); });
+}
+
+bool ends_with_any(std::string_view line, std::initializer_list<std::string_view> endings) {
+  return std::ranges::any_of(endings, [&](auto text) { return line.ends_with(text); });
+}
+
+// Returns the first number in square brackets, or 0. Nearly every log_line_prefix contains "[%p]".
+std::uint32_t bracketed_pid(std::string_view prefix) {
+  while (prefix.contains('[')) {
+    prefix.remove_prefix(prefix.find('[') + 1);
+    if (const auto pid = parse_integer<std::uint32_t>(prefix.substr(0, prefix.find(']'))))
+      return *pid;
+  }
+  return 0;
 }
 
 // "java.lang.IllegalStateException: no connection", "System.InvalidOperationException".
@@ -46,10 +63,12 @@ LineRelation StackTrace::judge(std::string_view line) {
   const bool is_object = options_.objects && line.starts_with('{');
   const bool after_object = std::exchange(after_object_, is_object);
   if (after_object || is_object) state_ = State::kNone;
+  if (is_object || line.empty()) postgres_pid_.reset();
   if (is_object) return LineRelation::kStarts;
   if (line.empty()) return judge_blank();
   const bool joins = continues(line, std::exchange(after_blank_, false));
-  return joins && !after_object ? LineRelation::kContinues : LineRelation::kStarts;
+  const bool is_detail = continues_postgres(line);
+  return (joins || is_detail) && !after_object ? LineRelation::kContinues : LineRelation::kStarts;
 }
 
 LineRelation StackTrace::judge_blank() {
@@ -97,6 +116,26 @@ bool StackTrace::continues_state(std::string_view line) {
     return true;
   }
   return begins_with_any(line, {"Caused by: ", "Suppressed: ", "--- End of "});
+}
+
+// PostgreSQL begins each part of a message with the configurable log_line_prefix, a label, a colon
+// and two spaces. The prefixes cannot be compared as a whole, because they may count lines (%l).
+bool StackTrace::continues_postgres(std::string_view line) {
+  constexpr std::size_t kPrefixBytesMax = 512;
+  // A statement of several lines continues with indentation, and further parts may follow it.
+  if (line.starts_with('\t') || line.starts_with(' ')) return false;
+  const std::size_t colon = line.substr(0, kPrefixBytesMax).find(":  ");
+  const std::optional<std::uint32_t> before = std::exchange(postgres_pid_, std::nullopt);
+  if (colon == std::string_view::npos) return false;
+  const std::string_view head = line.substr(0, colon);
+  const bool is_detail = ends_with_any(
+      head, {"DETAIL", "HINT", "QUERY", "CONTEXT", "LOCATION", "BACKTRACE", "STATEMENT"});
+  const bool is_first =
+      ends_with_any(head, {"DEBUG", "INFO", "NOTICE", "LOG", "WARNING", "ERROR", "FATAL", "PANIC"});
+  const std::uint32_t pid = bracketed_pid(head);
+  const bool joins = is_detail && before == pid;
+  if (is_first || joins) postgres_pid_ = pid;
+  return joins;
 }
 
 Result<std::shared_ptr<const re2::RE2>> compile_record_start(const std::string& pattern) {

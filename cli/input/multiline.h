@@ -28,7 +28,8 @@ enum class LineRelation : std::uint8_t {
   kPerhaps,    // belongs to the record only if the next line does, too
 };
 
-// Recognizes indented lines and the stack traces of Java, Python, Go and .NET.
+// Recognizes indented lines, the stack traces of Java, Python, Go and .NET, and the lines that
+// PostgreSQL adds to a message, such as DETAIL and STATEMENT.
 //
 // A trace belongs to the preceding line, which is usually the log message. A trace that follows
 // another trace starts a new record. The caller passes the lines of one file in order.
@@ -56,11 +57,14 @@ class StackTrace {
   [[nodiscard]] LineRelation judge_blank();
   [[nodiscard]] bool continues(std::string_view line, bool after_blank);
   [[nodiscard]] bool continues_state(std::string_view line);
+  [[nodiscard]] bool continues_postgres(std::string_view line);
 
   Options options_;
   State state_ = State::kNone;
   bool after_blank_ = false;
   bool after_object_ = false;
+  // Set while the record is a message of PostgreSQL: its process ID, or 0 if the prefix has none.
+  std::optional<std::uint32_t> postgres_pid_;
 };
 
 // The rule that groups lines into records. `record_starts` is needed only for kPattern.

@@ -54,6 +54,28 @@ TEST(Join, JoinsJavaTraceWithItsMessage) {
   EXPECT_THAT(records(first + "\n" + second), ElementsAre(first, second));
 }
 
+TEST(Join, JoinsThePartsOfAPostgresMessage) {
+  // The prefixes of Debian, of Amazon RDS, and of a server that logs to the journal.
+  for (const std::string prefix : {"2026-11-23 10:00:00.123 UTC [42] ada@shop ",
+                                   "2026-11-23 10:00:00 UTC:[local]:ada@shop:[42]:", ""}) {
+    std::string error = prefix + "ERROR:  deadlock detected";
+    for (const char* part : {"DETAIL:  Process 42 waits.\n\tProcess 43 waits.", "HINT:  Retry.",
+                             "CONTEXT:  while updating", "STATEMENT:  update a\n\t\n\tset b = 1"}) {
+      error.append("\n").append(prefix).append(part);
+    }
+    const std::string next = prefix + "LOG:  statement: select 'HINT:  no'";
+    EXPECT_THAT(records(std::string(error).append("\n").append(next)), ElementsAre(error, next));
+  }
+  const std::string numbered = "10:00:00 [42]: [3-1] ERROR:  no\n10:00:01 [42]: [4-1] HINT:  yes";
+  EXPECT_THAT(records(numbered), ElementsAre(numbered));
+}
+
+TEST(Join, KeepsPostgresDetailApartFromOtherProcessesAndPrograms) {
+  EXPECT_EQ(records("[local] [42] ERROR:  no\n[local] [43] DETAIL:  other").size(), 2U);
+  EXPECT_EQ(records("[42] ERROR:  no\nstarted\n[42] DETAIL:  late").size(), 3U);
+  EXPECT_EQ(records("QUERY:  select 1\nQUERY:  select 2").size(), 2U);
+}
+
 TEST(Join, JoinsChainedPythonTracebacks) {
   const std::string trace =
       "ERROR:root:failed\n"
