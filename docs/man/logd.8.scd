@@ -116,10 +116,14 @@ rejected.
 	stale one is removed at the next start.
 
 *--tls-cert-file* _FILE_ (*LOGD_TLS_CERT_FILE*, _tls.cert_file_), *--tls-key-file* _FILE_ (*LOGD_TLS_KEY_FILE*, _tls.key_file_)
-	Certificate chain and private key, in PEM format, for browsers, curl and other third-party
+	Certificate chain and private key, in PEM format, for all HTTPS, Kafka and syslog
 	clients. Changed files are reloaded within seconds, and the node warns before the certificate
 	expires. Default: a cluster-signed certificate; *logctl cluster certificate* prints the CA
 	certificate that clients must trust.
+
+*--tls-public-cert-file* _FILE_ (*LOGD_TLS_PUBLIC_CERT_FILE*, _tls.public_cert_file_), *--tls-public-key-file* _FILE_ (*LOGD_TLS_PUBLIC_KEY_FILE*, _tls.public_key_file_)
+	A second certificate and key, for browsers. Only HTTPS clients that ask for one of its host names
+	get it, so other clients are unaffected. It is reloaded and monitored like *--tls-cert-file*.
 
 *--tls-names* _NAMES_ (*LOGD_TLS_NAMES*, _tls.names_)
 	Comma-separated additional names and addresses for the cluster-signed certificate. It always

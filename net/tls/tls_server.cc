@@ -6,6 +6,7 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
+#include <openssl/x509v3.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -89,6 +90,11 @@ TimeMs unix_ms(const ASN1_TIME* time) {
   return (TimeMs{days} * 86'400 + seconds) * 1000;
 }
 
+bool has_host_name(X509* certificate, std::string_view name) {
+  // OpenSSL takes a length of 0 to mean a NUL-terminated name.
+  return !name.empty() && X509_check_host(certificate, name.data(), name.size(), 0, nullptr) == 1;
+}
+
 }  // namespace
 
 ChainValidity validity_of(const std::string& chain) {
@@ -104,22 +110,41 @@ ChainValidity validity_of(const std::string& chain) {
   return validity;
 }
 
+bool is_valid_for(const ClusterKeys::Certificate& certificate, const std::string& host) {
+  const std::string& chain = certificate.chain;
+  const std::shared_ptr<BIO> text(BIO_new_mem_buf(chain.data(), static_cast<int>(chain.size())),
+                                  BIO_free);
+  const std::shared_ptr<X509> own(PEM_read_bio_X509(text.get(), nullptr, nullptr, nullptr),
+                                  X509_free);
+  CHECK(own != nullptr);
+  return X509_check_ip_asc(own.get(), host.c_str(), 0) == 1 || has_host_name(own.get(), host);
+}
+
 struct TlsServer::Contexts {
   // Null without keys.
   std::shared_ptr<SSL_CTX> nodes;
   PeerKeys peer_keys;
-  // Every connection begins with this one.
+  // A connection begins with this one, except on the HTTP port.
   std::shared_ptr<SSL_CTX> first;
+  // Has the public certificate. Without one, it equals `first`.
+  std::shared_ptr<SSL_CTX> https;
   bool serves_foreign = false;
 
   [[nodiscard]] static Result<std::shared_ptr<const Contexts>> make(
-      const ClusterKeys* keys, const ClusterKeys::Certificate& certificate) {
+      const ClusterKeys* keys, const ClusterKeys::Certificate& certificate,
+      const ClusterKeys::Certificate& public_certificate) {
     auto made = std::make_shared<Contexts>();
     made->first = make_tls_context();
     SSL_CTX_set_client_hello_cb(made->first.get(), on_hello, made.get());
     if (!certificate.chain.empty()) {
       TRY(use_certificate(*made->first, certificate));
       made->serves_foreign = true;
+    }
+    made->https = made->first;
+    if (!public_certificate.chain.empty()) {
+      made->https = make_tls_context();
+      SSL_CTX_set_client_hello_cb(made->https.get(), on_https_hello, made.get());
+      TRY(use_certificate(*made->https, public_certificate));
     }
     if (keys != nullptr) {
       made->nodes = make_node_context();
@@ -128,6 +153,18 @@ struct TlsServer::Contexts {
       CHECK(SSL_CTX_use_PrivateKey(made->nodes.get(), &keys->node_key()) == 1);
     }
     return made;
+  }
+
+  // Keeps the public certificate only if it has the requested name.
+  static int on_https_hello(SSL* ssl, int* alert, void* contexts) {
+    const auto& self = *static_cast<const Contexts*>(contexts);
+    const std::string_view name = requested_server_name(ssl);
+    if (name != kNodeServerName &&
+        has_host_name(SSL_CTX_get0_certificate(self.https.get()), name)) {
+      return SSL_CLIENT_HELLO_SUCCESS;
+    }
+    CHECK(SSL_set_SSL_CTX(ssl, self.first.get()) != nullptr);
+    return on_hello(ssl, alert, contexts);
   }
 
   // Chooses certificate and rules by the server name.
@@ -153,27 +190,42 @@ TlsServer::TlsServer(std::shared_ptr<const ClusterKeys> keys) { set_keys(std::mo
 void TlsServer::set_keys(std::shared_ptr<const ClusterKeys> keys) {
   const MutexLock lock(mutex_);
   keys_ = std::move(keys);
-  auto made = Contexts::make(keys_.get(), certificate_);
+  auto made = Contexts::make(keys_.get(), certificate_, public_certificate_);
   CHECK(made.has_value());  // the certificate has been used before
   contexts_ = std::move(*made);
 }
 
 Result<void> TlsServer::set_certificate(const ClusterKeys::Certificate& certificate) {
   const MutexLock lock(mutex_);
-  TRY_ASSIGN(made, Contexts::make(keys_.get(), certificate));
+  TRY_ASSIGN(made, Contexts::make(keys_.get(), certificate, public_certificate_));
   certificate_ = certificate;
   contexts_ = std::move(made);
   return {};
 }
 
+Result<void> TlsServer::set_public_certificate(const ClusterKeys::Certificate& certificate) {
+  const MutexLock lock(mutex_);
+  TRY_ASSIGN(made, Contexts::make(keys_.get(), certificate_, certificate));
+  public_certificate_ = certificate;
+  contexts_ = std::move(made);
+  return {};
+}
+
+std::shared_ptr<const TlsServer::Contexts> TlsServer::contexts() const {
+  const MutexLock lock(mutex_);
+  return contexts_;
+}
+
 std::unique_ptr<TlsEngine> TlsServer::accept() const {
-  std::shared_ptr<const Contexts> now;
-  {
-    const MutexLock lock(mutex_);
-    now = contexts_;
-  }
+  const std::shared_ptr<const Contexts> now = contexts();
   // The aliasing pointer keeps all contexts alive for the engine.
   return std::make_unique<TlsEngine>(std::shared_ptr<SSL_CTX>(now, now->first.get()),
+                                     TlsEngine::Role::kServer, now->peer_keys);
+}
+
+std::unique_ptr<TlsEngine> TlsServer::accept_https() const {
+  const std::shared_ptr<const Contexts> now = contexts();
+  return std::make_unique<TlsEngine>(std::shared_ptr<SSL_CTX>(now, now->https.get()),
                                      TlsEngine::Role::kServer, now->peer_keys);
 }
 

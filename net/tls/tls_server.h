@@ -25,12 +25,16 @@ struct ChainValidity {
 // Thread-safe.
 [[nodiscard]] ChainValidity validity_of(const std::string& chain);
 
+// True if the first certificate of such a chain is valid for a host name or an IP address.
+[[nodiscard]] bool is_valid_for(const ClusterKeys::Certificate& certificate,
+                                const std::string& host);
+
 // One port serves both TLS and plaintext; the first byte of a connection distinguishes them.
 //
 // Lignum's own programs request the server name `lignum`. They get TLS 1.3 with the cluster key,
 // which every node derives from the cluster's shared secret (cluster_keys.h), and may present a
 // client certificate with that key. Third-party clients get TLS 1.2 or 1.3 with the certificate
-// from set_certificate().
+// from set_certificate(), or on the HTTP port possibly that from set_public_certificate().
 //
 // Shared by the servers of a node. Thread-safe; changes apply to new connections.
 class TlsServer {
@@ -43,9 +47,15 @@ class TlsServer {
   // Sets the certificate for third-party clients. On kInvalidArgument, which describes the problem,
   // the previous certificate stays in use.
   Result<void> set_certificate(const ClusterKeys::Certificate& certificate) EXCLUDES(mutex_);
+  // Sets the certificate for HTTPS clients that request one of its host names (SNI). Errors as
+  // above.
+  Result<void> set_public_certificate(const ClusterKeys::Certificate& certificate) EXCLUDES(mutex_);
 
   // Returns the engine of a new connection.
   [[nodiscard]] std::unique_ptr<TlsEngine> accept() const;
+  // Like accept(), but also offers the public certificate. Other protocols never get that, because
+  // a wildcard in it may cover the names by which Kafka clients reach the nodes.
+  [[nodiscard]] std::unique_ptr<TlsEngine> accept_https() const;
 
   // Returns a factory that adds TLS to the sessions of `inner`. It calls `inner` with a
   // ConnectionInfo that says whether the connection is encrypted and whether the peer has the
@@ -55,11 +65,15 @@ class TlsServer {
  private:
   struct Contexts;
 
+  [[nodiscard]] std::shared_ptr<const Contexts> contexts() const EXCLUDES(mutex_);
+
   mutable Mutex mutex_;
   std::shared_ptr<const ClusterKeys> keys_ GUARDED_BY(mutex_);
   // Empty: third-party clients are refused.
   ClusterKeys::Certificate certificate_ GUARDED_BY(mutex_);
   std::shared_ptr<const Contexts> contexts_ GUARDED_BY(mutex_);
+  // Empty: there is none.
+  ClusterKeys::Certificate public_certificate_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::net

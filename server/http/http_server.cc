@@ -249,7 +249,7 @@ class HttpSession {
     const std::optional<char> first = co_await connection_->peek(Clock::now() + kFirstRequestMax);
     if (!first) co_return false;
     caller_.encrypted = *first == kTlsHandshake;
-    if (caller_.encrypted) connection_->start_tls(options.tls->accept());
+    if (caller_.encrypted) connection_->start_tls(options.tls->accept_https());
     if (caller_.encrypted || options.plain_text) co_return true;
     co_return fail(Errc::kInvalidArgument,
                    "this node accepts only encrypted requests; use https://");

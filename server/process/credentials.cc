@@ -1,6 +1,7 @@
 #include "server/process/credentials.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <limits.h>
 #include <unistd.h>
 
@@ -62,6 +63,15 @@ bool is_corrupt_copy(const std::string& text, const std::string& token) {
     if (i >= text.size() || i >= token.size() || text[i] != token[i]) ++differing;
   }
   return differing > 0 && differing <= kCorruptBytesMax;
+}
+
+// Returns the hosts to which the cluster directs the Kafka clients of this node.
+std::vector<std::string> advertised_hosts(const Options& options) {
+  std::vector<std::string> hosts;
+  const std::string advertised = advertised_address(options);
+  const auto own = parse_host_port(advertised);
+  if (own && own->host != "0.0.0.0" && own->host != "::") hosts.push_back(own->host);
+  return hosts;
 }
 
 }  // namespace
@@ -200,13 +210,11 @@ constexpr TimeMs kCertificateDayMs = TimeMs{24} * 3600 * 1000;
 std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
   const auto date = [](TimeMs time) { return rfc3339(WallTime(time * kMillisecond), Zone::kUtc); };
   if (now > validity.not_after) {
-    return fmt::format("expired at {}, so HTTPS and Kafka clients reject it; renew it",
-                       date(validity.not_after));
+    return fmt::format("expired at {}, so clients reject it; renew it", date(validity.not_after));
   }
   if (now < validity.not_before) {
     return fmt::format(
-        "is not valid before {}, so HTTPS and Kafka clients reject it; replace it, or check the "
-        "clock",
+        "is not valid before {}, so clients reject it; replace it, or check the clock",
         date(validity.not_before));
   }
   // ACME clients renew when a third of the lifetime is left, also if that is only a few days.
@@ -220,52 +228,78 @@ std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
 
 CertificateManager::CertificateManager(const Options& options, net::TlsServer& server,
                                        std::function<void(const std::string&)> report)
-    : certificate_file_(options.tls_cert_file),
-      key_file_(options.tls_key_file),
-      names_(names_of_node(options)),
+    : names_(names_of_node(options)),
+      advertised_(advertised_hosts(options)),
       server_(server),
-      report_(std::move(report)) {}
+      report_(std::move(report)) {
+  slots_.push_back({.certificate_file = options.tls_cert_file, .key_file = options.tls_key_file});
+  if (options.tls_public_cert_file.empty()) return;
+  slots_.push_back({.is_public = true,
+                    .certificate_file = options.tls_public_cert_file,
+                    .key_file = options.tls_public_key_file});
+}
 
 Result<void> CertificateManager::start(const net::ClusterKeys* keys, TimeMs now) {
-  TRY(refresh(keys, now));
-  check_validity(now);
+  for (Slot& slot : slots_) {
+    TRY(refresh(slot, keys, now));
+    check_validity(slot, now);
+  }
+  set_status(now);
   return {};
 }
 
-Result<void> CertificateManager::refresh(const net::ClusterKeys* keys, TimeMs now) {
-  return certificate_file_.empty() ? sign(keys, now) : read_files();
+Result<void> CertificateManager::refresh(Slot& slot, const net::ClusterKeys* keys, TimeMs now) {
+  return slot.certificate_file.empty() ? sign(slot, keys, now) : read_files(slot);
 }
 
 void CertificateManager::on_tick(const net::ClusterKeys* keys, TimeMs now) {
-  const Result<void> done = refresh(keys, now);
-  const std::string error = done ? "" : done.error().message();
-  if (error == error_ && error != reported_) {
-    if (!error.empty()) report_(error + "; keeping the current certificate");
-    reported_ = error;
+  for (Slot& slot : slots_) {
+    const Result<void> done = refresh(slot, keys, now);
+    const std::string error = done ? "" : done.error().message();
+    if (error == slot.error && error != slot.reported) {
+      if (!error.empty()) report_(error + "; keeping the current certificate");
+      slot.reported = error;
+    }
+    slot.error = error;
+    check_validity(slot, now);
   }
-  error_ = error;
-  check_validity(now);
+  set_status(now);
 }
 
-void CertificateManager::check_validity(TimeMs now) {
-  if (!validity_) return;
-  const net::ChainValidity validity = *validity_;
-  std::string warning = validity_warning(validity, now);
+void CertificateManager::check_validity(Slot& slot, TimeMs now) {
+  if (!slot.validity) return;
+  std::string warning = validity_warning(*slot.validity, now);
   if (!warning.empty()) {
-    warning = fmt::format("a certificate in tls.cert_file '{}' {}", certificate_file_, warning);
-    if (warning != warning_ || now - warned_at_ >= kCertificateDayMs) {
+    warning = fmt::format("a certificate in {}cert_file '{}' {}", slot.prefix(),
+                          slot.certificate_file, warning);
+    if (warning != slot.warning || now - slot.warned_at >= kCertificateDayMs) {
       report_(warning);
-      warned_at_ = now;
+      slot.warned_at = now;
     }
   }
-  warning_ = warning;
+  slot.warning = warning;
+}
+
+void CertificateManager::set_status(TimeMs now) {
+  std::optional<TimeMs> end;
+  bool valid = true;
+  std::vector<std::string> problems;
+  for (const Slot& slot : slots_) {
+    if (!slot.validity) continue;
+    const auto [not_before, not_after] = *slot.validity;
+    end = std::min(end.value_or(not_after), not_after);
+    valid = valid && not_before <= now && now <= not_after;
+    if (!slot.warning.empty()) problems.push_back(slot.warning);
+    if (!slot.reported.empty()) problems.push_back(slot.reported);
+  }
+  if (!end) return;
   wire::CertificateStatus status;
-  status.set_remaining_ms(validity.not_after - now);
-  status.set_valid(validity.not_before <= now && now <= validity.not_after);
-  status.set_error(warning + (warning.empty() || reported_.empty() ? "" : "; ") + reported_);
+  status.set_remaining_ms(*end - now);
+  status.set_valid(valid);
+  status.set_error(fmt::format("{}", fmt::join(problems, "; ")));
   const MutexLock lock(mutex_);
   status_ = std::move(status);
-  expiration_ = WallTime(validity.not_after * kMillisecond);
+  expiration_ = WallTime(*end * kMillisecond);
 }
 
 std::optional<wire::CertificateStatus> CertificateManager::status() const {
@@ -278,29 +312,48 @@ std::optional<WallTime> CertificateManager::expiration() const {
   return expiration_;
 }
 
-Result<void> CertificateManager::read_files() {
-  TRY_ASSIGN(chain, read_small_file(certificate_file_, "certificate"));
-  TRY_ASSIGN(key, read_small_file(key_file_, "key of the certificate"));
-  if (chain == used_.chain && key == used_.key) return {};
-  net::ClusterKeys::Certificate found{.chain = std::move(chain), .key = std::move(key)};
-  if (const auto taken = server_.set_certificate(found); !taken) {
-    return fail(taken.error().code(),
-                fmt::format("tls.cert_file '{}' with tls.key_file '{}': {}", certificate_file_,
-                            key_file_, taken.error().message()));
+Result<void> CertificateManager::read_files(Slot& slot) {
+  TRY_ASSIGN(chain, read_small_file(slot.certificate_file, "certificate"));
+  TRY_ASSIGN(key, read_small_file(slot.key_file, "key of the certificate"));
+  // The server would take an empty chain as a request to remove the certificate.
+  if (chain.empty()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{}cert_file '{}' is empty", slot.prefix(), slot.certificate_file));
   }
-  used_ = std::move(found);
-  validity_ = net::validity_of(used_.chain);
+  if (chain == slot.used.chain && key == slot.used.key) return {};
+  net::ClusterKeys::Certificate found{.chain = std::move(chain), .key = std::move(key)};
+  const Result<void> taken =
+      slot.is_public ? server_.set_public_certificate(found) : server_.set_certificate(found);
+  if (!taken) {
+    return fail(taken.error().code(),
+                fmt::format("{0}cert_file '{1}' with {0}key_file '{2}': {3}", slot.prefix(),
+                            slot.certificate_file, slot.key_file, taken.error().message()));
+  }
+  slot.used = std::move(found);
+  slot.validity = net::validity_of(slot.used.chain);
+  if (!slot.is_public) check_names(slot);
   return {};
 }
 
-Result<void> CertificateManager::sign(const net::ClusterKeys* keys, TimeMs now) {
+void CertificateManager::check_names(const Slot& slot) {
+  for (const std::string& host : advertised_) {
+    if (net::is_valid_for(slot.used, host)) continue;
+    report_(fmt::format(
+        "the certificate in tls.cert_file '{}' is not valid for the advertised host {}, so Kafka "
+        "and other clients that connect there reject it. If it is meant for browsers, set "
+        "tls.public_cert_file and tls.public_key_file instead",
+        slot.certificate_file, host));
+  }
+}
+
+Result<void> CertificateManager::sign(Slot& slot, const net::ClusterKeys* keys, TimeMs now) {
   // Also sign again if the clock was set back, because the certificate may not be valid yet.
   const bool fresh = signed_at_ != 0 && now >= signed_at_ && now - signed_at_ < kSignEvery;
   if (keys == nullptr || fresh) return {};
   TRY_ASSIGN(certificate, keys->sign_certificate(names_, now));
   TRY(server_.set_certificate(certificate));
   signed_at_ = now;
-  validity_ = net::validity_of(certificate.chain);
+  slot.validity = net::validity_of(certificate.chain);
   return {};
 }
 

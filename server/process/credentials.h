@@ -110,7 +110,7 @@ class NodeKeys {
 
 // Manages the certificate that a node presents to third-party clients such as browsers and curl:
 // either the operator's, which is reloaded when its files change, or one that the node signs with
-// the cluster's keys.
+// the cluster's keys. It also manages the optional public certificate for browsers.
 //
 // A certificate chain that has expired, is not yet valid or expires soon is reported, but still
 // served.
@@ -131,7 +131,8 @@ class CertificateManager {
   void on_tick(const net::ClusterKeys* keys, TimeMs now);
 
   // Returns the certificate's validity as of the last start() or on_tick(), or nullopt while there
-  // is no certificate. Any thread may call it.
+  // is no certificate. With a public certificate, it describes the worse of the two. Any thread may
+  // call it.
   [[nodiscard]] std::optional<wire::CertificateStatus> status() const EXCLUDES(mutex_);
   // Like status(), but returns the time at which the first certificate of the chain expires.
   [[nodiscard]] std::optional<WallTime> expiration() const EXCLUDES(mutex_);
@@ -141,31 +142,45 @@ class CertificateManager {
   // expire.
   static constexpr TimeMs kSignEvery = TimeMs{30} * 24 * 3600 * 1000;
 
-  [[nodiscard]] Result<void> refresh(const net::ClusterKeys* keys, TimeMs now);
-  // Sets the status. Reports a warning when it is new, and then once a day.
-  void check_validity(TimeMs now) EXCLUDES(mutex_);
-  [[nodiscard]] Result<void> read_files();
-  [[nodiscard]] Result<void> sign(const net::ClusterKeys* keys, TimeMs now);
+  // One of the node's certificates.
+  struct Slot {
+    bool is_public = false;
+    // PEM files: the certificate with its chain, and its key. Both empty: the cluster signs.
+    std::string certificate_file;
+    std::string key_file;
+    // The file contents that were last installed.
+    net::ClusterKeys::Certificate used{};
+    // The error at the last tick, and the last one reported. The certificate and key are replaced
+    // one after the other, so a single failure is not reported.
+    std::string error{};
+    std::string reported{};
+    // The validity period of the chain in use.
+    std::optional<net::ChainValidity> validity{};
+    // The last warning about that period, and when that was reported.
+    std::string warning{};
+    TimeMs warned_at = 0;
 
-  // PEM files: the certificate with its chain, and its key. Both empty: the cluster signs.
-  const std::string certificate_file_;
-  const std::string key_file_;
+    // The common beginning of the names of its two settings.
+    [[nodiscard]] const char* prefix() const { return is_public ? "tls.public_" : "tls."; }
+  };
+
+  [[nodiscard]] Result<void> refresh(Slot& slot, const net::ClusterKeys* keys, TimeMs now);
+  // Reports a warning about the validity period when it is new, and then once a day.
+  void check_validity(Slot& slot, TimeMs now);
+  void set_status(TimeMs now) EXCLUDES(mutex_);
+  [[nodiscard]] Result<void> read_files(Slot& slot);
+  // Warns about each of `advertised_` that the certificate lacks.
+  void check_names(const Slot& slot);
+  [[nodiscard]] Result<void> sign(Slot& slot, const net::ClusterKeys* keys, TimeMs now);
+
+  std::vector<Slot> slots_;
   // The subject names of a cluster-signed certificate.
   const std::vector<std::string> names_;
+  // The hosts to which the cluster directs the Kafka clients of this node.
+  const std::vector<std::string> advertised_;
   net::TlsServer& server_;
   const std::function<void(const std::string&)> report_;
-  // The file contents that were last installed.
-  net::ClusterKeys::Certificate used_;
   TimeMs signed_at_ = 0;
-  // The error at the last tick, and the last one reported. The certificate and key are replaced one
-  // after the other, so a single failure is not reported.
-  std::string error_;
-  std::string reported_;
-  // The validity period of the chain in use.
-  std::optional<net::ChainValidity> validity_;
-  // The last warning about that period, and when that was reported.
-  std::string warning_;
-  TimeMs warned_at_ = 0;
   mutable Mutex mutex_;
   std::optional<wire::CertificateStatus> status_ GUARDED_BY(mutex_);
   std::optional<WallTime> expiration_ GUARDED_BY(mutex_);

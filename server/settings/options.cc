@@ -397,9 +397,13 @@ std::vector<Setting> section_settings() {
        value_or("forever", &Options::audit_retention, parse_audit_retention, exact_period),
        "age at which audit events are deleted (at least 90d, or forever)"},
       {"tls.cert_file", text(&Options::tls_cert_file),
-       "certificate for third-party clients such as curl (PEM; default: signed by the cluster)"},
+       "certificate for all HTTPS, Kafka and syslog clients (PEM; default: signed by the cluster)"},
       {"tls.key_file", text(&Options::tls_key_file),
        "private key for tls.cert_file (PEM, unencrypted)"},
+      {"tls.public_cert_file", text(&Options::tls_public_cert_file),
+       "certificate for browsers, used only for HTTPS requests to one of its names (PEM)"},
+      {"tls.public_key_file", text(&Options::tls_public_key_file),
+       "private key for tls.public_cert_file (PEM, unencrypted)"},
       {"tls.names", text(&Options::tls_names),
        "additional host names for the cluster-signed certificate (comma-separated)"},
       {"tls.hsts", value_or("off", &Options::tls_hsts, parse_maintenance_period, exact_period),
@@ -637,6 +641,11 @@ Result<void> validate(const Settings& settings) {
   if (options.tls_cert_file.empty() != options.tls_key_file.empty()) {
     return reject(options.tls_key_file.empty() ? "tls.cert_file" : "tls.key_file",
                   "a certificate needs its key; set tls.cert_file and tls.key_file");
+  }
+  if (options.tls_public_cert_file.empty() != options.tls_public_key_file.empty()) {
+    return reject(
+        options.tls_public_key_file.empty() ? "tls.public_cert_file" : "tls.public_key_file",
+        "a certificate needs its key; set tls.public_cert_file and tls.public_key_file");
   }
   if (options.syslog_stream.starts_with('{') && options.syslog_user.empty()) {
     return reject("syslog.stream",

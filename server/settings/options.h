@@ -74,10 +74,13 @@ struct Options {
   std::optional<std::chrono::milliseconds> audit_retention = std::chrono::days(365);
   // Allows access without encryption or authentication.
   bool insecure = false;
-  // PEM files with the certificate for third-party clients, such as browsers, and its private key.
+  // PEM files with the certificate for third-party clients, such as curl, and its private key.
   // If empty, the node uses a certificate signed with the cluster's own key.
   std::string tls_cert_file;
   std::string tls_key_file;
+  // The same for HTTPS clients that request one of this certificate's names. Empty: none.
+  std::string tls_public_cert_file;
+  std::string tls_public_key_file;
   // Additional names and addresses for the cluster-signed certificate, separated by commas.
   std::string tls_names;
   // The max-age in the HTTP header Strict-Transport-Security. If unset, the header is not sent.

@@ -44,8 +44,8 @@ class CertificateManagerTest : public ::testing::Test {
 };
 
 TEST_F(CertificateManagerTest, ReloadKeepsOldCertificateWhileNewFilesAreInvalid) {
-  const auto old = keys->sign_certificate({"old.example"}, kNow).value();
-  const auto fresh = keys->sign_certificate({"new.example"}, kNow).value();
+  const auto old = keys->sign_certificate({"127.0.0.1"}, kNow).value();
+  const auto fresh = keys->sign_certificate({"127.0.0.1"}, kNow).value();
   write("chain", old.chain);
   write("key", old.key);
   Options options;
@@ -75,7 +75,7 @@ TEST_F(CertificateManagerTest, ReloadKeepsOldCertificateWhileNewFilesAreInvalid)
 TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   constexpr TimeMs kDayMs = TimeMs{24} * 3600 * 1000;
   constexpr TimeMs kEnd = kNow + (net::ClusterKeys::kValidDays - 1) * kDayMs;
-  const auto certificate = keys->sign_certificate({"logs.example"}, kNow).value();
+  const auto certificate = keys->sign_certificate({"127.0.0.1"}, kNow).value();
   write("chain", certificate.chain);
   write("key", certificate.key);
   Options options;
@@ -94,6 +94,41 @@ TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   manager.on_tick(nullptr, kEnd + 1);
   EXPECT_THAT(reports.back(), HasSubstr("expired at"));
   EXPECT_FALSE(manager.status().value().valid());
+}
+
+TEST_F(CertificateManagerTest, WarnsOnceIfTheAdvertisedHostIsMissing) {
+  const auto certificate = keys->sign_certificate({"*.logs.example"}, kNow).value();
+  write("chain", certificate.chain);
+  write("key", certificate.key);
+  Options options;
+  options.tls_cert_file = directory + "/chain";
+  options.tls_key_file = directory + "/key";
+  for (const char* address : {"node1.logs.example:7400", "0.0.0.0:7400", "10.0.0.1:7400"}) {
+    options.listen = address;
+    CertificateManager manager(options, server,
+                               [this](const std::string& text) { reports.push_back(text); });
+    ASSERT_TRUE(manager.start(keys.get(), kNow));
+    manager.on_tick(keys.get(), kNow);
+  }
+  EXPECT_THAT(reports, ElementsAre(HasSubstr("not valid for the advertised host 10.0.0.1")));
+}
+
+TEST_F(CertificateManagerTest, EmptyFileDoesNotReplaceThePublicCertificate) {
+  const auto certificate = keys->sign_certificate({"logs.example"}, kNow - 5000).value();
+  write("chain", certificate.chain);
+  write("key", certificate.key);
+  Options options;
+  options.tls_public_cert_file = directory + "/chain";
+  options.tls_public_key_file = directory + "/key";
+  CertificateManager manager(options, server,
+                             [this](const std::string& text) { reports.push_back(text); });
+  ASSERT_TRUE(manager.start(keys.get(), kNow));
+  write("chain", "");
+  manager.on_tick(keys.get(), kNow);
+  manager.on_tick(keys.get(), kNow);
+  EXPECT_THAT(reports, ElementsAre(HasSubstr("is empty; keeping the current certificate")));
+  EXPECT_EQ(manager.status().value().remaining_ms(),
+            net::validity_of(certificate.chain).not_after - kNow);
 }
 
 TEST_F(CertificateManagerTest, ClusterSignedCertificateSurvivesClockJumps) {

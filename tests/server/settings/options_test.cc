@@ -134,6 +134,7 @@ TEST(Options, ACertificateNeedsItsKey) {
               HasSubstr("--tls-cert-file: tls.cert_file: a certificate needs its key"));
   EXPECT_THAT(World{}.error({"--tls-key-file", "a.pem"}),
               HasSubstr("--tls-key-file: tls.key_file: "));
+  EXPECT_THAT(World{}.error({"--tls-public-cert-file", "a.pem"}), HasSubstr("tls.public_key_file"));
   EXPECT_EQ(World{}.error({"--tls-cert-file", "a.pem", "--tls-key-file", "b.pem"}), "no error");
 }
 
