@@ -14,6 +14,9 @@ x-container: &container
 x-settings: &settings
   LOGD_PEERS: node1:7400,node2:7400,node3:7400
   LOGD_TOKEN_FILE: /run/lignum/token
+  # Kafka clients on the host need a port for each node.
+  LOGD_KAFKA_EXTERNAL_LISTEN: 0.0.0.0:9094
+  LOGD_KAFKA_EXTERNAL_ADDRESS: "localhost:910{ordinal}"
 
 x-node: &node
   <<: *container
@@ -54,15 +57,17 @@ services:
     environment: {<<: *settings, LOGD_ADVERTISE: "node1:7400"}
     volumes: ["data1:/var/lib/lignum", "token:/run/lignum:ro"]
     # This node forwards requests to the others.
-    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402"]
+    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402", "127.0.0.1:9101:9094"]
   node2:
     <<: *node
     environment: {<<: *settings, LOGD_ADVERTISE: "node2:7400"}
     volumes: ["data2:/var/lib/lignum", "token:/run/lignum:ro"]
+    ports: ["127.0.0.1:9102:9094"]
   node3:
     <<: *node
     environment: {<<: *settings, LOGD_ADVERTISE: "node3:7400"}
     volumes: ["data3:/var/lib/lignum", "token:/run/lignum:ro"]
+    ports: ["127.0.0.1:9103:9094"]
 
   # Prints how to log in, and appends the same text to the stream `welcome`.
   welcome:

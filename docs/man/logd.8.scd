@@ -182,6 +182,15 @@ rejected.
 *--elasticsearch-version* _VERSION_ (*LOGD_ELASTICSEARCH_VERSION*, _elasticsearch.version_)
 	The version that Elasticsearch clients see at the HTTP path /es. Default: 8.19.0.
 
+*--kafka-external-listen* _HOST:PORT_ (*LOGD_KAFKA_EXTERNAL_LISTEN*, _kafka.external_listen_)
+	A second address, which serves only Kafka clients. It is for clients that cannot reach the advertised
+	addresses. The node then requires a login, as if it listened on a public address.
+
+*--kafka-external-address* _HOST:PORT_ (*LOGD_KAFKA_EXTERNAL_ADDRESS*, _kafka.external_address_)
+	The address at which those clients reach each node, such as kafka-{ordinal}.example.com:9094.
+	*{ordinal}* stands for the number in a node's advertised host name: the 2 of node2 or lignum-2.internal.
+	Must be the same on all nodes.
+
 *--backup-url* _URL_ (*LOGD_BACKUP_URL*, _backup.url_)
 	Write backups to this directory, or to s3://BUCKET/PATH. Must be the same on all nodes. S3
 	credentials are read from the AWS\_\* environment variables or from /etc/lignum/backup.env

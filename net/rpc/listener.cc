@@ -210,28 +210,45 @@ namespace {
 constexpr auto kAwaitTuple = asio::as_tuple(asio::use_awaitable);
 // How long accepting pauses when the process runs out of file descriptors.
 constexpr std::chrono::milliseconds kAcceptPause{100};
-// Advice for the operator of a node that cannot listen.
-std::string_view next_step(const error_code& error) {
+
+// One address of a listener.
+struct ListeningSocket {
+  ListeningSocket(asio::io_context& context, std::string name, std::uint16_t number)
+      : host(std::move(name)), port(number), acceptor(context), pause(context) {}
+
+  std::string host;
+  std::uint16_t port;
+  bool external = false;
+  tcp::acceptor acceptor;
+  asio::steady_timer pause;
+};
+
+// Advice for the operator of a node that cannot listen on the address of `flag`.
+std::string next_step(const error_code& error, std::string_view flag) {
   if (error == asio::error::address_in_use) {
-    return "; stop the process that uses this address, or choose another with --listen";
+    return fmt::format("; stop the process that uses this address, or choose another with {}",
+                       flag);
   }
   if (error == boost::system::errc::address_not_available) {
-    return "; choose an address of this machine with --listen";
+    return fmt::format("; choose an address of this machine with {}", flag);
   }
   return "";
 }
 
-std::unexpected<Error> cannot_listen(const std::string& host, std::uint16_t port,
-                                     const error_code& error) {
-  return fail(Errc::kUnavailable, fmt::format("cannot listen on {}:{}: {}{}", host, port,
-                                              error.message(), next_step(error)));
+std::unexpected<Error> cannot_listen(const ListeningSocket& socket, const error_code& error) {
+  const std::string_view flag = socket.external ? "--kafka-external-listen" : "--listen";
+  return fail(Errc::kUnavailable,
+              fmt::format("cannot listen on {}:{}: {}{}", socket.host, socket.port, error.message(),
+                          next_step(error, flag)));
 }
 
-Result<void> bind_to(tcp::acceptor& acceptor, const std::string& host, std::uint16_t port) {
-  const auto refuse = [&](const error_code& error) { return cannot_listen(host, port, error); };
+Result<void> bind_to(ListeningSocket& socket) {
+  const auto refuse = [&](const error_code& error) { return cannot_listen(socket, error); };
+  tcp::acceptor& acceptor = socket.acceptor;
   error_code error;
   tcp::resolver resolver(acceptor.get_executor());
-  const auto found = resolver.resolve(host, std::to_string(port), tcp::resolver::passive, error);
+  const auto found =
+      resolver.resolve(socket.host, std::to_string(socket.port), tcp::resolver::passive, error);
   if (error) return refuse(error);
   const tcp::endpoint endpoint = found.begin()->endpoint();
   acceptor.open(endpoint.protocol(), error);
@@ -241,13 +258,14 @@ Result<void> bind_to(tcp::acceptor& acceptor, const std::string& host, std::uint
   if (error) return refuse(error);
   acceptor.bind(endpoint, error);
   if (error) return refuse(error);
+  socket.port = acceptor.local_endpoint(error).port();
   return {};
 }
 
-Result<void> listen_on(tcp::acceptor& acceptor, const std::string& host, std::uint16_t port) {
+Result<void> listen_on(ListeningSocket& socket) {
   error_code error;
-  acceptor.listen(tcp::acceptor::max_listen_connections, error);
-  if (error) return cannot_listen(host, port, error);
+  socket.acceptor.listen(tcp::acceptor::max_listen_connections, error);
+  if (error) return cannot_listen(socket, error);
   return {};
 }
 
@@ -258,33 +276,36 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
  public:
   Impl(ListenerOptions options, const std::vector<asio::io_context*>& reactors,
        SessionFactory make_session)
-      : host_(std::move(options.host)),
-        port_(options.port),
-        shared_(std::make_shared<ListenerReactor::Shared>(std::move(make_session), options)),
-        report_(std::move(options.report)),
-        acceptor_(*reactors.front()),
-        pause_(*reactors.front()) {
+      : shared_(std::make_shared<ListenerReactor::Shared>(std::move(make_session), options)),
+        report_(std::move(options.report)) {
+    sockets_.emplace_back(*reactors.front(), options.host, options.port);
+    if (!options.external_host.empty()) {
+      sockets_.emplace_back(*reactors.front(), options.external_host, options.external_port)
+          .external = true;
+    }
     for (asio::io_context* reactor : reactors) {
       reactors_.push_back(std::make_shared<ListenerReactor>(*reactor, shared_));
     }
   }
 
   Result<void> bind() {
-    TRY(bind_to(acceptor_, host_, port_));
-    error_code ignored;
-    port_ = acceptor_.local_endpoint(ignored).port();
+    for (ListeningSocket& socket : sockets_) {
+      if (!socket.acceptor.is_open()) TRY(bind_to(socket));
+    }
     return {};
   }
 
   Result<void> start() {
-    if (!acceptor_.is_open()) TRY(bind());
-    TRY(listen_on(acceptor_, host_, port_));
-    asio::co_spawn(acceptor_.get_executor(), run_accepting(shared_from_this()),
-                   [](const std::exception_ptr& thrown) { CHECK(thrown == nullptr); });
+    TRY(bind());
+    for (ListeningSocket& socket : sockets_) TRY(listen_on(socket));
+    for (ListeningSocket& socket : sockets_) {
+      asio::co_spawn(socket.acceptor.get_executor(), run_accepting(shared_from_this(), &socket),
+                     [](const std::exception_ptr& thrown) { CHECK(thrown == nullptr); });
+    }
     return {};
   }
 
-  [[nodiscard]] std::uint16_t port() const { return port_; }
+  [[nodiscard]] std::uint16_t port() const { return sockets_.front().port; }
   [[nodiscard]] const ConnectionCounters& counters() const { return shared_->counters; }
 
   void drain() {
@@ -302,21 +323,21 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
   }
 
  private:
-  static asio::awaitable<void> run_accepting(std::shared_ptr<Impl> self) {
+  static asio::awaitable<void> run_accepting(std::shared_ptr<Impl> self, ListeningSocket* from) {
     std::size_t next = 0;
     while (!self->stopped_.load()) {
       const std::shared_ptr<ListenerReactor> reactor =
           self->reactors_[next++ % self->reactors_.size()];
-      auto [error, socket] = co_await self->acceptor_.async_accept(reactor->context(), kAwaitTuple);
+      auto [error, socket] = co_await from->acceptor.async_accept(reactor->context(), kAwaitTuple);
       if (self->stopped_.load()) break;
       if (!error) {
-        self->admit(std::move(socket), reactor);
+        self->admit(std::move(socket), reactor, from->external);
       } else if (error != asio::error::connection_aborted) {
         // Out of descriptors or memory: the listening socket would be ready again at once.
         self->report(fmt::format("cannot accept connections, retrying every {} ms: {}",
                                  kAcceptPause.count(), error.message()));
-        self->pause_.expires_after(kAcceptPause);
-        co_await self->pause_.async_wait(kAwaitTuple);
+        from->pause.expires_after(kAcceptPause);
+        co_await from->pause.async_wait(kAwaitTuple);
       }
     }
   }
@@ -328,13 +349,14 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
     report_(error);
   }
 
-  void admit(tcp::socket socket, const std::shared_ptr<ListenerReactor>& reactor) {
+  void admit(tcp::socket socket, const std::shared_ptr<ListenerReactor>& reactor, bool external) {
     error_code error;
     const tcp::endpoint peer = socket.remote_endpoint(error);
     if (error) return;
-    // A remote peer cannot have an address of this machine.
+    // A remote peer cannot have an address of this machine, unless a proxy on this machine forwards
+    // its connection, as is common for the external address.
     asio::ip::address own = socket.local_endpoint(error).address();
-    const bool local = peer.address().is_loopback() || peer.address() == own;
+    const bool local = !external && (peer.address().is_loopback() || peer.address() == own);
     if (own.is_v6() && own.to_v6().is_v4_mapped()) {
       own = asio::ip::make_address_v4(asio::ip::v4_mapped, own.to_v6());
     }
@@ -353,6 +375,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
                         .reached_at = own.to_string(),
                         .local = local,
                         .provisional = provisional,
+                        .external = external,
                         .reactor = number,
                         .closed = {}};
     asio::post(reactor->context(), [reactor, moved = std::move(socket), about = std::move(info),
@@ -363,10 +386,12 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
 
   void stop_accepting() {
     if (stopped_.exchange(true)) return;
-    asio::post(acceptor_.get_executor(), [self = shared_from_this()] {
+    asio::post(reactors_.front()->context(), [self = shared_from_this()] {
       error_code ignored;
-      self->acceptor_.close(ignored);
-      self->pause_.cancel();
+      for (ListeningSocket& socket : self->sockets_) {
+        socket.acceptor.close(ignored);
+        socket.pause.cancel();
+      }
     });
   }
 
@@ -374,21 +399,18 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
   void for_each_reactor(Use use) {
     // Posted through the acceptor's reactor, so that it runs after all admitted connections were
     // added.
-    asio::post(acceptor_.get_executor(), [self = shared_from_this(), use] {
+    asio::post(reactors_.front()->context(), [self = shared_from_this(), use] {
       for (const auto& reactor : self->reactors_) {
         asio::post(reactor->context(), [reactor, use] { use(*reactor); });
       }
     });
   }
 
-  const std::string host_;
-  std::uint16_t port_;
   const std::shared_ptr<ListenerReactor::Shared> shared_;
   std::vector<std::shared_ptr<ListenerReactor>> reactors_;
   const std::function<void(const std::string&)> report_;
   // This and the following members are used on the first reactor.
-  tcp::acceptor acceptor_;
-  asio::steady_timer pause_;
+  std::vector<ListeningSocket> sockets_;
   std::uint64_t last_connection_ = 0;
   std::optional<std::chrono::steady_clock::time_point> reported_at_;
   std::atomic<bool> stopped_{false};
@@ -403,9 +425,9 @@ Listener::~Listener() { impl_->stop(); }
 
 Result<void> Listener::try_address(const std::string& host, std::uint16_t port) {
   asio::io_context context;
-  tcp::acceptor acceptor(context);
-  TRY(bind_to(acceptor, host, port));
-  return listen_on(acceptor, host, port);
+  ListeningSocket socket(context, host, port);
+  TRY(bind_to(socket));
+  return listen_on(socket);
 }
 
 Result<void> Listener::bind() { return impl_->bind(); }

@@ -73,9 +73,13 @@ struct ListenerOptions {
   LoginSlots logins{};
   // True if clients have to log in. Called on any reactor.
   std::function<bool()> requires_login = [] { return false; };
+  // A second address, for clients behind a load balancer or a port mapping. Its connections count
+  // toward the same limits. An empty host means none.
+  std::string external_host{};
+  std::uint16_t external_port = 0;
 };
 
-// Listens on one address and creates a Session for each connection.
+// Listens on one or two addresses and creates a Session for each connection.
 //
 // Owned by the server of a protocol. Connections are distributed over the reactors, and each stays
 // on its reactor. start(), drain() and stop() are called by one thread.

@@ -41,6 +41,8 @@ SessionFactory make_plain_sessions(std::shared_ptr<RpcSession::Shared> shared,
          wake = std::move(to_wake)](Bytes first) mutable -> std::unique_ptr<Session> {
           const ProtocolDetector::PeerKind peer_kind = ProtocolDetector::detect_peer(first);
           if (peer_kind == ProtocolDetector::PeerKind::kUnknown) return nullptr;
+          // A Kafka session closes the connection if it receives another protocol.
+          if (info.external) return for_kafka(shared, info, std::move(wake));
           if (peer_kind == ProtocolDetector::PeerKind::kNode)
             return for_nodes(info, std::move(wake));
           if (peer_kind == ProtocolDetector::PeerKind::kKafka && for_kafka)
@@ -72,7 +74,9 @@ RpcServer::RpcServer(const RpcServerOptions& options,
                  .tick = tick_of(options.session),
                  .report = options.report,
                  .logins = options.session.budgets.logins,
-                 .requires_login = options.requires_login},
+                 .requires_login = options.requires_login,
+                 .external_host = options.external_host,
+                 .external_port = options.external_port},
                 reactors, make_sessions(options, shared_)) {
   // Protobuf would write to standard error whenever a client sends something that does not parse.
   google::protobuf::SetLogHandler(nullptr);

@@ -45,6 +45,9 @@ struct RpcServerOptions {
   std::function<void(const std::string&)> report = [](const std::string&) {};
   // Returns true if clients have to log in. Called on any reactor.
   std::function<bool()> requires_login = [] { return false; };
+  // A second address that serves only Kafka clients. Needs `for_kafka`. An empty host means none.
+  std::string external_host{};
+  std::uint16_t external_port = 0;
 };
 
 // The server of Lignum's protocol on one address: a Listener whose sessions pass requests to a

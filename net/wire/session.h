@@ -107,6 +107,8 @@ struct ConnectionInfo {
   bool has_token = false;
   // Accepted above a connection limit: closed within two seconds unless Session::is_trusted().
   bool provisional = false;
+  // Accepted on the external address of the listener. `local` is then false.
+  bool external = false;
   std::size_t reactor = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;

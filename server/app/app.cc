@@ -492,7 +492,8 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                       .is_alive = [this](NodeId node) { return links_->is_alive(node); },
                       .defaults = stream_defaults(settings_.options),
                       .cluster_id = host_->identity().cluster.text(),
-                      .outbound = outbound_policy(settings_.options)});
+                      .outbound = outbound_policy(settings_.options),
+                      .kafka_external_address = settings_.options.kafka_external_address});
   options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
   server_ =

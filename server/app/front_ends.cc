@@ -64,7 +64,8 @@ FrontEnds::FrontEnds(Deps deps)
               .warn = [&logging = deps.logging](
                           const std::string& text) { logging.write(Severity::kWarn, text); },
               .defaults = deps.defaults,
-              .cluster_id = std::move(deps.cluster_id)} {}
+              .cluster_id = std::move(deps.cluster_id),
+              .external_address = std::move(deps.kafka_external_address)} {}
 
 void FrontEnds::serve_kafka(net::RpcServerOptions& options) {
   options.for_kafka = [this](std::shared_ptr<net::RpcSession::Shared> shared,

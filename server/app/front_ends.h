@@ -42,6 +42,8 @@ class FrontEnds {
     net::StreamDefaults defaults;
     std::string cluster_id;
     OutboundPolicy outbound{};
+    // The setting kafka.external_address.
+    std::string kafka_external_address{};
   };
 
   explicit FrontEnds(Deps deps);

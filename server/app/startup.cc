@@ -457,8 +457,9 @@ Result<void> check_disk_limit(const DiskLimit::Size& size, std::uint32_t groups,
 
 AccessPolicy access_policy(const Options& options) {
   const auto http = http_address(options);
-  const bool local =
-      is_loopback(parse_host_port(options.listen)->host) && (!http || is_loopback(http->host));
+  // Even on a loopback address, the external port exists for clients on other machines.
+  const bool local = is_loopback(parse_host_port(options.listen)->host) &&
+                     (!http || is_loopback(http->host)) && options.kafka_external_listen.empty();
   AccessPolicy policy{.reachable = !local, .insecure = options.insecure};
   if (options.access_max_staleness) {
     policy.staleness_max = *options.access_max_staleness;
@@ -470,6 +471,10 @@ net::RpcServerOptions rpc_options(const Options& options, const Resources& resou
                                   Logging& logging) {
   const HostPort address = *parse_host_port(options.listen);
   net::RpcServerOptions rpc{.host = address.host, .port = address.port};
+  if (const auto external = parse_host_port(options.kafka_external_listen)) {
+    rpc.external_host = external->host;
+    rpc.external_port = external->port;
+  }
   rpc.connections_max = resources.connections();
   rpc.connections_per_address_max = std::max<std::size_t>(rpc.connections_max / 2, 1);
   rpc.session.budgets = resources.budgets();

@@ -86,6 +86,8 @@ struct Broker {
   net::StreamDefaults defaults;
   // The cluster's ID in the form that `logctl stat` shows.
   std::string cluster_id;
+  // The setting kafka.external_address, a pattern for external_kafka_address().
+  std::string external_address{};
 
   RemoteLeaders leaders{};
   Warnings warnings{};

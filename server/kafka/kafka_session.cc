@@ -71,6 +71,7 @@ KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shar
                                            .local = info.local,
                                            .encrypted = info.encrypted},
                                 .reached_at = info.reached_at,
+                                .external = info.external,
                                 .closed = info.closed,
                                 .inbox = net::Inbox<Task>(std::move(wake))}),
       account_(link_->shared->options.budgets, [link = link_] { link->inbox.put([] {}); }),

@@ -55,10 +55,29 @@ constexpr const char* kLoginWantedTopic = "log-in-with-SASL_SSL";
 
 std::int32_t broker_id(NodeId node) { return static_cast<std::int32_t>(node.value()); }
 
+// Returns nothing, and warns, if the node has no external address. Its internal address would be
+// useless to the client, and that of another node would attract requests that it cannot serve.
+std::optional<BrokerInfo> external_broker_info(const Exchange& exchange, NodeId node,
+                                               const HostPort& advertised) {
+  const Broker& broker = exchange.broker();
+  if (node != NodeId(broker.node.info.node_id) &&
+      !broker.external_address.contains(kOrdinalPlaceholder)) {
+    exchange.link().warn(
+        "kafka.external_address needs {ordinal}, because the cluster has several nodes");
+    return std::nullopt;
+  }
+  const auto address = external_kafka_address(broker.external_address, advertised);
+  if (address)
+    return BrokerInfo{.node = broker_id(node), .host = address->host, .port = address->port};
+  exchange.link().warn("kafka.external_address: " + address.error().message());
+  return std::nullopt;
+}
+
 // Empty if the address of the node is not known.
 std::optional<BrokerInfo> broker_info(const Exchange& exchange, NodeId node) {
   const auto address = parse_host_port(exchange.broker().node.address_of(node).value_or(""));
   if (!address) return std::nullopt;
+  if (exchange.link().external) return external_broker_info(exchange, node, *address);
   const bool everywhere = address->host == "0.0.0.0" || address->host == "::";
   return BrokerInfo{.node = broker_id(node),
                     .host = everywhere ? exchange.link().reached_at : address->host,

@@ -92,6 +92,8 @@ struct ConnectionState {
   Caller caller;
   // The address of this machine that the client has connected to, without the port.
   const std::string reached_at;
+  // True if the client has connected to kafka.external_listen.
+  const bool external = false;
   // Becomes true when the connection closes; work for it may then be dropped.
   const std::shared_ptr<const std::atomic<bool>> closed;
   // Tasks that other threads post to run on the connection's reactor.

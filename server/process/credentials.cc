@@ -68,9 +68,12 @@ bool is_corrupt_copy(const std::string& text, const std::string& token) {
 // Returns the hosts to which the cluster directs the Kafka clients of this node.
 std::vector<std::string> advertised_hosts(const Options& options) {
   std::vector<std::string> hosts;
-  const std::string advertised = advertised_address(options);
-  const auto own = parse_host_port(advertised);
-  if (own && own->host != "0.0.0.0" && own->host != "::") hosts.push_back(own->host);
+  const auto own = parse_host_port(advertised_address(options));
+  if (!own) return hosts;
+  if (own->host != "0.0.0.0" && own->host != "::") hosts.push_back(own->host);
+  if (const auto external = external_kafka_address(options.kafka_external_address, *own)) {
+    hosts.push_back(external->host);
+  }
   return hosts;
 }
 
@@ -192,9 +195,10 @@ std::vector<std::string> names_of_node(const Options& options) {
     return std::isalnum(letter) != 0 || letter == '-' || letter == '.' || letter == '_';
   });
   if (usable) add(machine);
-  for (const std::string& address : {options.listen, options.advertise, options.http}) {
+  for (const std::string& address : {options.listen, options.http}) {
     if (const auto parsed = parse_host_port(address)) add(parsed->host);
   }
+  for (const std::string& host : advertised_hosts(options)) add(host);
   if (const auto address = public_address(options)) add(address->host);
   for (const auto name : options.tls_names | std::views::split(',')) {
     add(std::string(name.begin(), name.end()));

@@ -104,8 +104,8 @@ class NodeKeys {
 };
 
 // Returns the names and addresses by which clients reach this node: localhost, the machine's name,
-// the hosts in the options `listen`, `advertise`, `http` and `http_public_url`, and the entries of
-// `tls_names`.
+// the hosts in the options `listen`, `advertise`, `http`, `http_public_url` and
+// `kafka_external_address`, and the entries of `tls_names`.
 [[nodiscard]] std::vector<std::string> names_of_node(const Options& options);
 
 // Manages the certificate that a node presents to third-party clients such as browsers and curl:

@@ -14,6 +14,7 @@
 #include <functional>
 #include <optional>
 #include <ranges>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -439,6 +440,10 @@ std::vector<Setting> section_settings() {
        "give syslog records the time of their arrival instead of the sender's timestamp"},
       {"elasticsearch.version", text(&Options::elasticsearch_version, check_elasticsearch_version),
        "Elasticsearch version that shippers see at /es"},
+      {"kafka.external_listen", text(&Options::kafka_external_listen, check_optional_address),
+       "second address (HOST:PORT), for Kafka clients behind a load balancer or a port mapping"},
+      {"kafka.external_address", text(&Options::kafka_external_address),
+       "where those clients reach each node, such as kafka-{ordinal}.example.com:9094"},
   };
 }
 
@@ -498,6 +503,33 @@ std::string respell(std::string_view name, std::string_view prefix, char separat
     }
   }
   return out;
+}
+
+// Two settings that must be given together, and the reason.
+constexpr std::array<std::array<std::string_view, 3>, 3> kSettingPairs = {{
+    {"tls.cert_file", "tls.key_file", "a certificate needs its key"},
+    {"tls.public_cert_file", "tls.public_key_file", "a certificate needs its key"},
+    {"kafka.external_listen", "kafka.external_address", "clients must be told where to connect"},
+}};
+
+// Checks that this node and each of its peers gets an external address of its own.
+Result<void> check_external_addresses(const Options& options) {
+  if (options.kafka_external_address.empty()) return {};
+  std::vector<std::string> nodes = peer_addresses(options);
+  if (nodes.empty()) nodes.push_back(advertised_address(options));
+  const std::string& pattern = options.kafka_external_address;
+  if ((nodes.size() > 1 || !options.join.empty()) && !pattern.contains(kOrdinalPlaceholder)) {
+    return invalid("each node needs its own address; use {ordinal}, as in kafka-{ordinal}:9094");
+  }
+  std::set<std::pair<std::string, std::uint16_t>> seen;
+  for (const std::string& node : nodes) {
+    TRY_ASSIGN(advertised, parse_host_port(node));
+    TRY_ASSIGN(address, external_kafka_address(pattern, advertised));
+    if (!seen.emplace(address.host, address.port).second) {
+      return invalid(fmt::format("{} has the same ordinal as another peer; rename one", node));
+    }
+  }
+  return {};
 }
 
 }  // namespace
@@ -631,6 +663,27 @@ std::vector<std::string> peer_addresses(const Options& options) {
   return split_peers(options.peers);
 }
 
+Result<HostPort> external_kafka_address(std::string_view pattern, const HostPort& advertised) {
+  const std::string label = advertised.host.substr(0, advertised.host.find('.'));
+  const std::size_t last_letter = label.find_last_not_of("0123456789");
+  const bool is_ip_address = last_letter == std::string::npos || label.contains(':');
+  const std::string ordinal = is_ip_address ? "" : label.substr(last_letter + 1);
+  if (ordinal.empty() && pattern.contains(kOrdinalPlaceholder)) {
+    return invalid(fmt::format(
+        "the advertised host '{}' has no ordinal; advertise a name such as node2 or lignum-2",
+        advertised.host));
+  }
+  std::string text(pattern);
+  while (text.contains(kOrdinalPlaceholder)) {
+    text.replace(text.find(kOrdinalPlaceholder), kOrdinalPlaceholder.size(), ordinal);
+  }
+  auto address = parse_host_port(text);
+  if (address && address->port != 0 && text.find_first_of("{}/ ") == std::string::npos)
+    return address;
+  return invalid(fmt::format(
+      "'{}' is not an address: use HOST:PORT, such as kafka-{{ordinal}}.example.com:9094", text));
+}
+
 Result<void> validate(const Settings& settings) {
   const Options& options = settings.options;
   const auto reject = [&settings](std::string_view name, std::string_view why) {
@@ -638,14 +691,14 @@ Result<void> validate(const Settings& settings) {
     return invalid(fmt::format(
         "{}: {}: {}", source == settings.sources.end() ? "default" : source->second, name, why));
   };
-  if (options.tls_cert_file.empty() != options.tls_key_file.empty()) {
-    return reject(options.tls_key_file.empty() ? "tls.cert_file" : "tls.key_file",
-                  "a certificate needs its key; set tls.cert_file and tls.key_file");
+  for (const auto& [first, second, why] : kSettingPairs) {
+    const bool has_first = !find_setting(first)->kind.print(options).empty();
+    const bool has_second = !find_setting(second)->kind.print(options).empty();
+    if (has_first == has_second) continue;
+    return reject(has_first ? first : second, fmt::format("{}; set {} and {}", why, first, second));
   }
-  if (options.tls_public_cert_file.empty() != options.tls_public_key_file.empty()) {
-    return reject(
-        options.tls_public_key_file.empty() ? "tls.public_cert_file" : "tls.public_key_file",
-        "a certificate needs its key; set tls.public_cert_file and tls.public_key_file");
+  if (const auto checked = check_external_addresses(options); !checked) {
+    return reject("kafka.external_address", checked.error().message());
   }
   if (options.syslog_stream.starts_with('{') && options.syslog_user.empty()) {
     return reject("syslog.stream",

@@ -131,6 +131,10 @@ struct Options {
   bool syslog_arrival_time = false;
   // The version that Elasticsearch clients see. Some refuse a server that is older than they are.
   std::string elasticsearch_version = "8.19.0";
+  // host:port of a second listener, for Kafka clients that cannot reach the advertised addresses,
+  // and the pattern of the addresses that they use instead. Both empty: there is none.
+  std::string kafka_external_listen;
+  std::string kafka_external_address;
 
   // Where backups are written: a directory or an S3 URL. If empty, the node makes no backups.
   std::string backup_url;
@@ -217,5 +221,13 @@ struct HostPort {
 // Returns the host and port of `http_public_url`, or nullopt if that is empty. `options` must be
 // valid.
 [[nodiscard]] std::optional<HostPort> public_address(const Options& options);
+
+inline constexpr std::string_view kOrdinalPlaceholder = "{ordinal}";
+// Returns the address at which external Kafka clients reach the node that advertises `advertised`.
+// It is `pattern`, with each {ordinal} replaced by the digits that end the first label of that
+// host: the 2 of "lignum-2.example". kInvalidArgument if they are missing, or the result is no
+// address.
+[[nodiscard]] Result<HostPort> external_kafka_address(std::string_view pattern,
+                                                      const HostPort& advertised);
 
 }  // namespace lignum::server

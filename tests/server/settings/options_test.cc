@@ -138,6 +138,35 @@ TEST(Options, ACertificateNeedsItsKey) {
   EXPECT_EQ(World{}.error({"--tls-cert-file", "a.pem", "--tls-key-file", "b.pem"}), "no error");
 }
 
+TEST(Options, ExternalKafkaAddressUsesTheOrdinalOfTheAdvertisedHost) {
+  const HostPort address = external_kafka_address("kafka-{ordinal}.example:91{ordinal}",
+                                                  {.host = "eu1-lignum-12.nodes3"})
+                               .value();
+  EXPECT_EQ(address.host, "kafka-12.example");
+  EXPECT_EQ(address.port, 9112);
+  for (const char* host : {"10.0.0.1", "fd00::1", "lignum.zone1"}) {
+    EXPECT_FALSE(external_kafka_address("kafka-{ordinal}:9094", {.host = host})) << host;
+    EXPECT_TRUE(external_kafka_address("kafka:9094", {.host = host})) << host;
+  }
+}
+
+TEST(Options, EachPeerNeedsItsOwnExternalKafkaAddress) {
+  const auto error = [](const char* pattern, const std::string& peer) {
+    return World{}.error({"--advertise", "node1:7400", "--token-file", "token", "--peers",
+                          "node1:7400," + peer, "--kafka-external-listen", "0.0.0.0:9094",
+                          "--kafka-external-address", pattern});
+  };
+  EXPECT_EQ(error("localhost:910{ordinal}", "node2:7400"), "no error");
+  EXPECT_THAT(error("localhost:9094", "node2:7400"), HasSubstr("use {ordinal}"));
+  EXPECT_THAT(error("localhost:910{ordinal}", "other:7400"), HasSubstr("'other' has no ordinal"));
+  EXPECT_THAT(error("localhost:910{ordinal}", "other1:7400"), HasSubstr("the same ordinal"));
+  EXPECT_THAT(error("localhost:910{ordinal}", "node10:7400"),
+              HasSubstr("'localhost:91010' is not"));
+  EXPECT_THAT(error("{pod}:910{ordinal}", "node2:7400"), HasSubstr("is not an address"));
+  EXPECT_THAT(World{}.error({"--kafka-external-listen", "0.0.0.0:9094"}),
+              HasSubstr("and kafka.external_address"));
+}
+
 TEST(Options, ReactorThreadsAreAutomaticByKeywordOnly) {
   World world{.file = "reactor_threads = 2\n"};
   const auto command = world.parse({"--config", "logd.toml", "--reactor-threads", "auto"});
