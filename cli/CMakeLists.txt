@@ -20,6 +20,7 @@ lignum_library(lignum_cli FRONT_END
     agent/followed_file_set.cc
     agent/follow_state.cc
     agent/followed_file.cc
+    agent/input_supervisor.cc
     agent/journal_file.cc
     agent/journal_record.cc
     agent/journal_follower.cc
@@ -29,6 +30,7 @@ lignum_library(lignum_cli FRONT_END
     agent/kubernetes_namespace.cc
     append/append_report.cc
     append/destination_stream.cc
+    config/agent_config.cc
     config/cluster_access.cc
     config/contexts.cc
     config/device_login.cc

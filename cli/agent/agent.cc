@@ -165,6 +165,8 @@ class Agent {
   using Clock = std::chrono::steady_clock;
 
   [[nodiscard]] bool stops() const { return session_.interrupted.load(); }
+  // True if the agent is one of several in this process: for a namespace, or for a named input.
+  [[nodiscard]] bool is_supervised() const { return share_ != nullptr || !options_.name.empty(); }
   // Fails only if waiting for a node does not help.
   [[nodiscard]] Result<void> try_to_open_log();
   // True if the agent is supervised, and tries again after this error.
@@ -173,7 +175,7 @@ class Agent {
   void back_off(const Error& error);
   // Reconnects after a failed append, if the agent retries after its error.
   [[nodiscard]] Result<void> retry_failed_append();
-  // True if a supervised agent has nothing left to send, or gives up on its deleted files.
+  // True if a namespace's agent has nothing left to send, or gives up on its deleted files.
   [[nodiscard]] bool is_obsolete(Clock::time_point now);
   // Finds or creates the stream, and skips what an earlier run has appended.
   [[nodiscard]] Result<void> open_log();
@@ -325,13 +327,6 @@ ClientOptions agent_client_options(const GlobalOptions& global) {
   return options;
 }
 
-Result<std::unique_ptr<Client>> connect_appender(const GlobalOptions& global,
-                                                 const FollowOptions& follow) {
-  ClientOptions options = agent_client_options(global);
-  configure_follow(follow, options);
-  return Client::connect(std::move(options));
-}
-
 Agent::Agent(Session& session, const FollowOptions& options, const StateFile& file,
              const FollowState& state, const AgentShare* share)
     : session_(session),
@@ -348,7 +343,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
               .once = options.once,
               .input = options.input,
               .rule = options.rule,
-              .open_max = share != nullptr ? share->open_max : raise_descriptor_limit(),
+              .open_max = share != nullptr ? share->open_max : raise_descriptor_limit(options),
               .list_files = share != nullptr ? share->list_files : nullptr},
              state, wall_ns(),
              [&terminal = session.terminal](const std::string& text) { terminal.status(text); }),
@@ -449,7 +444,7 @@ Result<void> Agent::try_to_open_log() {
 
 bool Agent::retries_after(const Error& error) const {
   // Invalid credentials affect all streams.
-  return share_ != nullptr && !options_.once && error.code() != Errc::kUnauthenticated;
+  return is_supervised() && !options_.once && error.code() != Errc::kUnauthenticated;
 }
 
 void Agent::back_off(const Error& error) {
@@ -497,7 +492,7 @@ Result<void> Agent::open_log() {
                   .global = session_.global,
                   .interrupted = session_.interrupted};
   TRY(open_stream(session, append, {.stream = options_.stream}));
-  if (share_ != nullptr && (refused_since_ || !unconfirmed_.empty())) {
+  if (is_supervised() && (refused_since_ || !unconfirmed_.empty())) {
     // Without this permission, the lookup below would be skipped and records repeated later.
     TRY_ASSIGN(client, connect_reader());
     TRY(check_writable(*client, options_.stream));
@@ -804,8 +799,8 @@ void Agent::monitor_outage(Clock::time_point now) {
 }
 
 void Agent::tell(std::string_view text) {
-  session_.terminal.status(share_ != nullptr ? fmt::format("{}: {}", options_.stream, text)
-                                             : std::string(text));
+  session_.terminal.status(is_supervised() ? fmt::format("{}: {}", options_.stream, text)
+                                           : std::string(text));
 }
 
 void Agent::tell_waiting(std::string_view reason) {
@@ -845,6 +840,13 @@ void configure_follow(const FollowOptions& follow, ClientOptions& options) {
   options.request_timeout = std::min(options.request_timeout, kRequestTimeout);
 }
 
+Result<std::unique_ptr<Client>> connect_appender(const GlobalOptions& global,
+                                                 const FollowOptions& follow) {
+  ClientOptions options = agent_client_options(global);
+  configure_follow(follow, options);
+  return Client::connect(std::move(options));
+}
+
 Outcome run_follow(Session& session, const FollowOptions& options) {
   if (options.journal) TRY(check_journal(options));
   TRY_ASSIGN(path, state_path_of(options));
@@ -870,16 +872,17 @@ Outcome run_supervised_agent(const GlobalOptions& global, const FollowOptions& o
 
 Result<std::string> state_path_of(const FollowOptions& options) {
   if (!options.state_file.empty()) return options.state_file;
-  return default_state_path(options.stream);
+  return default_state_path(options.name.empty() ? options.stream : options.name);
 }
 
-std::size_t raise_descriptor_limit() {
+std::size_t raise_descriptor_limit(const FollowOptions& options) {
   constexpr rlim_t kOthersMax = 64;
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return kOthersMax;
   const rlim_t before = std::exchange(limit.rlim_cur, limit.rlim_max);
   if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) limit.rlim_cur = before;
-  return limit.rlim_cur - std::min(kOthersMax, limit.rlim_cur / 2);
+  const rlim_t share = std::max<rlim_t>(limit.rlim_cur / options.input_count, 1);
+  return share - std::min(kOthersMax, share / 2);
 }
 
 }  // namespace lignum::cli

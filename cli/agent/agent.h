@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,10 @@ namespace lignum::cli {
 // Adjusts `options` for the client that is passed to run_follow(): the client stops at the first
 // failed append and, unless `follow.once` is set, waits for outages to end.
 void configure_follow(const FollowOptions& follow, ClientOptions& options);
+
+// Connects a client with those options.
+[[nodiscard]] Result<std::unique_ptr<Client>> connect_appender(const GlobalOptions& global,
+                                                               const FollowOptions& follow);
 
 // Runs until it is interrupted or, with `options.once`, until it has read all input.
 [[nodiscard]] Outcome run_follow(Session& session, const FollowOptions& options);
@@ -46,8 +51,8 @@ struct AgentShare {
 // Returns the path of the state file: `options.state_file`, or the default.
 [[nodiscard]] Result<std::string> state_path_of(const FollowOptions& options);
 
-// Raises the descriptor limit to its maximum. Returns the number of descriptors available for log
-// files, after reserving some for connections and state files.
-[[nodiscard]] std::size_t raise_descriptor_limit();
+// Raises the descriptor limit to its maximum. Returns the number of descriptors available for the
+// log files of one input, after reserving some for connections and state files.
+[[nodiscard]] std::size_t raise_descriptor_limit(const FollowOptions& options);
 
 }  // namespace lignum::cli

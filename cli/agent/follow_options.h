@@ -55,6 +55,11 @@ struct FollowOptions {
   bool from_end = false;
   // Exits at the end of the input instead of waiting for more.
   bool once = false;
+  // The name of this input in a configuration file, or empty. Such an input waits while its stream
+  // is missing or refuses appends, because the process keeps running for the other inputs.
+  std::string name;
+  // The number of inputs among which the descriptors of the process are divided.
+  std::size_t input_count = 1;
 };
 
 }  // namespace lignum::cli

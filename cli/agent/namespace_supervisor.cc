@@ -133,7 +133,7 @@ NamespaceSupervisor::NamespaceSupervisor(Session& session, const FollowOptions& 
       follow_(follow),
       options_(std::move(options)),
       files_({.patterns = follow.patterns, .excluded = follow.excluded, .once = follow.once}),
-      descriptors_(raise_descriptor_limit()),
+      descriptors_(raise_descriptor_limit(follow)),
       agents_max_(std::clamp<std::size_t>(descriptors_ / (kAgentOwnDescriptors + kAgentFilesMin), 1,
                                           kAgentsMax)) {
   // Their files may have been rotated to names that no pattern matches.

@@ -9,6 +9,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *append* _STREAM_ [_FILE_...]++
 *logctl* *follow* _FILE_... _STREAM_++
 *logctl* *follow* *--journal* [_FILE_...] _STREAM_++
+*logctl* *follow* *--config* _FILE_ [*--check*]++
 *logctl* *read* _STREAM_... [_FILTER_...]++
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
@@ -204,6 +205,13 @@ stream is missing or denied waits without delaying the others.
 	File in which read positions are saved. Default: follow-STREAM.json in *$STATE_DIRECTORY*,
 	*$XDG_STATE_HOME/logctl* or ~/.local/state/logctl. With *{namespace}*, the positions are saved in
 	the directory _FILE_.d.
+*--config* _FILE_
+	Run several inputs, each described by an [[input]] table in this TOML file. The keys are *name*,
+	*files*, *stream* and the flags of *follow* except *--once*, as in _from_end = true_. A flag that may be
+	repeated takes a list. Each input saves its positions in follow-NAME.json, and waits without delaying
+	the others while its stream is missing or denied.
+*--check*
+	With *--config*: only validate the file. Exits with status 2 if it is invalid.
 
 # READ AND TAIL
 

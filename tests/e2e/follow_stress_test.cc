@@ -1,5 +1,6 @@
 // Stress test of `logctl follow`: 50 logs that rotate in three ways, four nodes, and kill -9 of the
-// agent and of nodes. Every line must be appended exactly once.
+// agent and of nodes. Every line must be appended exactly once. The agent divides the logs among
+// three inputs.
 //
 // LIGNUM_STRESS=full runs for 20 minutes, LIGNUM_SECONDS=180 for three.
 
@@ -213,21 +214,30 @@ class FollowStress : public testing::Test {
     if (HasFatalFailure()) return;
     fs::create_directory(logs_);
     for (int i = 0; i < kLogs; ++i) services_.emplace_back(logs_, i, balance_);
+    write_config();
     start_agent();
     // The agent ignores files that were rotated before its first scan, so wait for that scan.
     compare();
   }
 
+  // The inputs share a stream, so after a kill each must tell its own records from the others.
+  void write_config() {
+    std::ofstream config(here_.path() / "agent.toml");
+    for (const char* digits : {"0-1", "2-3", "4-9"}) {
+      config << fmt::format("[[input]]\nname = '{0}'\nfiles = ['{1}/[{0}]*.log']\nstream = 'app'\n",
+                            digits, logs_.native());
+    }
+  }
   void start_agent() {
     std::string endpoints;
     for (const std::string& endpoint : cluster_.endpoints()) {
       endpoints += (endpoints.empty() ? "" : ",") + endpoint;
     }
-    agent_ = std::make_unique<Process>(
-        ProcessOptions{.command = {"logctl", "--endpoints", endpoints, "follow", logs_ / "*.log",
-                                   "app", "--state-file", here_.path() / "state"},
-                       .environment = {"LOGCTL_CONFIG=/nonexistent"},
-                       .errors = here_.path() / "errors"});
+    agent_ = std::make_unique<Process>(ProcessOptions{
+        .command = {"logctl", "--endpoints", endpoints, "follow", "--config",
+                    here_.path() / "agent.toml"},
+        .environment = {"LOGCTL_CONFIG=/nonexistent", "STATE_DIRECTORY=" + here_.path().native()},
+        .errors = here_.path() / "errors"});
   }
   void kill_agent() {
     agent_->send_signal(SIGKILL);
