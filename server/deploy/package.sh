@@ -61,6 +61,15 @@ stage_service() { # directory
   put "$1/etc/lignum/logd.toml" <server/deploy/systemd/logd.toml
 }
 
+# The files of the package lignum-agent. Its logctl is a private copy, so that it can be installed
+# beside the package lignum, in any version.
+stage_agent() { # directory
+  install -D -t "$1/usr/lib/lignum-agent" "$ROOT/usr/bin/logctl"
+  install -D -m 644 -t "$1/usr/share/doc/lignum-agent" "$ROOT"/usr/share/doc/lignum/*
+  put "$1/usr/lib/systemd/system/lignum-agent.service" <server/deploy/systemd/lignum-agent.service
+  put "$1/etc/lignum-agent/agent.toml" <server/deploy/systemd/agent.toml
+}
+
 # One directory, laid out like /usr/local.
 make_archive() {
   local name=lignum-$VERSION-linux-$ARCH
@@ -70,22 +79,29 @@ make_archive() {
     -C "$STAGE" "$name"
 }
 
-make_deb() {
-  local tree=$STAGE/deb kib
-  stage_service "$tree"
-  mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
+make_deb() { # package, whose files are staged
+  local tree=$STAGE/$1 sources=server/deploy/debian/$1 kib
   kib=$(du -sk --apparent-size "$tree" | cut -f 1)
   (cd "$tree" && find usr -type f | sort | xargs md5sum) >"$STAGE/md5sums"
   put "$tree/DEBIAN/md5sums" <"$STAGE/md5sums"
-  sed "s/@VERSION@/$VERSION/; s/@ARCH@/$ARCH/; s/@KIB@/$kib/" server/deploy/debian/control |
+  sed "s/@VERSION@/$VERSION/; s/@ARCH@/$ARCH/; s/@KIB@/$kib/" "$sources/control" |
     put "$tree/DEBIAN/control"
-  echo /etc/lignum/logd.toml | put "$tree/DEBIAN/conffiles"
-  install -t "$tree/DEBIAN" server/deploy/debian/{postinst,prerm,postrm}
+  find "$tree/etc" -type f -printf '/etc/%P\n' | put "$tree/DEBIAN/conffiles"
+  install -t "$tree/DEBIAN" "$sources"/{postinst,prerm,postrm}
   dpkg-deb --root-owner-group -Zxz --build "$tree" "$STAGE/packages" >/dev/null
 }
 
-make_rpm() {
+make_debs() {
+  stage_service "$STAGE/lignum"
+  mv "$STAGE"/lignum/usr/share/zsh/{site-functions,vendor-completions}
+  make_deb lignum
+  stage_agent "$STAGE/lignum-agent"
+  make_deb lignum-agent
+}
+
+make_rpms() {
   stage_service "$STAGE/rpm"
+  stage_agent "$STAGE/rpm"
   rpmbuild -bb --target "$CPU-linux" --dbpath "$STAGE/rpmbuild/db" \
     --define "_topdir $STAGE/rpmbuild" --define "lignum_version $VERSION" \
     --define "lignum_files $STAGE/rpm" server/deploy/rpm/lignum.spec >"$STAGE/rpm.log" 2>&1 || {
@@ -100,8 +116,8 @@ mkdir -p "$STAGE/packages" "$OUTPUT"
 stage_root
 stage_common
 make_archive
-make_deb
-make_rpm
+make_debs
+make_rpms
 
 # The packages of the other architecture stay.
 rm -f "$OUTPUT"/lignum*{"$ARCH","$CPU"}.*

@@ -27,8 +27,10 @@ done
 if [ "$arch" = amd64 ]; then cpu=x86_64; else cpu=aarch64; fi
 readonly PACKAGES=$PWD/build/dist-packages PROGRAMS=$PWD/build/dist-$arch/root/usr/bin
 archive=$(compgen -G "$PACKAGES/*-$arch.tar.gz") || skip "run './dev dist --arch $arch' first"
-deb=$(compgen -G "$PACKAGES/*_$arch.deb")
-rpm=$(compgen -G "$PACKAGES/*.$cpu.rpm")
+deb=$(compgen -G "$PACKAGES/lignum_*_$arch.deb")
+rpm=$(compgen -G "$PACKAGES/lignum-[0-9]*.$cpu.rpm")
+agent_deb=$(compgen -G "$PACKAGES/lignum-agent_*_$arch.deb")
+agent_rpm=$(compgen -G "$PACKAGES/lignum-agent-*.$cpu.rpm")
 emulator=""
 [ "$cpu" = "$(uname -m)" ] || emulator=qemu-$cpu-static
 
@@ -68,7 +70,7 @@ start_in_root() {
 test_checksums_match() {
   (cd "$PACKAGES" && sha256sum --check --quiet SHA256SUMS)
   local package
-  for package in "$archive" "$deb" "$rpm"; do
+  for package in "$archive" "$deb" "$rpm" "$agent_deb" "$agent_rpm"; do
     expect " ${package##*/}$" cat "$PACKAGES/SHA256SUMS"
   done
 }
@@ -177,9 +179,27 @@ test_packages_unpack_into_an_empty_root() {
     --config /etc/lignum/logd.toml
 }
 
+# Installs the agent beside the server in $system, and removes it.
+check_agent() { # package, command that installs it, command that removes it
+  local unit=$system/etc/systemd/system/multi-user.target.wants/lignum-agent.service user groups
+  cp "$1" "$system/run"
+  quietly chroot "$system" sh -c "$2 /run/${1##*/}"
+  [ -L "$unit" ] || die "the installation did not enable lignum-agent.service"
+  cmp "$PROGRAMS/logctl" "$system/usr/lib/lignum-agent/logctl"
+  user=$(sed -n 's/^User=//p' server/deploy/systemd/lignum-agent.service)
+  groups=$(sed -n 's/^SupplementaryGroups=//p' server/deploy/systemd/lignum-agent.service)
+  chroot "$system" install -D -o lignum -g lignum -m 640 /dev/null /var/lib/lignum/token
+  expect 'token: Permission denied' \
+    chroot --userspec "$user:$user" --groups "${groups// /,}" "$system" cat /var/lib/lignum/token
+  install -D /dev/null "$system/var/lib/lignum-agent/inputs.d/follow-app.json"
+  expect 'the positions stay' chroot "$system" sh -c "$3"
+  if [ -e "$system/usr/lib/lignum-agent" ] || [ -L "$unit" ]; then die "the removal left files"; fi
+  [ -e "$system/usr/bin/logctl" ] || die "the removal of the agent deleted logctl"
+}
+
 # Installs, upgrades and removes a package on a disposable overlay of this system, in which systemd
 # does not appear to be running.
-check_scripts() { # package, command that installs it, command that removes it
+check_scripts() { # package, command that installs it, command that removes it, agent's package
   local layer=$work_dir/layer system=$work_dir/layer/system
   local enabled=$system/etc/systemd/system/multi-user.target.wants/logd.service
   if getent passwd lignum >/dev/null || ! command -v systemctl >/dev/null; then
@@ -204,6 +224,7 @@ check_scripts() { # package, command that installs it, command that removes it
   "${install[@]}"
   expect '^lignum:.*:/var/lib/lignum:/usr/sbin/nologin$' cat "$system/etc/passwd"
   [ -L "$enabled" ] || die "the installation did not enable logd.service"
+  check_agent "$4" "$2" "${3/lignum/lignum-agent}"
 
   quietly chroot "$system" systemctl disable logd.service
   echo '# edited' >>"$system/etc/lignum/logd.toml"
@@ -221,13 +242,13 @@ check_scripts() { # package, command that installs it, command that removes it
 
 test_deb_scripts_manage_the_user_and_the_service() {
   check_scripts "$deb" "dpkg --force-architecture --force-depends --install" \
-    "dpkg --purge lignum:$arch"
+    "dpkg --purge lignum:$arch" "$agent_deb"
 }
 
 test_rpm_scripts_manage_the_user_and_the_service() {
   local rpm_command="rpm --dbpath /run/rpm --nodeps"
   check_scripts "$rpm" "$rpm_command --ignorearch --replacepkgs --upgrade" \
-    "$rpm_command --erase lignum"
+    "$rpm_command --erase lignum" "$agent_rpm"
 }
 
 # ---------------------------------------------------------------- the end-to-end tests
