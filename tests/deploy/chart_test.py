@@ -18,7 +18,16 @@ import unittest
 
 from support import CHART, TOP, attempt, main, missing, render, run, skip_script, stop, wait_until
 
-EVERYTHING = ("--set", "agent.enabled=true,serviceMonitor.enabled=true")
+EXPOSURE = {"type": "LoadBalancer", "annotations": {"dns": "k{ordinal}"}, "loadBalancerSourceRanges": ["192.0.2.0/24"]}
+OPTIONAL_VALUES = {
+    "podLabels": {"team": "logs"}, "service": EXPOSURE, "tls": {"publicSecret": "public"},
+    "serviceAccount": {"create": True, "name": "nodes", "annotations": {"role": "backup"}},
+    "ingress": {"enabled": True, "host": "logs.example", "className": "nginx", "tlsSecret": "edge",
+                "annotations": {"issuer": "acme"}},
+    "syslog": {"udp": True, "tcp": True, "tls": True, **EXPOSURE},
+    "kafka": {"external": {"enabled": True, "address": "k{ordinal}.example:3090{ordinal}", **EXPOSURE}}}
+EXPOSED = [f"--set-json={name}={json.dumps(value)}" for name, value in OPTIONAL_VALUES.items()]
+EVERYTHING = ("--set", "agent.enabled=true,serviceMonitor.enabled=true", *EXPOSED)
 NO_CONTROL_PLANE = missing("etcd", "kube-apiserver", "kube-controller-manager", "openssl")
 
 
@@ -98,6 +107,65 @@ class Templates(unittest.TestCase):
                          ["Service/lignum-nodes"])
         self.assertIn(monitor["spec"]["endpoints"][0]["tlsConfig"]["serverName"],
                       variables_of(objects["StatefulSet/lignum"])["LOGD_TLS_NAMES"].split(","))
+
+    def test_services_lead_to_the_ports_on_which_logd_listens(self):
+        objects = render(*EXPOSED)
+        nodes = objects["StatefulSet/lignum"]
+        variables = variables_of(nodes)
+        ports = {each["name"]: each for each in pod_of(nodes)["containers"][0]["ports"]}
+        for name in "lignum", "lignum-syslog", "lignum-kafka-2":
+            service = objects[f"Service/{name}"]
+            self.assertIn("dns", service["metadata"]["annotations"])
+            for key in "type", "loadBalancerSourceRanges":
+                self.assertEqual(service["spec"][key], EXPOSURE[key])
+            for port in service["spec"]["ports"]:
+                self.assertEqual(port.get("protocol"), ports[port["targetPort"]].get("protocol"))
+        for kind in "udp", "tcp", "tls":
+            self.assertEqual(variables[f"LOGD_SYSLOG_{kind.upper()}"], f":{ports['syslog-' + kind]['containerPort']}")
+        self.assertEqual(variables["LOGD_KAFKA_EXTERNAL_LISTEN"], f"0.0.0.0:{ports['kafka']['containerPort']}")
+        self.assertIn("192.0.2.0/24", variables["LOGD_SYSLOG_ALLOW"].split(","))
+        self.assertIn("lignum-syslog.logs.svc", variables["LOGD_TLS_NAMES"].split(","))
+
+    def test_each_pod_has_a_kafka_service_at_its_external_address(self):
+        objects = render(*EXPOSED, "--set", "kafka.external.type=NodePort,kafka.external.loadBalancerSourceRanges=null")
+        for ordinal in range(3):
+            service = objects[f"Service/lignum-kafka-{ordinal}"]
+            self.assertEqual(service["metadata"]["annotations"], {"dns": f"k{ordinal}"})
+            self.assertEqual(service["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], f"lignum-{ordinal}")
+            self.assertEqual(service["spec"]["ports"][0]["nodePort"], 30900 + ordinal)
+
+    def test_ingress_account_labels_and_certificate_are_applied(self):
+        objects = render(*EXPOSED, "--set", "env.LOGD_SYSLOG_ALLOW=192.0.2.1")
+        ingress, nodes = objects["Ingress/lignum"], objects["StatefulSet/lignum"]
+        self.assertLessEqual({"acme", "HTTPS"}, set(ingress["metadata"]["annotations"].values()))
+        self.assertEqual(ingress["spec"]["ingressClassName"], "nginx")
+        self.assertEqual(ingress["spec"]["tls"], [{"hosts": ["logs.example"], "secretName": "edge"}])
+        pod, variables = pod_of(nodes), variables_of(nodes)
+        self.assertEqual(variables["LOGD_HTTP_PUBLIC_URL"], "https://logs.example/")
+        self.assertEqual(variables["LOGD_SYSLOG_ALLOW"], "192.0.2.1")
+        self.assertEqual(nodes["spec"]["template"]["metadata"]["labels"]["team"], "logs")
+        account = objects[f"ServiceAccount/{pod['serviceAccountName']}"]["metadata"]
+        self.assertEqual((account["name"], account["annotations"]), ("nodes", {"role": "backup"}))
+        volume, mount = pod["volumes"][-1], pod["containers"][0]["volumeMounts"][-1]
+        self.assertEqual((volume["name"], volume["secret"]["secretName"]), (mount["name"], "public"))
+        self.assertEqual(variables["LOGD_TLS_PUBLIC_CERT_FILE"], mount["mountPath"] + "/tls.crt")
+
+    def test_reused_values_of_version_1_0_give_the_defaults(self):
+        self.assertEqual(render("--set=existingSecret=mine", *(f"--set={name}=null" for name in OPTIONAL_VALUES)),
+                         render("--set=existingSecret=mine"))
+
+    def test_documented_values_are_accepted(self):
+        values = re.search(r"```yaml\n(.*?)```", (TOP / "docs/operating/install.md").read_text(), re.DOTALL)[1]
+        self.assertIn("kafka-2.example.com", run("helm", "template", "lignum", CHART, "-f", "-", stdin=values))
+
+    def test_rejects_unsafe_or_contradictory_exposure(self):
+        for setting, message in (("syslog.loadBalancerSourceRanges=null", "syslog has no login"),
+                                 ("syslog.type=NodePort", "type"), ("service.type=NodePort", "restricts only"),
+                                 ("ingress.host=", "needs ingress.host"), ("replicas=11", "k10.example:309010"),
+                                 ("kafka.external.address=kafka:9094", "must contain {ordinal}"),
+                                 ("env.LOGD_SYSLOG_UDP=:1514", "env.LOGD_SYSLOG_UDP cannot be set"),
+                                 (r"podLabels.app\.kubernetes\.io/name=x", "podLabels cannot")):
+            self.assertIn(message, self.refusal(*EXPOSED, "--set", setting))
 
     def test_rejects_invalid_values(self):
         for setting, message in (("replicas=0", "replicas"), ("replica=3", "replica"),
@@ -236,6 +304,10 @@ class ControlPlane(unittest.TestCase):
         self.assertEqual(self.pods(), before)
         self.assertEqual(len(self.get("pvc")["items"]), 5)
         self.assertIn("drainedTo=0", self.refused_upgrade("--reuse-values", "--set", "replicas=5"))
+
+    def test_services_and_ingress_are_admitted(self):
+        self.helm("upgrade", *EXPOSED)
+        self.assertEqual(len(self.get("services,ingresses")["items"]), 7)
 
     def test_upgrade_waits_for_each_node(self):
         before = self.pods()

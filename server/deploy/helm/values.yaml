@@ -37,7 +37,7 @@ resources:
 env: {}
 # Further sources of variables, such as a Secret with the S3 credentials for backups.
 envFrom: []
-# Further files, such as your own certificate or a backup key.
+# Further files, such as a backup key.
 extraVolumes: []
 extraVolumeMounts: []
 
@@ -47,6 +47,7 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
 # On OpenShift, which assigns the IDs itself, set the first three to null.
 podSecurityContext:
   runAsUser: 65532
@@ -59,6 +60,57 @@ podSecurityContext:
     type: RuntimeDefault
 
 clusterDomain: cluster.local
+
+# The account of the nodes' pods. They do not use the Kubernetes API.
+serviceAccount:
+  create: false
+  # Default: NAME, the name of the StatefulSet, if it is created; otherwise the namespace's default.
+  name: ""
+  annotations: {}
+
+# The Service for clients, with the ports 7400 and 7402.
+service:
+  type: ClusterIP
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# Publishes the web UI and the HTTP API.
+ingress:
+  enabled: false
+  host: ""
+  className: ""
+  # A TLS Secret for `host`. Default: the controller's own certificate.
+  tlsSecret: ""
+  # The controller must use HTTPS toward the nodes. The chart adds the annotations for ingress-nginx.
+  annotations: {}
+
+tls:
+  # A TLS Secret, such as one of cert-manager, for browsers that reach the nodes without an Ingress.
+  # Only HTTPS requests to its names get this certificate. A renewal needs no restart.
+  publicSecret: ""
+
+# The Service NAME-syslog, with the ports 514 (udp, tcp) and 6514 (tls).
+syslog:
+  udp: false
+  tcp: false
+  tls: false
+  # ClusterIP or LoadBalancer.
+  type: ClusterIP
+  annotations: {}
+  # Required for a LoadBalancer, because syslog has no login.
+  loadBalancerSourceRanges: []
+
+kafka:
+  # A Service NAME-kafka-ORDINAL for each node, for Kafka clients outside Kubernetes.
+  external:
+    enabled: false
+    # Where the clients reach these Services, such as kafka-{ordinal}.example.com:9094. With the type
+    # NodePort, it also selects the node ports, as in k8s.example.com:3090{ordinal}.
+    address: ""
+    type: LoadBalancer
+    # The values may contain {ordinal}.
+    annotations: {}
+    loadBalancerSourceRanges: []
 
 # Collects the logs of all containers on every host.
 agent:

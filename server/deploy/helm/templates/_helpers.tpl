@@ -86,3 +86,65 @@ tolerations: {{ .tolerations | default list | toJson }}
 priorityClassName: {{ . | quote }}
 {{- end }}
 {{- end }}
+
+{{/*
+The variables of logd that other values imply, and that `env` therefore cannot set.
+
+Here and elsewhere, parentheses tolerate a missing table: `helm upgrade --reuse-values` does not
+supply the defaults of values that the installed chart lacked.
+*/}}
+{{- define "lignum.impliedEnv" -}}
+{{- if (.Values.tls).publicSecret }}
+LOGD_TLS_PUBLIC_CERT_FILE: /run/lignum-public/tls.crt
+LOGD_TLS_PUBLIC_KEY_FILE: /run/lignum-public/tls.key
+{{- end }}
+{{- range $kind, $port := include "lignum.syslogPorts" . | fromYaml }}
+LOGD_SYSLOG_{{ upper $kind }}: ":{{ $port.container }}"
+{{- end }}
+{{- if ((.Values.kafka).external).enabled }}
+LOGD_KAFKA_EXTERNAL_LISTEN: 0.0.0.0:9094
+LOGD_KAFKA_EXTERNAL_ADDRESS: {{ .Values.kafka.external.address | quote }}
+{{- end }}
+{{- end }}
+
+{{/* The variables that other values suggest, and that `env` overrides. */}}
+{{- define "lignum.defaultEnv" -}}
+{{- if (.Values.ingress).enabled }}
+LOGD_HTTP_PUBLIC_URL: https://{{ .Values.ingress.host }}/
+{{- end }}
+{{- with (.Values.syslog).loadBalancerSourceRanges }}
+# The private networks stay allowed, for pods and for load balancers that replace the sender's address.
+LOGD_SYSLOG_ALLOW: "{{ join "," . }},10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fc00::/7"
+{{- end }}
+{{- end }}
+
+{{/* The enabled syslog ports. The container may not listen below 1024. */}}
+{{- define "lignum.syslogPorts" -}}
+{{- if (.Values.syslog).udp }}
+udp: {protocol: UDP, service: 514, container: 5514}
+{{- end }}
+{{- if (.Values.syslog).tcp }}
+tcp: {protocol: TCP, service: 514, container: 5515}
+{{- end }}
+{{- if (.Values.syslog).tls }}
+tls: {protocol: TCP, service: 6514, container: 6514}
+{{- end }}
+{{- end }}
+
+{{/* How a Service is exposed. The argument has `type` and `loadBalancerSourceRanges`. */}}
+{{- define "lignum.exposure" -}}
+type: {{ .type | default "ClusterIP" }}
+{{- if eq (toString .type) "LoadBalancer" }}
+# Preserves the client's address, on which limits, the audit log and syslog.allow depend.
+externalTrafficPolicy: Local
+loadBalancerSourceRanges: {{ .loadBalancerSourceRanges | default list | toJson }}
+{{- else if .loadBalancerSourceRanges }}
+{{- fail "loadBalancerSourceRanges restricts only a Service of the type LoadBalancer; set that type, or remove the ranges" }}
+{{- end }}
+{{- end }}
+
+{{- define "lignum.serviceAccount" -}}
+{{- with .Values.serviceAccount }}
+{{- if .name }}{{ .name }}{{ else if .create }}{{ include "lignum.name" $ }}{{ end }}
+{{- end }}
+{{- end }}

@@ -8,6 +8,18 @@
   {{- end }}
 {{- end }}
 
+{{- range include "lignum.impliedEnv" . | fromYaml | keys }}
+  {{- if hasKey $.Values.env . }}
+    {{- fail (printf "env.%s cannot be set, because the values under tls, syslog or kafka set it; remove it" .) }}
+  {{- end }}
+{{- end }}
+
+{{- range include "lignum.nodeLabels" . | fromYaml | keys }}
+  {{- if hasKey ($.Values.podLabels | default dict) . }}
+    {{- fail (printf "podLabels cannot contain %s, because the chart selects its pods by that label; remove it" .) }}
+  {{- end }}
+{{- end }}
+
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
   {{- fail (printf "%q cannot name a Service; choose a release name that starts with a letter and has no dots" $name) }}
 {{- end }}

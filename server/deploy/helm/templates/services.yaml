@@ -25,7 +25,9 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "lignum.labels" . | nindent 4 }}
+  annotations: {{ (.Values.service).annotations | default dict | toJson }}
 spec:
+  {{- include "lignum.exposure" (.Values.service | default dict) | nindent 2 }}
   selector:
     {{- include "lignum.nodeLabels" . | nindent 4 }}
   ports:

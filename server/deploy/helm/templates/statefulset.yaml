@@ -1,9 +1,15 @@
 {{- $name := include "lignum.name" . }}
 {{- $short := printf "%s.%s" $name .Release.Namespace }}
 {{- $names := list $name $short (printf "%s.svc" $short) (include "lignum.clientHost" .) }}
+{{- if (.Values.syslog).tls }}
+  {{- range $names }}
+    {{- $names = append $names (printf "%s-syslog%s" $name (trimPrefix $name .)) }}
+  {{- end }}
+{{- end }}
 {{- with .Values.env.LOGD_TLS_NAMES }}
   {{- $names = append $names . }}
 {{- end }}
+{{- $env := mergeOverwrite (include "lignum.defaultEnv" . | fromYaml) .Values.env (include "lignum.impliedEnv" . | fromYaml) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -24,6 +30,9 @@ spec:
     metadata:
       labels:
         {{- include "lignum.nodeLabels" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -31,6 +40,9 @@ spec:
     spec:
       {{- include "lignum.pod" . | nindent 6 }}
       {{- include "lignum.scheduling" .Values | nindent 6 }}
+      {{- with include "lignum.serviceAccount" . }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       securityContext:
         {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- if .Values.onePodPerHost }}
@@ -77,7 +89,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
-            {{- range $variable, $value := omit .Values.env "LOGD_TLS_NAMES" }}
+            {{- range $variable, $value := omit $env "LOGD_TLS_NAMES" }}
             - name: {{ $variable | quote }}
               {{- /* toJson prints a large number without an exponent. */}}
               value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
@@ -85,6 +97,12 @@ spec:
           ports:
             - {name: lignum, containerPort: 7400}
             - {name: https, containerPort: 7402}
+            {{- range $kind, $port := include "lignum.syslogPorts" . | fromYaml }}
+            - {name: syslog-{{ $kind }}, protocol: {{ $port.protocol }}, containerPort: {{ $port.container }}}
+            {{- end }}
+            {{- if ((.Values.kafka).external).enabled }}
+            - {name: kafka, containerPort: 9094}
+            {{- end }}
           # Allows 30 minutes for recovery on a slow volume.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}
@@ -107,6 +125,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/lignum}
             - {name: token, mountPath: /run/lignum, readOnly: true}
+            {{- if (.Values.tls).publicSecret }}
+            - {name: public-certificate, mountPath: /run/lignum-public, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -118,6 +139,12 @@ spec:
             defaultMode: 288
             items:
               - {key: token, path: token}
+        {{- with (.Values.tls).publicSecret }}
+        - name: public-certificate
+          secret:
+            secretName: {{ . | quote }}
+            defaultMode: 288
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
