@@ -78,7 +78,7 @@ groups:
         annotations:
           summary: >-
             The TLS certificate of {{ $labels.instance }} has expired or is not valid yet, so HTTPS and Kafka clients
-            cannot connect. Replace the files of tls.cert_file and tls.key_file.
+            cannot connect. `logctl cluster status` names the file to replace.
           runbook: docs/operating/access.md#certificate-expiry
 
       # The window bridges the restart of a single node, which would otherwise restart the week.
