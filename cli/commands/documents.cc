@@ -274,8 +274,8 @@ json::object changes_given(const CLI::App& command, const DocumentFamily& family
 }
 
 CLI::App& add_document_command(CLI::App& parent, const DocumentFamily& family, const char* name,
-                               const char* verb) {
-  CLI::App& command = *parent.add_subcommand(name, fmt::format("{} a {}", verb, family.noun));
+                               const char* action) {
+  CLI::App& command = *parent.add_subcommand(name, fmt::format("{} a {}", action, family.noun));
   add_text_flag(command, family.argument, family.argument_help)->required();
   return command;
 }
