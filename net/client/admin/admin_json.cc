@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
+#include <boost/json/value.hpp>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -15,12 +17,14 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/admin/admin_types.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/text/encoding.h"
 #include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -70,6 +74,33 @@ Result<void> read_common_setting(std::string_view name, const std::optional<std:
               fmt::format("unknown setting '{}'; use shard_count, retention, retention_ms, "
                           "retention_bytes, evict, evict_after_ms or compact",
                           name));
+}
+
+Result<std::vector<AccessRule>> access_rules_in(const json::value& value) {
+  const auto wrong = [] {
+    return fail(Errc::kInvalidArgument,
+                R"(permissions must be a list such as [{"permission":"read","names":"app-*"}])");
+  };
+  if (!value.is_array()) return wrong();
+  std::vector<AccessRule> rules;
+  for (const json::value& each : value.get_array()) {
+    if (!each.is_object() || !each.get_object().contains("permission")) return wrong();
+    AccessRule& rule = rules.emplace_back();
+    for (const auto& [key, text] : each.get_object()) {
+      if ((key != "permission" && key != "names") || !text.is_string()) return wrong();
+      (key == "names" ? rule.names : rule.permission) = std::string(text.get_string());
+    }
+  }
+  return rules;
+}
+
+// Null is 0.
+Result<std::uint64_t> quota_rate_in(std::string_view name, const json::value& value) {
+  const std::string text = unquoted_json(value).value_or("0");
+  if (name.ends_with("_rate")) return text == "0" ? Result<std::uint64_t>(0) : parse_rate(text);
+  if (value.is_null()) return 0;
+  if (value.is_int64() && value.get_int64() >= 0) return value.to_number<std::uint64_t>();
+  return fail(Errc::kInvalidArgument, json::serialize(value) + " is not a whole number");
 }
 
 }  // namespace
@@ -281,6 +312,63 @@ json::object json_user(const User& user) {
   out["roles"] = json::array(user.external->roles.begin(), user.external->roles.end());
   out["last_login"] = rfc3339(user.external->last_login, Zone::kUtc);
   return out;
+}
+
+json::object json_role(const User& role) {
+  json::object out = json_user(role);
+  out.erase("keys");
+  out["matches"] = json::array(role.matches.begin(), role.matches.end());
+  return out;
+}
+
+Result<void> read_user_member(std::string_view name, const json::value& value, User& user) {
+  const auto wrong = [name](std::string_view why) {
+    return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, why));
+  };
+  if (name == "permissions") {
+    TRY_ASSIGN(rules, access_rules_in(value));
+    user.rules = std::move(rules);
+    return {};
+  }
+  const bool writes = name == "write_bytes_per_second" || name == "write_rate";
+  if (writes || name == "read_bytes_per_second" || name == "read_rate") {
+    const Result<std::uint64_t> rate = quota_rate_in(name, value);
+    if (!rate) return wrong(rate.error().message());
+    (writes ? user.write_rate : user.read_rate) = *rate;
+    return {};
+  }
+  if (name != "search_cpu_percent" && name != "max_shards") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("unknown member '{}'; use permissions, write_bytes_per_second, "
+                            "read_bytes_per_second, write_rate, read_rate, search_cpu_percent or "
+                            "max_shards",
+                            name));
+  }
+  const std::string text = unquoted_json(value).value_or("0");
+  const auto number = parse_integer<std::uint32_t>(text);
+  if (!number) return wrong(fmt::format("'{}' is not a whole number", text));
+  if (name == "search_cpu_percent") user.search_cpu = *number;
+  if (name == "max_shards") user.max_shards = value.is_null() ? std::nullopt : number;
+  return {};
+}
+
+Result<void> read_role_member(std::string_view name, const json::value& value, User& role) {
+  if (name != "matches") return read_user_member(name, value, role);
+  if (!value.is_array()) {
+    return fail(Errc::kInvalidArgument, R"(matches must be a list such as ["corp:groups=devs"])");
+  }
+  role.matches.clear();
+  for (const json::value& match : value.get_array()) {
+    role.matches.push_back(unquoted_json(match).value_or("null"));
+  }
+  return {};
+}
+
+std::optional<std::string> unquoted_json(const json::value& value) {
+  if (value.is_null()) return std::nullopt;
+  // Boost writes 1.5 as 1.5E0.
+  if (value.is_double()) return fmt::to_string(value.get_double());
+  return value.is_string() ? std::string(value.get_string()) : json::serialize(value);
 }
 
 }  // namespace lignum

@@ -6,6 +6,7 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/string.hpp>
+#include <boost/json/value.hpp>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -77,5 +78,16 @@ struct ConsumerLag {
 [[nodiscard]] boost::json::object json_pool(const NodePoolStat& pool);
 
 [[nodiscard]] boost::json::object json_user(const User& user);
+[[nodiscard]] boost::json::object json_role(const User& role);
+
+// Applies one member of a JSON object of settings; null removes a quota. Fails with
+// kInvalidArgument. The nodes check the permissions, names and matches.
+[[nodiscard]] Result<void> read_user_member(std::string_view name, const boost::json::value& value,
+                                            User& user);
+[[nodiscard]] Result<void> read_role_member(std::string_view name, const boost::json::value& value,
+                                            User& role);
+
+// Returns a string without its quotes, any other value as JSON, and nothing for null.
+[[nodiscard]] std::optional<std::string> unquoted_json(const boost::json::value& value);
 
 }  // namespace lignum

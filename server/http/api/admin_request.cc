@@ -4,7 +4,6 @@
 
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <boost/json/value.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -53,12 +52,6 @@ Result<std::string> call_for_json(const HandlerContext& backend, wire::Request r
       backend.client.send_request_async(std::move(request), std::nullopt, retry, {}).get();
   if (result.error) return std::unexpected(*result.error);
   return json_in(backend, result.payload);
-}
-
-Result<std::int64_t> admin_amount(std::string_view what, const boost::json::value& value) {
-  if (value.is_int64() && value.get_int64() >= 0) return value.get_int64();
-  return fail(Errc::kInvalidArgument,
-              fmt::format("{}: {} is not a whole number", what, boost::json::serialize(value)));
 }
 
 Result<std::uint32_t> admin_number(std::string_view what, std::string_view text) {

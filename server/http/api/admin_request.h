@@ -6,7 +6,6 @@
 // the services decide, and log the change, exactly as they do for `logctl`.
 
 #include <boost/json/object.hpp>
-#include <boost/json/value.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -35,11 +34,6 @@ namespace lignum::server::http {
 // Sends a request for the caller to the node that serves it, and returns json_in() of the reply.
 [[nodiscard]] Result<std::string> call_for_json(const HandlerContext& backend,
                                                 wire::Request request);
-
-// Reads a JSON integer that is not negative, such as a number of bytes or milliseconds.
-// kInvalidArgument names `what`.
-[[nodiscard]] Result<std::int64_t> admin_amount(std::string_view what,
-                                                const boost::json::value& value);
 
 // Parses a decimal number. kInvalidArgument names `what`.
 [[nodiscard]] Result<std::uint32_t> admin_number(std::string_view what, std::string_view text);

@@ -8,10 +8,8 @@
 #include <boost/json/value.hpp>
 #include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -43,76 +41,6 @@ Result<std::vector<lignum::User>> charged_users(const HandlerContext& backend,
                            kEntryBytes));
   }
   return users;
-}
-
-// The services check the permissions and the names.
-Result<std::vector<AccessRule>> access_rules_in(const boost::json::value& value) {
-  const auto wrong = [] {
-    return fail(Errc::kInvalidArgument,
-                R"(permissions must be a list such as [{"permission":"read","names":"app-*"}])");
-  };
-  if (!value.is_array()) return wrong();
-  std::vector<AccessRule> rules;
-  for (const boost::json::value& rule : value.get_array()) {
-    if (!has_only(rule, {"permission", "names"})) return wrong();
-    const boost::json::value* const permission = find_member(rule, {"permission"});
-    const boost::json::value* const names = find_member(rule, {"names"});
-    if (permission == nullptr || (names != nullptr && !names->is_string())) return wrong();
-    rules.push_back(
-        {.permission = text_of(*permission), .names = names == nullptr ? "" : text_of(*names)});
-  }
-  return rules;
-}
-
-// null removes a quota.
-Result<void> take_user_member(std::string_view name, const boost::json::value& value,
-                              lignum::User& user) {
-  const std::string text = value.is_null() ? "0" : text_of(value);
-  if (name == "permissions") {
-    TRY_ASSIGN(rules, access_rules_in(value));
-    user.rules = std::move(rules);
-  } else if (name == "write_bytes_per_second" || name == "read_bytes_per_second") {
-    TRY_ASSIGN(bytes, value.is_null() ? Result<std::int64_t>(0) : admin_amount(name, value));
-    (name == "write_bytes_per_second" ? user.write_rate : user.read_rate) =
-        static_cast<std::uint64_t>(bytes);
-  } else if (name == "write_rate" || name == "read_rate") {
-    const Result<std::uint64_t> rate = text == "0" ? Result<std::uint64_t>(0) : parse_rate(text);
-    if (!rate) {
-      return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, rate.error().message()));
-    }
-    (name == "write_rate" ? user.write_rate : user.read_rate) = *rate;
-  } else if (name == "search_cpu_percent") {
-    TRY_ASSIGN(percent, admin_number(name, text));
-    user.search_cpu = percent;
-  } else if (name == "max_shards") {
-    TRY_ASSIGN(shards, admin_number(name, text));
-    user.max_shards = value.is_null() ? std::nullopt : std::optional(shards);
-  } else {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("unknown member '{}'; use permissions, write_bytes_per_second, "
-                            "read_bytes_per_second, write_rate, read_rate, search_cpu_percent or "
-                            "max_shards",
-                            name));
-  }
-  return {};
-}
-
-Result<void> take_role_member(std::string_view name, const boost::json::value& value,
-                              lignum::User& role) {
-  if (name != "matches") return take_user_member(name, value, role);
-  if (!value.is_array()) {
-    return fail(Errc::kInvalidArgument, R"(matches must be a list such as ["corp:groups=devs"])");
-  }
-  role.matches.clear();
-  for (const boost::json::value& match : value.get_array()) role.matches.push_back(text_of(match));
-  return {};
-}
-
-boost::json::object role_json(const lignum::User& role) {
-  boost::json::object out = json_user(role);
-  out.erase("keys");
-  out["matches"] = boost::json::array(role.matches.begin(), role.matches.end());
-  return out;
 }
 
 // Returns the lifetime of a new key, from the member `ttl`.
@@ -164,7 +92,7 @@ HandlerResult add_user(const HandlerContext& backend, Exchange& exchange) {
     if (key == "name") {
       user.name = text_of(value);
     } else if (key != "ttl") {
-      TRY(take_user_member({key.data(), key.size()}, value, user));
+      TRY(read_user_member({key.data(), key.size()}, value, user));
     }
   }
   TRY_ASSIGN(line, connection_string_for(backend, user.name));
@@ -185,7 +113,7 @@ HandlerResult change_user(const HandlerContext& backend, Exchange& exchange) {
   const auto user = std::ranges::find(users, name, &lignum::User::name);
   if (user == users.end()) return fail(Errc::kNotFound, fmt::format("there is no user '{}'", name));
   for (const auto& [key, value] : body.root().get_object()) {
-    TRY(take_user_member({key.data(), key.size()}, value, *user));
+    TRY(read_user_member({key.data(), key.size()}, value, *user));
   }
   TRY(backend.client.set_user(*user));
   return admin_reply(json_user(*user));
@@ -225,7 +153,7 @@ HandlerResult list_roles(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(roles, charged_users(backend, net::list_roles(backend.client)));
   boost::json::object out;
   boost::json::array& rows = out["roles"].emplace_array();
-  for (const lignum::User& role : roles) rows.push_back(role_json(role));
+  for (const lignum::User& role : roles) rows.push_back(json_role(role));
   return admin_reply(out);
 }
 
@@ -237,11 +165,11 @@ HandlerResult add_role(const HandlerContext& backend, Exchange& exchange) {
     if (key == "name") {
       role.name = text_of(value);
     } else {
-      TRY(take_role_member({key.data(), key.size()}, value, role));
+      TRY(read_role_member({key.data(), key.size()}, value, role));
     }
   }
   TRY(net::add_role(backend.client, role));
-  return admin_reply(role_json(role));
+  return admin_reply(json_role(role));
 }
 
 HandlerResult change_role(const HandlerContext& backend, Exchange& exchange) {
@@ -255,10 +183,10 @@ HandlerResult change_role(const HandlerContext& backend, Exchange& exchange) {
   const auto role = std::ranges::find(roles, name, &lignum::User::name);
   if (role == roles.end()) return fail(Errc::kNotFound, fmt::format("there is no role '{}'", name));
   for (const auto& [key, value] : body.root().get_object()) {
-    TRY(take_role_member({key.data(), key.size()}, value, *role));
+    TRY(read_role_member({key.data(), key.size()}, value, *role));
   }
   TRY(net::set_role(backend.client, *role));
-  return admin_reply(role_json(*role));
+  return admin_reply(json_role(*role));
 }
 
 HandlerResult remove_role(const HandlerContext& backend, Exchange& exchange) {
