@@ -40,7 +40,7 @@ void RoutingCache::observe(const wire::Response& response) {
     }
   } else if (response.has_create_stream()) {
     observe_stream(response.create_stream().stream());
-  } else if (response.has_change_stream()) {
+  } else if (response.change_stream().has_stream()) {
     observe_stream(response.change_stream().stream());
   } else if (response.has_describe_stream()) {
     observe_stream(response.describe_stream().stream());

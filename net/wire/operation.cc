@@ -70,6 +70,7 @@ UsersAction users_action_of(const wire::UsersRequest& users) {
 Operation users_operation(const wire::UsersRequest& users) {
   const std::string_view action = users_action_of(users).action;
   if (users.change_case() == wire::UsersRequest::CHANGE_NOT_SET) return {.action = action};
+  if (users.dry_run()) return metadata_query(action);
   // A second attempt would fail, or create a second key.
   return metadata_change(action, Retry::kUnlessStarted);
 }
@@ -153,6 +154,7 @@ Operation body_operation(const wire::Request& request) {
     case Body::kCreateStream:  // Creating an existing stream with the same settings returns it.
       return metadata_change("create stream", Retry::kIdempotent);
     case Body::kChangeStream:
+      if (request.change_stream().dry_run()) return metadata_query("change stream");
       return metadata_change("change stream", Retry::kIdempotent);
     case Body::kDeleteStream:  // A second attempt could delete a new stream with the same name.
       return metadata_change("delete stream", Retry::kUnlessStarted);

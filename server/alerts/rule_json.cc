@@ -366,6 +366,11 @@ Result<schema::AlertReceiver> parse_receiver(const std::string& name, std::strin
   schema::AlertReceiver receiver;
   receiver.set_name(name);
   receiver.set_url(url);
+  if (!members["allow"].is_null()) {
+    TextList& names = *receiver.mutable_allowed()->mutable_names();
+    TRY(read_texts(members["allow"], names));
+    std::ranges::sort(names);
+  }
   for (const auto each : {schema::AlertReceiver::ALERTMANAGER, schema::AlertReceiver::WEBHOOK,
                           schema::AlertReceiver::SLACK}) {
     receiver.set_kind(each);

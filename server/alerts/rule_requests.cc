@@ -126,6 +126,7 @@ class RuleRequest {
       case Action::ADD_RECEIVER:
       case Action::SET_RECEIVER:
       case Action::REMOVE_RECEIVER:
+      case Action::CHECK_RECEIVER:
         return change_receiver();
       case Action::TEST_RECEIVER:
         return test_receiver();
@@ -329,7 +330,7 @@ class RuleRequest {
 
   Result<std::string> put() {
     TRY_ASSIGN(rule, changed_rule());
-    if (request_.action() == Action::CHECK_ONLY) return "{}";
+    if (request_.action() == Action::CHECK_ONLY) return rule_json(rule, {}, 0, now_);
     // Each change stores the rule's whole state, which is much larger than the request.
     if (!is_admin_ && deps_.status().indebted_owners.contains(rule.owner())) {
       return fail(Errc::kOverloaded,
@@ -452,6 +453,16 @@ class RuleRequest {
     return receivers_json(usable, false);
   }
 
+  [[nodiscard]] Result<void> check_allowed_names(const schema::AlertAllowList& list) const {
+    for (const std::string& name : list.names()) {
+      TRY(check_name("user", name));
+      if (users_->contains(name)) continue;
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("allow: there is no user or role '{}'", name));
+    }
+    return {};
+  }
+
   Result<std::string> change_restriction() {
     TRY(deps_.node.router.require_feature_level(kAlertRestrictionsLevel,
                                                 "restricting alerts and receivers"));
@@ -462,12 +473,7 @@ class RuleRequest {
       before = receiver->has_allowed() ? &receiver->allowed() : nullptr;
     }
     TRY_ASSIGN(restriction, parse_restriction(of_receiver ? name_ : "", request_.json()));
-    for (const std::string& name : restriction.allowed().names()) {
-      TRY(check_name("user", name));
-      if (users_->contains(name)) continue;
-      return fail(Errc::kInvalidArgument,
-                  fmt::format("allow: there is no user or role '{}'", name));
-    }
+    TRY(check_allowed_names(restriction.allowed()));
     if (audit_) {
       const auto* const after = restriction.has_allowed() ? &restriction.allowed() : nullptr;
       deps_.node.audit->set_detail(*audit_, fmt::format("allow={} (was {})", allow_list_text(after),
@@ -495,6 +501,19 @@ class RuleRequest {
       return "{}";
     }
     TRY_ASSIGN(receiver, parse_receiver(name_, request_.json()));
+    if (request_.action() == Action::SET_RECEIVER) receiver.clear_allowed();
+    if (receiver.has_allowed()) {
+      TRY(deps_.node.router.require_feature_level(kAlertRestrictionsLevel,
+                                                  "restricting receivers"));
+    }
+    if (request_.action() == Action::CHECK_RECEIVER) {
+      const auto stored = find_receiver();
+      return fmt::format(R"({{"same_url":{}}})", stored && (*stored)->url() == receiver.url());
+    }
+    TRY(check_allowed_names(receiver.allowed()));
+    if (audit_ && receiver.has_allowed()) {
+      deps_.node.audit->set_detail(*audit_, "allow=" + allow_list_text(&receiver.allowed()));
+    }
     *(request_.action() == Action::ADD_RECEIVER ? command.mutable_add_receiver()
                                                 : command.mutable_set_receiver()) = receiver;
     TRY(deps_.store.propose(std::move(command), own_name(), audit_));

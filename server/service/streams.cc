@@ -34,6 +34,7 @@
 #include "server/service/request_handlers.h"
 #include "server/service/shard_section_routing.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/meta/stream_growth.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
 
@@ -444,10 +445,43 @@ void compact_unless_sealed(const Router& router,
                       std::max(Duration(1), (call.deadline - router.now().monotonic) / 2));
 }
 
+// Returns the stream as the request would leave it. A new one starts without any limits.
+Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table,
+                                          const wire::ChangeStreamRequest& wanted) {
+  const net::StreamSettings settings = net::settings_of(wanted);
+  const net::StreamRoute* const known = table.find(wanted.name());
+  net::StreamRoute blank;
+  blank.name = wanted.name();
+  if (known == nullptr) TRY(check_new_stream_name(wanted.name()));
+  TRY_ASSIGN(stream, update_stream(known == nullptr ? blank : *known, settings));
+  TRY(check_retention_applies(stream, settings));
+  if (!settings.shards) return stream;
+  TRY(known == nullptr ? check_shard_count(*settings.shards)
+                       : check_growth(stream, *settings.shards));
+  stream.shards.resize(*settings.shards);
+  return stream;
+}
+
+void preview_stream_change(const Router& router, const Call& call, Respond respond) {
+  auto preview = [&router, wanted = call.request.change_stream(),
+                  respond = std::move(respond)](const Result<void>& current) mutable {
+    if (!current) return respond(failure(current.error()));
+    const auto stream = previewed_stream(*router.table(), wanted);
+    if (!stream) return respond(failure(stream.error()));
+    ServiceReply result;
+    encode_stream(*stream, *result.response.mutable_change_stream()->mutable_preview());
+    respond(std::move(result));
+  };
+  router.on_meta([by = call.deadline, preview = std::move(preview)](MetaGroup& meta) mutable {
+    meta.when_current(by, std::move(preview));
+  });
+}
+
 }  // namespace
 
 void serve_change_stream(const Router& router, const Call& call, Respond respond) {
   const wire::ChangeStreamRequest& wanted = call.request.change_stream();
+  if (wanted.dry_run()) return preview_stream_change(router, call, std::move(respond));
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(wanted.name());
       stream != nullptr && !is_compacted(*stream)) {

@@ -366,6 +366,18 @@ void list_users(const ServiceContext& context, const Call& call, Respond respond
   });
 }
 
+ServiceReply preview_user_change(const wire::UsersRequest& request) {
+  if (!request.has_set() && !request.has_set_role()) {
+    return failure(Error(Errc::kInvalidArgument, "only `set` and `set_role` have a dry run"));
+  }
+  const Result<User> user = request.has_set() ? decode_user(request.set())
+                                              : decode_user(request.set_role(), UserKind::kRole);
+  if (!user) return failure(user.error());
+  ServiceReply result;
+  encode_user(*user, *result.response.mutable_users()->add_users());
+  return result;
+}
+
 void propose_user_change(const ServiceContext& context, const Call& call, Respond respond) {
   const NodeInfo& info = context.info;
   const Router& router = context.router;
@@ -401,6 +413,7 @@ void serve_users(const ServiceContext& context, const Call& call, Respond respon
   if (request.change_case() == wire::UsersRequest::CHANGE_NOT_SET) {
     return list_users(context, call, std::move(respond));
   }
+  if (request.dry_run()) return respond(preview_user_change(request));
   if (!request.has_set_provider() && !request.has_log_in() && !request.has_log_out()) {
     return propose_user_change(context, call, std::move(respond));
   }

@@ -34,8 +34,8 @@ WITHOUT_CASE = {
         "hello", "ping", "cancel", "routing", "resolve", "read", "offsets", "list_streams", "describe_stream",
         "stat", "cluster", "read_group", "bulk", "watch", "consumers.find", "consumers.list",
         "shards.load", "section.load", "section.offer_us", "alerts.LIST", "alerts.GET", "alerts.CHECK_ONLY",
-        "alerts.HISTORY", "alerts.BACKTEST", "alerts.LIST_RECEIVERS", "alerts.TEST_RECEIVER",
         "documents.LIST", "documents.GET", "documents.CHECK_ONLY",
+        "alerts.HISTORY", "alerts.BACKTEST", "alerts.LIST_RECEIVERS", "alerts.TEST_RECEIVER", "alerts.CHECK_RECEIVER",
         *(f"POST /loki/api/v1/{path}" for path in (
             "query", "query_range", "labels", "label/*/values", "series", "index/stats", "index/volume",
             "index/volume_range", "detected_labels", "detected_fields", "detected_field/*/values")),

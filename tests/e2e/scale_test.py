@@ -426,7 +426,7 @@ class Scale(audit_test.Case):
             self.alerts(action, ("a1", {"name": "a1", **rule}))
         for action in "RESTRICT_RECEIVER", "RESTRICT_OWNERS":
             self.alerts(action, ("h0", {"allow": ["ada"] * 2000}), ("h0", {"allow": None}))
-        for action in "SET_RECEIVER", "REMOVE_RECEIVER":
+        for action in "CHECK_RECEIVER", "SET_RECEIVER", "REMOVE_RECEIVER":
             self.alerts(action, ("h99", hook))
 
     def use_documents(self):
