@@ -30,7 +30,13 @@ lignum_library(lignum_cli FRONT_END
     agent/kubernetes_namespace.cc
     append/append_report.cc
     append/destination_stream.cc
+    apply/data_loss.cc
+    apply/definitions.cc
+    apply/diff.cc
+    apply/kinds.cc
+    apply/planner.cc
     config/agent_config.cc
+    config/alerts_call.cc
     config/cluster_access.cc
     config/contexts.cc
     config/device_login.cc

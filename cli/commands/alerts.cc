@@ -1,8 +1,6 @@
 // `logctl alerts`, `logctl metrics` and `logctl receivers`. Flags become the JSON documents of
 // docs/alerts.md, which the node validates.
 
-#include "cli/commands/alerts.h"
-
 #include <fmt/format.h>
 
 #include <CLI/App.hpp>
@@ -19,7 +17,6 @@
 #include <cstdint>
 #include <expected>
 #include <filesystem>
-#include <future>
 #include <iostream>
 #include <memory>
 #include <optional>
@@ -29,20 +26,19 @@
 #include <utility>
 #include <vector>
 
+#include "cli/apply/kinds.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/commands/json_command.h"
+#include "cli/config/alerts_call.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/config/text_file.h"
 #include "cli/input/loki_rules.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "net/client/admin/admin_client.h"
 #include "net/client/client.h"
 #include "net/proto/alerts.pb.h"
-#include "net/proto/client.pb.h"
-#include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -217,14 +213,8 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
 // ---------------------------------------------------------------- commands
 
 Outcome run_rules_list(Session& session, const AlertsOptions& options) {
-  Alerts request = options.request;
-  json::array rules;
-  for (bool more = true; more;) {
-    TRY_ASSIGN(page, call_alerts(session, request));
-    for (const json::value& rule : array_in(page, "rules")) rules.push_back(rule);
-    more = !member_in(page, "more").is_null() && !rules.empty();
-    if (more) request.set_name(cell_in(rules.back(), "name"));
-  }
+  const Alerts& request = options.request;
+  TRY_ASSIGN(rules, list_rules(session, request.metric()));
   Terminal& terminal = session.terminal;
   if (options.format == ListFormat::kJson) {
     print_json_lines(terminal, rules);
@@ -374,6 +364,12 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
   TRY(reply);
   session.terminal.status(fmt::format("{} {}{}", options.change.done, options.change.what,
                                       advice_after(request, *reply)));
+  if (request.action() == Alerts::SET_RECEIVER || request.action() == Alerts::RESTRICT_RECEIVER) {
+    note_if_managed(session, "receivers", request.name());
+  } else if (request.action() == Alerts::CHANGE && !document.contains("mute") &&
+             !document.contains("paused")) {
+    note_if_managed(session, request.metric() ? "metrics" : "alerts", request.name());
+  }
   if (const std::string warning = cell_in(*reply, "warning", ""); !warning.empty()) {
     session.terminal.error("warning: notifications will fail, because " + warning);
   }
@@ -444,34 +440,15 @@ Result<void> check_same_rule(const json::value& stored, const json::object& sett
                                              : "exists, and is not known to be from this file"));
 }
 
-// Returns `settings` without `every` if the node refuses that, once it has accepted them in a
-// check.
-Result<json::object> checked_settings(Session& session, const LokiRule& rule,
-                                      json::object settings) {
-  Alerts request;
-  request.set_action(Alerts::CHECK_ONLY);
-  request.set_name(rule.name);
-  request.set_json(json::serialize(settings));
-  Result<json::value> checked = call_alerts(session, request);
-  // Loki permits any interval. The default one divides the windows.
-  if (!checked && checked.error().message().starts_with("every:")) {
-    settings.erase("every");
-    request.set_json(json::serialize(settings));
-    checked = call_alerts(session, request);
-  }
-  TRY(checked);
-  return settings;
-}
-
 // Returns the request that imports the rule, if it is valid and replaces no other rule.
 Result<Alerts> checked_import(Session& session, const LokiRule& rule,
                               const AlertsOptions& options) {
-  TRY_ASSIGN(wanted, Result<json::object>(rule.settings));
+  TRY_ASSIGN(settings, Result<json::object>(rule.settings));
   TRY_ASSIGN(flags, document_of(options.request));
-  for (const auto& flag : flags) wanted[flag.key()] = flag.value();
+  for (const auto& flag : flags) settings[flag.key()] = flag.value();
   const std::optional<std::string> source = import_source(options.file, rule);
-  if (source) wanted["annotations"].as_object()[kSourceAnnotation] = *source;
-  TRY_ASSIGN(settings, checked_settings(session, rule, std::move(wanted)));
+  if (source) settings["annotations"].as_object()[kSourceAnnotation] = *source;
+  TRY(check_loki_rule(session, rule.name, settings));
   Alerts request;
   request.set_action(Alerts::GET);
   request.set_name(rule.name);
@@ -840,26 +817,6 @@ class AlertsCommand final : public Command {
 };
 
 }  // namespace
-
-Result<json::value> call_alerts(Session& session, const Alerts& body) {
-  auto* const client = dynamic_cast<net::AdminClient*>(&session.client);
-  if (client == nullptr) return fail(Errc::kUnsupported, "this client does not support alerts");
-  wire::Request request;
-  *request.mutable_alerts() = body;
-  const net::Operation operation = net::operation_of(body);
-  const net::Retry retry = body.action() == Alerts::BACKTEST ? net::Retry::kNever : operation.retry;
-  auto future = client->send_request_async(std::move(request), std::nullopt, retry, {});
-  while (future.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
-    if (session.interrupted && !operation.changes) return fail(Errc::kCancelled, "interrupted");
-  }
-  const net::CallResult result = future.get();
-  if (result.error) return std::unexpected(*result.error);
-  boost::system::error_code error;
-  json::value reply = json::parse(
-      {reinterpret_cast<const char*>(result.payload.bytes().data()), result.payload.size()}, error);
-  if (!error && reply.is_object()) return reply;
-  return fail(Errc::kProtocol, "the node's reply about alerts is not a JSON object");
-}
 
 std::unique_ptr<Command> make_alerts_command() { return std::make_unique<AlertsCommand>(); }
 

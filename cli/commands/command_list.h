@@ -19,6 +19,7 @@ namespace lignum::cli {
   X(make_alerts_command)    \
   X(make_streams_command)   \
   X(make_documents_command) \
+  X(make_apply_command)     \
   X(make_consumers_command) \
   X(make_shards_command)    \
   X(make_stat_command)      \

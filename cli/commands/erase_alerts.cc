@@ -12,9 +12,9 @@
 #include <string_view>
 #include <utility>
 
-#include "cli/commands/alerts.h"
 #include "cli/commands/command.h"
 #include "cli/commands/read.h"
+#include "cli/config/alerts_call.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"

@@ -19,6 +19,9 @@
 #include <utility>
 #include <vector>
 
+#include "cli/apply/data_loss.h"
+#include "cli/apply/diff.h"
+#include "cli/apply/kinds.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/config/flag_value.h"
@@ -70,6 +73,9 @@ constexpr const char* kStreamsSetHelp = R"(
 Changes only the specified settings. Records outside the new retention limits are permanently
 deleted within seconds.
 
+A pattern such as 'k8s-*' changes all existing streams that match. If that may delete records at
+once, it asks for confirmation. For streams that are created later, see 'logctl policies'.
+
 --shards adds shards while the stream is in use; they cannot be removed again. Existing records stay
 where they are, and keys then map to other shards. 'logctl read' and 'logctl tail' still return the
 records of each key in order, unless a Kafka client has written them. Kafka consumers may get them
@@ -79,6 +85,7 @@ Examples:
   logctl streams set app --retention 1d
   logctl streams set app --retention forever --retention-bytes 10GiB
   logctl streams set app --shards 12
+  logctl streams set 'k8s-*' --retention 3d --dry-run
   logctl streams set prices --config min.compaction.lag.ms=60000
   logctl streams set app --evict never   # keep its records even if the disk fills)";
 
@@ -121,6 +128,9 @@ struct StreamsSetOptions {
   std::string stream;
   StreamChanges changes;
   ListFormat format = ListFormat::kTable;
+  bool yes = false;
+  bool dry_run = false;
+  WallTime now{};
 };
 
 struct StreamsTrimOptions {
@@ -276,14 +286,78 @@ Outcome run_streams_create(Session& session, const StreamsCreateOptions& options
   return ExitCode::kOk;
 }
 
+// Returns the streams that `streams set` changes for a pattern, or the one that it names.
+Result<std::vector<StreamDescription>> streams_to_set(Session& session,
+                                                      const StreamsSetOptions& options) {
+  TRY_ASSIGN(streams, current_streams(session.client));
+  const StreamChanges& changes = options.changes;
+  const bool skips_compacted =
+      has_pattern({options.stream}) &&
+      (changes.retention || changes.retention_bytes || changes.evict_after || changes.shards);
+  std::erase_if(streams, [&](const StreamDescription& stream) {
+    if (!matches_pattern(options.stream, stream.name)) return true;
+    if (!skips_compacted || !is_compacted_stream(stream)) return false;
+    session.terminal.status(
+        fmt::format("stream {}: skipped, because it is compacted", stream.name));
+    return true;
+  });
+  if (!streams.empty()) return streams;
+  return fail(Errc::kNotFound,
+              fmt::format("no stream to change matches '{}'; for streams that are created later, "
+                          "see 'logctl policies'",
+                          options.stream));
+}
+
+// Validates the change for each stream before any is changed, and returns their names. A pattern
+// can match more than its author knows, so deleting records needs a confirmation.
+Result<std::vector<std::string>> confirm_set(Session& session, const StreamsSetOptions& options) {
+  TRY_ASSIGN(streams, streams_to_set(session, options));
+  std::vector<std::string> names;
+  std::size_t losses = 0;
+  for (const StreamDescription& stream : streams) {
+    TRY_ASSIGN(after, flag_value("nothing was changed",
+                                 preview_stream(session.client, stream.name, options.changes)));
+    if (options.dry_run) tell(session, after, options.format);
+    names.push_back(stream.name);
+    // An age limit cannot delete anything yet from a stream that is younger.
+    const auto age = std::chrono::ceil<milliseconds>(options.now - stream.created);
+    if (after.retention > age) after.retention.reset();
+    if (after.evict_after > age) after.evict_after.reset();
+    const std::string loss = stream_data_loss(stream_members(stream), stream_members(after));
+    if (loss.empty()) continue;
+    session.terminal.status(fmt::format("stream {}: the change {}", stream.name, loss));
+    ++losses;
+  }
+  if (losses == 0 || options.yes || options.dry_run) return names;
+  TRY(confirm(
+      session.terminal,
+      fmt::format("This may permanently delete records of {}", with_count(losses, "stream")),
+      options.stream));
+  return names;
+}
+
 Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
   TRY(refuse_shard(options.stream));
-  const auto changed = session.client.change_stream(options.stream, options.changes);
-  if (!changed) {
-    return explain(changed.error(),
-                   {.what = fmt::format("stream '{}'", options.stream), .done = "changed"});
+  std::vector<std::string> names = {options.stream};
+  if (has_pattern(names) || options.dry_run) {
+    TRY_ASSIGN(confirmed, confirm_set(session, options));
+    names = std::move(confirmed);
   }
-  tell(session, *changed, options.format);
+  if (options.dry_run) {
+    session.terminal.status(
+        fmt::format("would change {} (not done: --dry-run)", with_count(names.size(), "stream")));
+    return ExitCode::kOk;
+  }
+  for (const std::string& name : names) {
+    if (session.interrupted) return fail(Errc::kCancelled, "interrupted");
+    const auto changed = session.client.change_stream(name, options.changes);
+    if (!changed) {
+      return explain(changed.error(),
+                     {.what = fmt::format("stream '{}'", name), .done = "changed"});
+    }
+    tell(session, *changed, options.format);
+    note_if_managed(session, "streams", name);
+  }
   return ExitCode::kOk;
 }
 
@@ -576,7 +650,8 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   with_output(create);
   with_output(streams->add_subcommand("ls", "List streams"));
   CLI::App* set = streams->add_subcommand("set", "Change the settings of a stream, or add shards");
-  set->add_option("STREAM", arguments.set.stream, "The stream")->required();
+  set->add_option("STREAM", arguments.set.stream, "The stream, or a pattern such as 'k8s-*'")
+      ->required();
   set->add_option("-s,--shards", arguments.shards, "The new number of shards; it can only grow");
   with_config(set);
   set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
@@ -584,6 +659,8 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
                   "Keep at most this much, or 'unlimited'");
   set->add_option("--evict", arguments.evict,
                   "When a disk limit may delete records: after:DURATION or never");
+  set->add_flag("-y,--yes", arguments.set.yes, "Do not ask for confirmation");
+  set->add_flag("--dry-run", arguments.set.dry_run, "Only show the resulting settings");
   set->footer(kStreamsSetHelp);
   with_output(set);
   CLI::App* describe =
@@ -655,8 +732,9 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
   return with_client(run_streams_create, options);
 }
 
-Result<Action> prepare_set(const StreamsArguments& arguments) {
+Result<Action> prepare_set(const StreamsArguments& arguments, WallTime now) {
   StreamsSetOptions options = arguments.set;
+  options.now = now;
   TRY_ASSIGN(changes, stream_settings<StreamChanges>(arguments));
   const bool retains = changes.retention || changes.retention_bytes;
   if (!retains && !changes.evict_after && !changes.shards && changes.config.empty()) {
@@ -690,7 +768,7 @@ Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& 
                                WallTime now) {
   const std::string& name = streams.get_subcommands().front()->get_name();
   if (name == "create") return prepare_create(arguments);
-  if (name == "set") return prepare_set(arguments);
+  if (name == "set") return prepare_set(arguments, now);
   if (name == "trim") return prepare_trim(arguments, now);
   if (name == "delete") return with_client(run_streams_delete, arguments.remove);
   TRY_ASSIGN(format, parse_list_format(arguments.output));

@@ -24,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/apply/kinds.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/config/flag_value.h"
@@ -347,6 +348,7 @@ Outcome run_users_set(Session& session, const UsersSetOptions& options) {
     return explain(changed.error(), change_of(user.name, "changed"));
   }
   session.terminal.status(describe(user));
+  note_if_managed(session, "users", user.name);
   hint_at_missing_streams(session, options.settings.rules);
   return ExitCode::kOk;
 }
@@ -459,7 +461,9 @@ Outcome run_roles_set(Session& session, const RoleOptions& options) {
   if (const auto changed = net::set_role(session.client, role); !changed) {
     return explain(changed.error(), role_change_of(role.name, "changed"));
   }
-  return tell_role(session, role, options);
+  const Outcome told = tell_role(session, role, options);
+  note_if_managed(session, "roles", role.name);
+  return told;
 }
 
 Outcome run_roles_list(Session& session, const UsersListOptions& options) {

@@ -21,6 +21,8 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *policies* *add*|*set*|*ls*|*rm*++
 *logctl* *searches* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
+*logctl* *apply* *-f* _PATH_ [*--set* _NAME_ [*--prune*]] [*--dry-run*|*--check*]++
+*logctl* *export* [*--set* _NAME_]++
 *logctl* *shards* *ls*|*move*++
 *logctl* *balance* [*on*|*off*]++
 *logctl* *stat*++
@@ -452,11 +454,12 @@ The flags of a rule:
 	".", ".." or "\_\_consumer\_offsets".
 *ls*, *describe* _STREAM_
 	List the streams; show the shards of a stream. Supports *-o* *json*.
-*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_]
+*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--evict* _POLICY_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_] [*-y*, *--yes*] [*--dry-run*]
 	Change the retention or the topic settings of a stream, or add shards until it has _N_. Shards cannot be removed. Keys
 	then map to other shards, but *read* and *tail* keep the order of each key. With *--evict* _after:6h_, a node that is above its disk limit
 	may delete records that are at least six hours old; with _never_, the default of *create*, it may
-	not. See *--limits-disk* in *logd*(8).
+	not. See *--limits-disk* in *logd*(8). If _STREAM_ is a pattern, all existing streams that match are
+	changed, after a confirmation if that may delete records at once.
 *trim* _STREAM_[_/SHARD_] *--before* _TIME|OFFSET_ [*-y*, *--yes*] [*--dry-run*]
 	Delete the records appended before a time, or the records of a shard below an offset. An offset
 	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.
@@ -515,6 +518,33 @@ be queried (exit status 5, or 4 without permission on its stream). These command
 	append times.
 *consumers delete* _NAME_ [*-y*, *--yes*] [*--dry-run*]
 	Delete a consumer group and its offsets. The group must have no members.
+
+# APPLY AND EXPORT
+
+*apply* checks YAML files, prints how the cluster differs from them, and makes those changes. A file lists
+policies, ingest rules, streams, users, roles, receivers, alerts, metrics and searches, or is a rule file
+of Loki. An omitted member returns to its default, except that a stream keeps its setting and a receiver
+its URL. After a failure, the same command continues. *export* prints the objects that you may change in
+that form, without keys and URLs.
+
+*-f*, *--file* _PATH_
+	A file, a directory with .yaml and .yml files, or - for standard input. May be repeated.
+*--dry-run*, *--check*
+	Only print the differences. *--check* exits with status 6 if there are any.
+*--set* _NAME_
+	Record that the objects belong to this set. For *export*, print only the objects of the set.
+*--prune*
+	Delete the objects of the set that the directory no longer defines. Streams are never deleted.
+*--adopt*
+	Take over objects that differ from their definitions, or belong to another set.
+*--existing*
+	Apply the retention and eviction of the policies to existing streams too.
+*--allow-data-loss*
+	Allow changes that can delete records, such as a shorter retention or a new drop rule.
+*-y*, *--yes*
+	Do not ask before such a change, or before deleting objects.
+*--owner* _NAME_, *--notify* _RECEIVERS_
+	The owner and the receivers of the alerts in rule files of Loki.
 
 # USERS
 

@@ -1,5 +1,6 @@
 lignum_test(cli_tests
   SOURCES
+    apply/apply_test.cc
     command_line_test.cc
     commands/shard_comparison_test.cc
     config/cluster_access_test.cc

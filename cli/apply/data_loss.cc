@@ -1,0 +1,129 @@
+#include "cli/apply/data_loss.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/value.hpp>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cli/apply/definitions.h"
+#include "cli/apply/plan.h"
+#include "net/client/admin/admin_json.h"
+#include "storage/text/encoding.h"
+#include "storage/text/units.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace json = boost::json;
+
+// Returns the text of one of kLimitMembers, without the "after:" of an eviction policy.
+std::string limit_text(const json::object& members, std::string_view name) {
+  const std::string text = text_member(members, name);
+  return text.substr(text.find(':') + 1);
+}
+
+// Returns milliseconds or bytes.
+std::uint64_t limit_amount(const json::object& members, std::string_view name) {
+  const std::string text = limit_text(members, name);
+  if (text.empty() || text == "forever" || text == "unlimited" || text == "never") {
+    return UINT64_MAX;
+  }
+  if (name == "retention_bytes") return parse_size(text).value_or(0);
+  const auto period = parse_period(text);
+  return period ? static_cast<std::uint64_t>(period->count()) : 0;
+}
+
+bool lowers_limit(const json::object& before, const json::object& after, std::string_view name) {
+  return limit_amount(after, name) < limit_amount(before, name);
+}
+
+// The defaults of the lags depend on each other, so only raising an explicit value is surely safe.
+bool compacts_sooner(const json::object& before, const json::object& after, std::string_view name) {
+  const auto setting = [name](const json::object& members) {
+    const json::value* const config = members.if_contains("config");
+    const std::string text = config == nullptr ? "" : text_member(config->as_object(), name);
+    return parse_integer<std::int64_t>(text).value_or(INT64_MAX);
+  };
+  return setting(after) < setting(before);
+}
+
+// True if one of the rule's names and PREFIX* patterns covers everything that `pattern` matches.
+bool rule_covers(const json::object& rule, const json::value& pattern) {
+  const std::string inner = unquoted_json(pattern).value_or("");
+  return std::ranges::any_of(elements_of(rule, "streams"), [&](const json::value& each) {
+    const std::string outer = unquoted_json(each).value_or("");
+    return outer.ends_with('*') ? inner.starts_with(outer.substr(0, outer.size() - 1))
+                                : inner == outer;
+  });
+}
+
+bool share_a_stream(const json::object& one, const json::object& other) {
+  const auto covers_any = [](const json::object& outer, const json::object& inner) {
+    return std::ranges::any_of(elements_of(inner, "streams"),
+                               [&](const json::value& each) { return rule_covers(outer, each); });
+  };
+  return covers_any(one, other) || covers_any(other, one);
+}
+
+}  // namespace
+
+std::string stream_data_loss(const json::object& before, const json::object& after) {
+  if (before.empty()) return {};
+  std::vector<std::string> ways;
+  const auto check = [&](std::string_view name, const std::string& effect) {
+    if (lowers_limit(before, after, name)) ways.push_back(effect + limit_text(after, name));
+  };
+  check("retention", "deletes the records older than ");
+  check("retention_bytes", "deletes the oldest records beyond ");
+  check("evict", "lets a node at its disk limit delete the records older than ");
+  if (after.contains("compact") && !before.contains("compact")) {
+    ways.emplace_back("keeps only the newest record of each key, which cannot be undone");
+  }
+  for (const char* name :
+       {"min.compaction.lag.ms", "max.compaction.lag.ms", "delete.retention.ms"}) {
+    if (!before.contains("compact") || !compacts_sooner(before, after, name)) continue;
+    ways.push_back(fmt::format("may let compaction remove records sooner ({})", name));
+  }
+  return fmt::to_string(fmt::join(ways, ", and "));
+}
+
+std::string policy_data_loss(const json::object& before, const json::object& after) {
+  if (before.empty()) return {};
+  for (const char* name : kLimitMembers) {
+    if (lowers_limit(before, after, name)) return "new streams may keep fewer records";
+    if (!before.contains(name) || after.contains(name)) continue;
+    return fmt::format("new streams will get the default for {}, which may keep fewer records",
+                       name);
+  }
+  return {};
+}
+
+std::string ingest_rule_data_loss(const std::string& name, const json::object& before,
+                                  const json::object& after, const ObjectsByName& stored) {
+  if (after.contains("drop")) {
+    const bool only_narrows =
+        before.contains("drop") && text_member(before, "query") == text_member(after, "query") &&
+        std::ranges::all_of(elements_of(after, "streams"),
+                            [&](const json::value& each) { return rule_covers(before, each); });
+    return only_narrows ? "" : "discards the matching records as they arrive";
+  }
+  // Rules run in the order of their names. One that sets level=debug, or no longer sets
+  // level=error, feeds a later rule that drops debug records.
+  for (auto later = stored.upper_bound(name); later != stored.end(); ++later) {
+    const json::object& rule = later->second;
+    const bool has_fed = !before.contains("drop") && share_a_stream(before, rule);
+    if (!rule.contains("drop") || (!has_fed && !share_a_stream(after, rule))) continue;
+    return fmt::format("may change which records the later rule {} discards", later->first);
+  }
+  return {};
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,30 @@
+#pragma once
+
+// Decides which changes of settings can delete records. Where that cannot be known, the answer is
+// yes. The arguments are canonical members (plan.h), and are empty for an object that does not
+// exist. Each function returns a phrase such as "deletes the records older than 3d", or an empty
+// string if the change is safe.
+
+#include <array>
+#include <boost/json/object.hpp>
+#include <string>
+
+#include "cli/apply/plan.h"
+
+namespace lignum::cli {
+
+// The members of streams and policies that limit how long records are kept.
+inline constexpr std::array<const char*, 3> kLimitMembers = {"retention", "retention_bytes",
+                                                             "evict"};
+
+[[nodiscard]] std::string stream_data_loss(const boost::json::object& before,
+                                           const boost::json::object& after);
+[[nodiscard]] std::string policy_data_loss(const boost::json::object& before,
+                                           const boost::json::object& after);
+// `stored` has the cluster's ingest rules before the change.
+[[nodiscard]] std::string ingest_rule_data_loss(const std::string& name,
+                                                const boost::json::object& before,
+                                                const boost::json::object& after,
+                                                const ObjectsByName& stored);
+
+}  // namespace lignum::cli

@@ -1,0 +1,30 @@
+#pragma once
+
+// Compares the objects of a plan, and formats the plan for its reviewer.
+
+#include <boost/json/object.hpp>
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "cli/apply/plan.h"
+
+namespace lignum::cli {
+
+// Returns the canonical members (see ObjectsByName) of an object that a node has returned.
+[[nodiscard]] boost::json::object canonical_members(const boost::json::object& object);
+
+// True if the step creates, changes or deletes its object.
+[[nodiscard]] bool changes_object(const PlanStep& step);
+// Also true if it changes only the object's set.
+[[nodiscard]] bool changes_anything(const PlanStep& step);
+
+// Returns a paragraph for each step that changes anything. `color` adds ANSI escape sequences.
+[[nodiscard]] std::string diff_text(const Plan& plan, bool color);
+// Returns "2 to create, 5 unchanged", or, if the plan is `done`, "2 created, 5 unchanged".
+[[nodiscard]] std::string plan_summary(const Plan& plan, bool done);
+
+// Returns "1 stream" or "2 streams".
+[[nodiscard]] std::string with_count(std::size_t count, std::string_view noun);
+
+}  // namespace lignum::cli

@@ -1,0 +1,285 @@
+#include "cli/apply/planner.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <boost/json/object.hpp>
+#include <boost/json/value.hpp>
+#include <cstddef>
+#include <expected>
+#include <map>
+#include <ranges>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/apply/data_loss.h"
+#include "cli/apply/definitions.h"
+#include "cli/apply/diff.h"
+#include "cli/apply/kinds.h"
+#include "cli/apply/plan.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "net/client/admin/admin_json.h"
+#include "net/client/admin/documents.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace json = boost::json;
+
+Result<json::object> put_marker(Session& session, const PlanStep& step, PutMode mode) {
+  return put_document(session.client, DocumentKind::kMarker, step.marker(),
+                      {{"set", step.set_after}}, mode);
+}
+
+// Returns "a, b, c and 7 more".
+std::string first_names(const std::vector<std::string>& names) {
+  constexpr std::size_t kShown = 10;
+  const std::span shown(names.data(), std::min(names.size(), kShown));
+  return fmt::format(
+      "{}{}", fmt::join(shown, ", "),
+      names.size() > kShown ? fmt::format(" and {} more", names.size() - kShown) : "");
+}
+
+// Returns the policy from which a new stream would get `member`: the one with the stream's name, or
+// else the one with the longest prefix. Returns null if none has the member.
+const ObjectsByName::value_type* deciding_policy(const ObjectsByName& policies,
+                                                 const std::string& stream, const char* member) {
+  for (std::size_t cut = 0; cut <= stream.size() + 1; ++cut) {
+    const auto found =
+        policies.find(cut == 0 ? stream : stream.substr(0, stream.size() + 1 - cut) + "*");
+    if (found != policies.end() && found->second.contains(member)) return &*found;
+  }
+  return nullptr;
+}
+
+class Planner {
+ public:
+  Planner(Session& session, const PlanOptions& options, Inventory stored)
+      : session_(session),
+        options_(options),
+        plan_{.stored = std::move(stored)},
+        result_(plan_.stored.objects) {}
+
+  Result<Plan> run(std::span<const Definition> definitions) && {
+    for (const ObjectKind& kind : object_kinds()) {
+      for (const Definition& definition : definitions) {
+        if (definition.list == kind.list) TRY(plan_definition(kind, definition));
+      }
+    }
+    // Deletions come last, so that a renamed mask or alert is never missing in between.
+    if (!options_.set.empty()) plan_removals();
+    // An object that was refused would make these report errors that are only its consequences.
+    if (!plan_.problems.empty()) return std::move(plan_);
+    TRY(plan_existing_streams());
+    for (const PlanStep& step : plan_.steps) check_references(step);
+    return std::move(plan_);
+  }
+
+ private:
+  // Returns a step that leaves the object as it is.
+  [[nodiscard]] PlanStep step_for(const ObjectKind& kind, const std::string& name) const {
+    PlanStep step{.kind = &kind, .name = name};
+    const ObjectsByName& stored = plan_.stored.objects.at(kind.list);
+    if (stored.contains(name)) step.before = step.after = stored.at(name);
+    const auto set = plan_.stored.sets.find(step.marker());
+    if (set != plan_.stored.sets.end()) step.set_before = step.set_after = set->second;
+    return step;
+  }
+
+  void refuse(const PlanStep& step, Errc code, const std::string& why) {
+    const std::string where =
+        step.definition == nullptr ? "" : step.definition->position(why) + ": ";
+    plan_.problems.emplace_back(code, fmt::format("{}{}: {}", where, step.title(), why));
+  }
+
+  // Every step passes through here, so none escapes the check for data loss.
+  void add(PlanStep step) {
+    const std::string list = step.kind->list;
+    const json::object before = step.before.value_or(json::object());
+    const json::object after = step.after.value_or(json::object());
+    if (list == "streams") step.data_loss = stream_data_loss(before, after);
+    if (list == "policies") step.data_loss = policy_data_loss(before, after);
+    if (list == "ingest_rules" && changes_object(step)) {
+      step.data_loss = ingest_rule_data_loss(step.name, before, after, plan_.stored.objects[list]);
+    }
+    result_[list][step.name] = after;
+    if (!step.after) result_[list].erase(step.name);
+    plan_.steps.push_back(std::move(step));
+  }
+
+  // Returns false if the step is refused.
+  Result<bool> check(PlanStep& step) {
+    if (session_.interrupted) return fail(Errc::kCancelled, "interrupted; nothing was changed");
+    const Result<void> checked = step.kind->check(session_, plan_, step);
+    if (checked) return true;
+    if (checked.error().may_retry()) return std::unexpected(checked.error());
+    refuse(step, checked.error().code(), checked.error().message());
+    return false;
+  }
+
+  Result<void> plan_definition(const ObjectKind& kind, const Definition& definition) {
+    PlanStep step = step_for(kind, definition.name);
+    step.definition = &definition;
+    step.request = definition.members;
+    defined_.insert(step.marker());
+    TRY_ASSIGN(valid, check(step));
+    if (valid) TRY(claim(step));
+    add(std::move(step));
+    return {};
+  }
+
+  // Decides whether the files may manage the object. An identical object joins a set without
+  // --adopt, which also completes a run that was interrupted between an object and its marker.
+  Result<void> claim(PlanStep& step) {
+    if (step.set_before == options_.set) return {};
+    if (options_.set.empty()) {
+      if (!changes_object(step)) return {};
+      refuse(step, Errc::kConflict,
+             fmt::format("belongs to the set {0}; pass --set {0} to change it", step.set_before));
+      return {};
+    }
+    step.set_after = options_.set;
+    TRY(flag_value("--set", put_marker(session_, step, PutMode::kCheckOnly)));
+    if (options_.adopt || !step.before) return {};
+    if (step.set_before.empty() && !changes_object(step)) return {};
+    refuse(step, Errc::kConflict,
+           (step.set_before.empty() ? "already exists with other settings"
+                                    : "belongs to the set " + step.set_before) +
+               "; pass --adopt to take it over, or choose another name");
+    return {};
+  }
+
+  void plan_removals() {
+    std::vector<std::string> left;
+    for (const ObjectKind& kind : std::views::reverse(object_kinds())) {
+      for (const auto& [name, members] : plan_.stored.objects[kind.list]) {
+        PlanStep step = step_for(kind, name);
+        if (step.set_before != options_.set || defined_.contains(step.marker())) continue;
+        left.push_back(step.title());
+        step.set_after.clear();
+        if (kind.remove != nullptr) step.after.reset();
+        if (kind.remove == nullptr) step.remark = "the stream and its records are kept";
+        if (options_.prune) add(std::move(step));
+      }
+    }
+    if (options_.prune || left.empty()) return;
+    plan_.notes.push_back(
+        fmt::format("the set {} also has {} that these files do not define ({}); see --prune",
+                    options_.set, with_count(left.size(), "object"), first_names(left)));
+  }
+
+  // Requests the limits in which a stream differs from the policies of these files.
+  void request_policy_limits(PlanStep& step, const json::object& stream) {
+    for (const char* member : kLimitMembers) {
+      const auto* const policy = deciding_policy(result_["policies"], step.name, member);
+      // A compacted stream has none of these members.
+      if (policy == nullptr || !defined_.contains("policies/" + policy->first) ||
+          !stream.contains(member) || stream.at(member) == policy->second.at(member)) {
+        continue;
+      }
+      step.request[member] = policy->second.at(member);
+      step.remark = "follows the policy " + policy->first;
+    }
+  }
+
+  Result<void> plan_existing_streams() {
+    const ObjectKind& kind =
+        *std::ranges::find(object_kinds(), std::string_view("streams"), &ObjectKind::list);
+    std::vector<std::string> differing;
+    for (const auto& [name, members] : plan_.stored.objects["streams"]) {
+      PlanStep step = step_for(kind, name);
+      // A stream with a definition of its own, here or in another set, is a deliberate exception.
+      // One that --prune releases follows its policy at once, or else the next run would change it.
+      const bool released = options_.prune && step.set_before == options_.set;
+      if (defined_.contains(step.marker()) || (!step.set_before.empty() && !released)) continue;
+      request_policy_limits(step, members);
+      if (step.request.empty()) continue;
+      differing.push_back(name);
+      if (!options_.existing) continue;
+      TRY(check(step));
+      add(std::move(step));
+    }
+    if (options_.existing || differing.empty()) return {};
+    plan_.notes.push_back(
+        fmt::format("policies apply only to new streams; --existing would also change {} ({})",
+                    with_count(differing.size(), "stream"), first_names(differing)));
+    return {};
+  }
+
+  void check_references(const PlanStep& step) {
+    const std::string_view list = step.kind->list;
+    if (!step.after) {
+      // Deleting a user would also delete its searches, which may belong to another set.
+      if (list == "users" || list == "roles") check_unused(step, "owner");
+      if (list == "receivers") check_unused(step, "notify");
+      return;
+    }
+    // Other callers cannot list the users.
+    if (!plan_.stored.is_admin || !changes_object(step)) return;
+    for (const char* member : {"owner", "viewers", "allow"}) {
+      for (const json::value& each : elements_of(*step.after, member)) {
+        const std::string name = unquoted_json(each).value_or("");
+        if (name.empty() || plan_.stored.principals.contains(name) ||
+            result_["users"].contains(name) || result_["roles"].contains(name)) {
+          continue;
+        }
+        refuse(step, Errc::kInvalidArgument,
+               fmt::format("{}: there is no user or role '{}'", member, name));
+      }
+    }
+  }
+
+  void check_unused(const PlanStep& step, const char* member) {
+    std::vector<std::string> dependents;
+    for (const ObjectKind& kind : object_kinds()) {
+      for (const auto& [name, members] : result_[kind.list]) {
+        if (std::ranges::count(elements_of(members, member), json::value(step.name)) == 0) continue;
+        dependents.push_back(fmt::format("{} {}", kind.noun, name));
+      }
+    }
+    if (dependents.empty()) return;
+    refuse(
+        step, Errc::kConflict,
+        fmt::format("cannot be pruned, because it is still named in '{}' of {}; change that first",
+                    member, first_names(dependents)));
+  }
+
+  Session& session_;
+  const PlanOptions& options_;
+  Plan plan_;
+  // The objects of each list as the steps so far would leave them.
+  std::map<std::string, ObjectsByName> result_;
+  // PlanStep::marker() of each definition.
+  std::set<std::string> defined_;
+};
+
+}  // namespace
+
+Result<Plan> make_plan(Session& session, std::span<const Definition> definitions,
+                       const PlanOptions& options) {
+  TRY_ASSIGN(stored, fetch_inventory(session));
+  return Planner(session, options, std::move(stored)).run(definitions);
+}
+
+Result<void> apply_step(Session& session, const PlanStep& step) {
+  // The cluster removes the marker with its object.
+  if (!step.after) return step.kind->remove(session, step.name);
+  if (changes_object(step)) TRY(step.kind->put(session, step));
+  if (step.set_after == step.set_before) return {};
+  if (step.set_after.empty()) {
+    return remove_document(session.client, DocumentKind::kMarker, step.marker());
+  }
+  // Unlike kReplace, kCreate fails if another set has claimed the object in the meantime.
+  TRY(put_marker(session, step, step.set_before.empty() ? PutMode::kCreate : PutMode::kReplace));
+  return {};
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,258 @@
+"""`logctl apply`, `logctl export` and `logctl streams set PATTERN` against a real node.
+
+Usage: apply_test.py PROGRAMS
+"""
+
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import random
+import re
+import select
+import socket
+import socketserver
+import subprocess
+import tempfile
+import threading
+
+from node_case import TESTS, NodeCase, main
+
+SECRET = "https://127.0.0.1:1/s3cret"
+FORCE = ("--allow-data-loss", "--yes")
+
+
+def random_configuration(rng, name):
+    """Returns an object of each kind, with unusual spellings. JSON is also YAML."""
+    def some(**choices):
+        return {member: rng.choice(values) for member, values in choices.items() if rng.random() < 0.6}
+
+    def limits():
+        return some(retention=["24h", "1.5h", "2w", "forever"], retention_bytes=["1024MiB", "5GB", "unlimited"],
+                    evict=["after:120m", "never"])
+
+    def access():
+        rules = [{"permission": "read", "names": f"{name}*"}, {"names": name, "permission": "write"}] * 2
+        return {"permissions": rng.sample(rules, 4), **some(write_rate=["1024KiB/s", 0], max_shards=[0, 9],
+                                                            read_bytes_per_second=[1000], search_cpu_percent=[50])}
+
+    def query():
+        return {"owner": f"{name}_role", "streams": rng.sample([name, f"{name}-*", name], 3),
+                **some(query=["500", '"it\'s: #1"', "a\nb"])}
+
+    condition = rng.choice([{}, {"above": 0.1 + 0.2}, {"below": 1e3}, {"absent": True}])
+    return {
+        "searches": [{"name": name, **query(), **some(since=["60m"], columns=[["b", "a"], ["a", "b"]])}],
+        "alerts": [{"name": name, **query(), **condition, **some(
+            window=["300s", "60m"], every=["60s"], max_delay=["forever"], notify=[[name], []], samples=[0, 3],
+            viewers=[[name]], labels=[{"v": "1.10", "a": ""}], annotations=[{"summary": "{{ $value }}\nü"}],
+            keep_firing_for=["0s", "600s"], **{"for": ["0s", "120s"]})}],
+        "metrics": [{"name": f"{name}_total", **query(), **some(expire=["48h"])}],
+        "receivers": [{"name": name, "kind": rng.choice(["slack", "webhook"]), "url_env": "ONCALL_URL",
+                       **some(allow=[[f"{name}_role", name]])}],
+        "roles": [{"name": f"{name}_role", **access()}],
+        "users": [{"name": name, **access()}],
+        "streams": [{"name": name, "shard_count": 1, **limits(), **some(config=[{"preallocate": "TRUE"}])},
+                    {"name": f"{name}-table", "compact": True, **some(config=[{"delete.retention.ms": "0100"}])}],
+        "ingest_rules": [{"name": name, "streams": [f"{name}*"], "query": "path=/healthz", "drop": True}],
+        "policies": [{"name": f"{name}*", "shard_count": 1, **limits()}],
+    }
+
+
+class Relay(socketserver.BaseRequestHandler):
+    """Forwards a connection to the node, and kills the proxy's victim when no replies are left."""
+
+    def handle(self):
+        proxy, client = self.server, self.request
+        with contextlib.suppress(OSError), socket.create_connection(proxy.target) as node:
+            for each in client, node:
+                each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := (source := select.select([client, node], [], [])[0][0]).recv(1 << 20):
+                proxy.replies_left -= source is node
+                if proxy.replies_left == 0:
+                    proxy.victim.kill()
+                (client if source is node else node).sendall(data)
+
+
+class Apply(NodeCase):
+    @classmethod
+    def setUpClass(cls):
+        os.environ["ONCALL_URL"] = SECRET
+        # Clients send their changes to the address that the leader advertises.
+        cls.proxy = cls.enterClassContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay))
+        cls.flags = ("--advertise", f"127.0.0.1:{cls.proxy.server_address[1]}")
+        super().setUpClass()
+        cls.proxy.target, cls.proxy.replies_left = tuple(cls.node.endpoint.split(":")), -1
+        threading.Thread(target=cls.proxy.serve_forever).start()
+        cls.addClassCleanup(cls.proxy.shutdown)
+        cls.logctl("users", "add", "ada", "--admin")
+
+    def files(self, content):
+        directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
+        (directory / "all.yaml").write_text(content if isinstance(content, str) else json.dumps(content))
+        return directory
+
+    def apply(self, content, *flags, status=0, login=None):
+        """Returns all output. After a success, checks that a second run would change nothing."""
+        directory = self.files(content)
+        done = self.run_logctl("apply", "-f", directory, *flags, login=login)
+        output = (done.stdout + done.stderr).replace(f"{directory}/", "")
+        self.assertEqual(done.returncode, status, output)
+        self.assertNotIn("s3cret", output)
+        if status == 0 and "--dry-run" not in flags:
+            again = self.run_logctl("apply", "-f", directory, *flags, "--check", login=login)
+            self.assertEqual((again.stdout, again.returncode), ("", 0), again.stderr)
+        return output
+
+    def changes_nothing(self, content, *flags, **options):
+        before = self.logctl("export")
+        output = self.apply(content, *flags, **options)
+        self.assertEqual(self.logctl("export"), before)
+        return output
+
+    def days(self, *streams):
+        return [self.logctl_json("streams", "describe", name)[0]["retention_ms"] / 86_400_000 for name in streams]
+
+    def test_guide_gives_its_output(self):
+        guide = (TESTS.parent / "docs/apply.md").read_text().replace("lignum/shop.yaml", "all.yaml")
+        first, anchors = re.findall(r"```yaml\n(.*?)```", guide, re.S)
+        self.assertIn("5 to create", self.changes_nothing(first, "--dry-run"))
+        self.changes_nothing(first, "--check", status=6)
+        self.apply(first)
+        self.assertIn(self.apply(first.replace("above: 10", "above: 25\n    for: 5m")), guide)
+        self.assertIn(self.changes_nothing(first.replace("above", "abvoe"), status=2), guide)
+        self.apply(anchors)
+
+    def test_export_recreates_random_configurations(self):
+        rng = random.Random(1)
+        for number in range(16):
+            self.apply(random_configuration(rng, f"r{number % 4}"), "--set", "random", *FORCE)
+        exported = self.logctl("export", "--set", "random")
+        self.assertIn("no changes", self.apply(exported))
+
+        class Empty(Apply):
+            pass
+        Empty.setUpClass()
+        self.addCleanup(Empty.doClassCleanups)
+        Empty().apply(re.sub("# url_env: .*", "url_env: ONCALL_URL", exported), "--set", "random", *FORCE)
+        self.assertEqual(Empty.logctl("export", "--set", "random"), exported)
+
+    def run_until_reply(self, count, *words):
+        """Kills logctl instead of passing it the node's reply number `count`. False if it ends earlier."""
+        with subprocess.Popen([self.programs / "logctl", "-q", "--token-file", self.directory / "data/token",
+                               "-e", self.node.endpoint, *words], stdout=subprocess.DEVNULL) as process:
+            self.proxy.victim, self.proxy.replies_left = process, count
+        self.proxy.replies_left = -1
+        return process.returncode < 0
+
+    def test_run_continues_after_a_kill_at_any_request(self):
+        results, remainders = set(), set()
+        for count in itertools.count(1):
+            name = f"kill{count:03}"
+            configuration = random_configuration(random.Random(2), name)
+            configuration["receivers"][0]["allow"] = [f"{name}_role"]
+            words = ("apply", "-f", self.files(configuration), "--set", name, *FORCE)
+            killed = self.run_until_reply(count, *words)
+            remainders.add(self.logctl(*words).count("\n"))
+            results.add(self.logctl("export", "--set", name).replace(name, "").replace(name.upper(), ""))
+            self.apply({"streams": [{"name": name}]}, "--set", name, "--prune", *FORCE)
+            if not killed:
+                break
+        self.assertEqual(len(results), 1)
+        self.assertGreater(len(remainders), 10)
+
+    def test_deleting_records_needs_both_flags(self):
+        self.apply("streams: [{name: kept, retention: 30d}]\npolicies: [{name: 'kept*', retention: 30d}]")
+        for text in ["streams: [{name: kept, %s}]" % member for member in (
+                "retention: 29d", "retention_ms: 5", "retention_bytes: 1GiB", "evict: 'after:1h'", "compact: true",
+                "config: {cleanup.policy: ' compact,compact'}")] + [
+                "policies: [{name: 'kept*', shard_count: 1}]",
+                "ingest_rules: [{name: kept, streams: [kept], query: x, drop: true}]"]:
+            for flag in FORCE:
+                self.assertIn("data loss:", self.changes_nothing(text, flag, status=2))
+        self.changes_nothing("streams: [{name: kept, config: {retention.ms: 1}}]", *FORCE, status=2)
+        self.changes_nothing("streams: [{name: kept}]")
+        self.apply("streams: [{name: kept, retention: 3d}]", *FORCE)
+        self.assertEqual(self.days("kept"), [3])
+
+    def test_policies_change_existing_streams_only_on_request(self):
+        self.apply("streams: [{name: p-a}, {name: p-long}, {name: p-own}, {name: p-table, compact: true}]")
+        self.apply("streams: [{name: p-theirs}]\npolicies: [{name: 'p-l*', retention: 9d}]", "--set", "theirs")
+        text = "policies: [{name: 'p-*', retention: 1d}]\nstreams: [{name: p-own}]"
+        self.assertIn("--existing would also change 1 stream (p-a)", self.apply(text))
+        self.changes_nothing(text, "--existing", "--yes", status=2)
+        self.apply(text, "--existing", *FORCE)
+        self.assertEqual(self.days("p-a", "p-long", "p-own", "p-theirs"), [1, 7, 7, 7])
+
+    def test_sets_prune_only_their_own_objects(self):
+        one, two = (random_configuration(random.Random(3), name) for name in ("one", "two"))
+        self.apply(one, "--set", "one", *FORCE)
+        self.apply(two, "--set", "two", *FORCE)
+        theirs = self.logctl("export", "--set", "two")
+        self.assertIn("belongs to the set two", self.changes_nothing(two, "--set", "one", status=6))
+        self.changes_nothing("users: [{name: two}]", status=6)
+        prune, rest = ("--set", "one", "--prune"), "users: [{name: one}]"
+        self.changes_nothing("", *prune, *FORCE, status=2)
+        self.changes_nothing({**one, "alerts": []}, *prune, status=2)
+        self.assertEqual(self.run_logctl("apply", "-f", self.files(rest) / "all.yaml", *prune, *FORCE).returncode, 2)
+        # Deleting the role would take the other set's search with it.
+        search = "searches: [{name: s, owner: one_role, streams: [one]}]"
+        self.apply(search, "--set", "three")
+        self.assertIn("search one_role/s", self.changes_nothing(rest, *prune, *FORCE, status=6))
+        self.apply(search, "--set", "one", "--adopt")
+        self.apply(rest, *prune, *FORCE)
+        self.assertEqual(self.logctl("export", "--set", "one"), "users:\n  - name: one\n")
+        self.assertEqual(self.logctl("export", "--set", "two"), theirs)
+        self.logctl("streams", "describe", "one")
+        self.changes_nothing("streams: [{name: one, shard_count: 2}]", "--set", "two", status=6)
+
+    def test_all_problems_are_reported_before_any_change(self):
+        output = self.changes_nothing("""policies: [{name: valid, retention: 1d}]
+streams: [{name: 'a b'}]
+users: [{name: u, permissions: [{permission: reed, names: a}]}]
+roles: [{name: r, matches: ['okta:groups=a']}]
+receivers: [{name: r, kind: slack, url_env: UNSET_URL}]
+alerts: [{name: a, streams: [a]}]
+metrics: [{name: m, owner: ada, streams: [a], query: '('}]""", status=2)
+        self.assertEqual(re.findall(r"all.yaml:(\d)", output), list("234567"))
+        self.assertIn("already defined", self.apply("users: [{name: u}, {name: u}]", status=2))
+        self.changes_nothing("users: [{name: u}]\nsearches: [{name: s, owner: nobody, streams: [a]}]", status=2)
+
+    def test_omitted_members_are_reset_but_state_is_kept(self):
+        self.apply("receivers: [{name: pager, kind: slack, url_env: ONCALL_URL}]")
+        self.assertIn("url:", self.apply({"receivers": [{"name": "pager", "kind": "slack", "url": SECRET + "2"}]}))
+        loki = """groups: [{name: g, rules: [{alert: Busy, expr: 'sum(rate({app="a"}[5m])) > 1'}]}]"""
+        self.apply(loki, "--owner", "ada", "--notify", "pager")
+        self.changes_nothing(loki)
+        self.logctl("alerts", "pause", "Busy")
+        self.logctl("alerts", "mute", "Busy", "1h")
+        self.apply("alerts: [{name: Busy, owner: ada, streams: [a]}]")
+        [alert] = self.logctl_json("alerts", "describe", "Busy")
+        self.assertEqual((alert["notify"], alert["paused"]), ([], True))
+        self.assertTrue(alert["status"]["muted_until"])
+
+    def test_team_manages_only_its_own_objects(self):
+        login = self.directory / "team"
+        login.touch(0o600)
+        login.write_text(self.logctl("users", "add", "team", "--manage", "team*", "--write", "team*", "--read", "*"))
+        self.apply("streams: [{name: foreign}]\nalerts: [{name: foreign, owner: ada, streams: [foreign]}]")
+        self.changes_nothing("streams: [{name: team}, {name: foreign, retention: 9d}]", login=login, status=4)
+        self.apply("streams: [{name: team}]\nalerts: [{name: team, owner: team, streams: [team]}]", login=login)
+        exported = self.logctl("export", login=login)
+        self.assertEqual(re.findall("- name: (.*)", exported), ["team", "team"])
+        self.apply(exported, "--set", "team", login=login)
+        self.assertIn("managed by the set 'team'", self.run_logctl("alerts", "set", "team", "--above", "5").stderr)
+
+    def test_streams_set_takes_a_pattern(self):
+        self.apply("streams: [{name: ns-a}, {name: ns-b}, {name: ns-table, compact: true}, {name: ns}]")
+        self.logctl("streams", "set", "ns-*", "--retention", "3d")
+        self.logctl("streams", "set", "ns-*", "--retention", "1d", "--dry-run")
+        self.assertIn("add --yes", self.run_logctl("streams", "set", "ns-*", "--retention", "1ms").stderr)
+        self.assertEqual(self.days("ns-a", "ns-b", "ns"), [3, 3, 7])
+        self.logctl("streams", "set", "ns-*", "--retention", "1ms", "--yes")
+        self.assertEqual(self.run_logctl("streams", "set", "none-*", "--retention", "3d").returncode, 3)
+
+
+if __name__ == "__main__":
+    main()
