@@ -178,6 +178,23 @@ function ruleActions(rule, refresh) {
   ];
 }
 
+function ruleFacts(rule) {
+  const {status} = rule;
+  return facts(
+    ['Streams', rule.streams && chips(rule.streams.map(code))],
+    ['Condition', conditionText(rule)],
+    ['Notifies', rule.notify.join(', ') || 'no receiver'],
+    ['Keeps firing for', rule.keep_firing_for],
+    ['Forgets a source after', rule.forget_after],
+    ['Sample lines', rule.samples],
+    ['Summary', rule.annotations.summary],
+    ['Owner', rule.owner],
+    ['Also visible to', rule.viewers?.join(', ')],
+    ['Labels', Object.keys(rule.labels).length > 0 && labelChips(rule.labels)],
+    ['Evaluated', status.last_evaluation ? timeAgo(status.last_evaluation) : 'not yet'],
+  );
+}
+
 function ruleSummary(rule, set, refresh) {
   const {status} = rule;
   const isEditable = rule.editable !== false;
@@ -210,19 +227,7 @@ function ruleSummary(rule, set, refresh) {
         'div',
         {class: 'card-body'},
         (rule.logql || rule.query) && copyable(rule.logql || rule.query, 'Copy the query'),
-        facts(
-          ['Streams', rule.streams && chips(rule.streams.map(code))],
-          ['Condition', conditionText(rule)],
-          ['Notifies', rule.notify.join(', ') || 'no receiver'],
-          ['Keeps firing for', rule.keep_firing_for],
-          ['Forgets a source after', rule.forget_after],
-          ['Sample lines', rule.samples],
-          ['Summary', rule.annotations.summary],
-          ['Owner', rule.owner],
-          ['Also visible to', rule.viewers?.join(', ')],
-          ['Labels', Object.keys(rule.labels).length > 0 && labelChips(rule.labels)],
-          ['Evaluated', status.last_evaluation ? timeAgo(status.last_evaluation) : 'not yet'],
-        ),
+        ruleFacts(rule),
       ),
       search && action('Open in search', search),
     ),

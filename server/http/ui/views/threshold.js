@@ -69,9 +69,10 @@ export async function suggestThreshold(rule, result, incident, signal) {
     if (peak === null) return {value: 0, reason: 'The selected time could not be tested'};
     if (!peak) return {value: 0, reason: 'The rule counts nothing in the selected time'};
     const until = incident.until + millisecondsOf(rule.window) + minute;
+    const note = peak > levelOf(result, 0) ? ', which the back-test does not cover' : '';
     return {
       value: thresholdBelow(peak, levelOf(result, 0.05, {...incident, until})),
-      reason: `The selected time reached ${formatNumber(peak)}`,
+      reason: `The selected time reached ${formatNumber(peak)}${note}`,
     };
   }
   const [peak, high, median] = [0, 0.05, 0.5].map(share => levelOf(result, share));
