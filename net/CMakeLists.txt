@@ -126,14 +126,16 @@ lignum_library(lignum_routing
   PUBLIC lignum_base
   PRIVATE lignum_formats PkgConfig::XXHASH)
 
-# Conversion between records and lines or JSON.
+# Conversion between records and lines or JSON, and ingest rules.
 lignum_library(lignum_ingest
   SOURCES
     ingest/item_reader.cc
     ingest/record_parser.cc
     ingest/record_builder.cc
     ingest/record_json.cc
-  PUBLIC lignum_client lignum_parse Boost::json
+    ingest/ingest_rules.cc
+    ingest/rule_runner.cc
+  PUBLIC lignum_client lignum_parse lignum_pipeline lignum_query lignum_wire Boost::json
   PRIVATE lignum_text fmt::fmt)
 
 # Stream readers built on the client's tail.

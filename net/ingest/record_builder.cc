@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <expected>
 #include <span>
@@ -14,6 +15,7 @@
 #include "net/client/client.h"
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_parser.h"
+#include "net/ingest/rule_runner.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -50,14 +52,24 @@ bool fits(const Record& record) {
 
 }  // namespace
 
-Result<void> RecordSplitter::check(const Record& record) {
+std::size_t RecordSplitter::stored_bytes(const Record& record) {
+  std::size_t beside = bytes_beside_value(record);
+  if (beside + record.value.size() > kRecordBytesMax && check(record)) {
+    beside += kPartFieldBytes;
+    // A part may end up to three bytes early, at the boundary of a character.
+    beside *= record.value.size() / (kRecordBytesMax - beside - 3) + 1;
+  }
+  return beside + record.value.size();
+}
+
+Result<void> RecordSplitter::check(const Record& record, Options options) {
   // The level occupies one more header.
   constexpr std::size_t kFieldsMax = kRecordHeadersMax - kPartFieldCount - 1;
   if (record.fields.size() > kFieldsMax) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("{} fields are more than {}", record.fields.size(), kFieldsMax));
   }
-  if (!fits(record) &&
+  if ((options.continues || !fits(record)) &&
       bytes_beside_value(record) + kPartFieldBytes + kValueBytesMin > kRecordBytesMax) {
     return fail(Errc::kTooLarge,
                 fmt::format("{} bytes of key and fields are too many", bytes_beside_value(record)));
@@ -115,6 +127,7 @@ std::string_view ItemMasker::text_of(const Item& item) {
 
 RecordBuilder::RecordBuilder(const InputOptions& options, std::string name)
     : options_(options), text_options_(options), masker_(options), parts_(std::move(name)) {
+  CHECK(options.rules == nullptr || !is_strict(options));
   if (options.format == InputFormat::kJson) text_options_.format = InputFormat::kLines;
 }
 
@@ -159,6 +172,16 @@ void RecordBuilder::complete(Record& record, const LineTimeHint& age) {
   }
   level_ = record.level;
   time_ = record.time;
+}
+
+Result<bool> RecordBuilder::apply_rules(Record& record, const Item& item) {
+  if (options_.rules == nullptr) return true;
+  static constexpr std::array<std::string_view, 2> kAgentFields = {"host", "file"};
+  RuleRunner::Options options{.fixed_key = options_.from_agent, .continues = item.continues};
+  if (options_.from_agent) options.fixed_fields = kAgentFields;
+  if (item.continues || in_fragments_) options.fragments = &rule_fragments_;
+  TRY_ASSIGN(outcome, options_.rules->apply(record, options));
+  return outcome != RuleRunner::Outcome::kDropped;
 }
 
 Result<RecordBuilder::Taken> RecordBuilder::take(const Item& item) {
@@ -216,7 +239,8 @@ Result<RecordBuilder::Taken> RecordBuilder::take_masked(const Item& item) {
   }
   taken.invalid_utf8 = !options_.raw && !is_utf8(item.text);
   complete(record, item.age);
-  taken.records = parts_.cut(std::move(record), {.continues = item.continues});
+  TRY_ASSIGN(is_kept, apply_rules(record, item));
+  if (is_kept) taken.records = parts_.cut(std::move(record), {.continues = item.continues});
   taken.cut = taken.records.size() > 1 || item.continues || in_fragments_;
   in_fragments_ = item.continues;
   return taken;

@@ -16,6 +16,7 @@
 #include "net/client/client.h"
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_parser.h"
+#include "net/ingest/rule_runner.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -23,6 +24,16 @@
 #include "storage/parse/mask.h"
 
 namespace lignum::ingest {
+
+// The bytes that a Record or a BorrowedRecord counts against a write quota: about its size in an
+// uncompressed batch.
+[[nodiscard]] std::size_t quota_bytes(const auto& record) {
+  // The minimum encoding overhead, so that empty records are not free.
+  constexpr std::size_t kOverheadBytes = 7;
+  std::size_t bytes = kOverheadBytes + (record.key ? record.key->size() : 0) + record.value.size();
+  for (const auto& field : record.fields) bytes += 2 + field.name.size() + field.value.size();
+  return bytes;
+}
 
 // Splits oversized records into parts. Every part has the record's key, level, time and fields, and
 // a chunk of its value. Four extra fields identify it, named as in Docker's log drivers:
@@ -35,14 +46,18 @@ class RecordSplitter {
   // `name` is the prefix of every partial_id, and must be unique among writers.
   explicit RecordSplitter(std::string name) : name_(std::move(name)) {}
 
-  // kTooLarge if the key and fields leave no space for the value. kInvalidArgument if there are too
-  // many fields.
-  [[nodiscard]] static Result<void> check(const Record& record);
-
   struct Options {
     // The next call has more of the same value.
     bool continues = false;
   };
+
+  // kTooLarge if the key and fields leave no space for the value. kInvalidArgument if there are too
+  // many fields.
+  [[nodiscard]] static Result<void> check(const Record& record, Options options);
+  [[nodiscard]] static Result<void> check(const Record& record) { return check(record, {}); }
+  // An upper bound for the size of the record, or of all its parts, in an uncompressed batch.
+  [[nodiscard]] static std::size_t stored_bytes(const Record& record);
+
   // Splits the record into parts, or returns it as a single record if it fits. `record` must have
   // passed check().
   [[nodiscard]] std::vector<Record> cut(Record record, Options options);
@@ -79,6 +94,7 @@ class RecordBuilder {
 
   // The records made from one item, and what the caller may want to report about the item.
   struct Taken {
+    // Empty if an ingest rule has dropped the item.
     std::vector<Record> records;
     // True if `records` are the parts of one split record.
     bool cut = false;
@@ -94,8 +110,10 @@ class RecordBuilder {
   // Signals that the next item starts a new file.
   void next_file() { time_.reset(); }
   // Converts the next item. Fails only if the input is strict (is_strict()), with the error of
-  // parse_record().
+  // parse_record(), or if RuleRunner::apply() fails.
   [[nodiscard]] Result<Taken> take(const Item& item);
+  // True if the previous item was a fragment that the next one continues.
+  [[nodiscard]] bool in_fragments() const { return in_fragments_; }
 
  private:
   [[nodiscard]] Result<Taken> take_masked(const Item& item);
@@ -107,14 +125,16 @@ class RecordBuilder {
   void add_container(const storage::ContainerPrefix& prefix, Record& record) const;
   // Fills in the missing level and time of a continuation line or a line without a timestamp.
   void complete(Record& record, const LineTimeHint& age);
+  // Returns false if the record is dropped.
+  [[nodiscard]] Result<bool> apply_rules(Record& record, const Item& item);
 
   const InputOptions& options_;
   // For non-JSON lines in a container log that is otherwise JSON.
   InputOptions text_options_;
   ItemMasker masker_;
   RecordSplitter parts_;
-  // True if the previous item was a fragment that the next one continues.
   bool in_fragments_ = false;
+  FragmentState rule_fragments_;
   // The level and time of the previous record.
   std::optional<Level> level_;
   std::optional<TimeMs> time_;

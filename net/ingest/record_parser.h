@@ -22,6 +22,8 @@
 
 namespace lignum::ingest {
 
+class RuleRunner;
+
 struct InputOptions {
   InputFormat format = InputFormat::kLines;
   // Refuse repeated member names, and unknown levels and times.
@@ -51,6 +53,11 @@ struct InputOptions {
   std::optional<std::string> key_field;
   // If set, RecordBuilder masks the input with it. `key` and `fields` are not masked.
   std::shared_ptr<const storage::Mask> mask = nullptr;
+  // If set, RecordBuilder passes each record through its selected rules, after `mask`. It must
+  // outlive the builder, and the input must not be strict.
+  RuleRunner* rules = nullptr;
+  // No rule changes the key, `host` or `file`, by which an agent finds its records after a crash.
+  bool from_agent = false;
 };
 
 // The format kRecords restores records exactly, so it is always strict.

@@ -14,6 +14,7 @@
 #include "raft/base/error.h"
 #include "server/http/request.h"
 #include "server/logql/filter.h"
+#include "storage/format/record_fields.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/query.h"
 

@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <optional>
 #include <string>
-#include <string_view>
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
@@ -16,8 +15,6 @@
 
 namespace lignum::server::http {
 
-// The field that names the tenant of a record. Loki uses the same label.
-inline constexpr std::string_view kTenantField = "__tenant_id__";
 // The longest tenant name, as in Loki.
 inline constexpr std::size_t kTenantBytesMax = 150;
 

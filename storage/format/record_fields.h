@@ -21,6 +21,9 @@ namespace lignum {
 // displayed nor included in full-text search.
 inline constexpr std::string_view kPositionField = "file_position";
 
+// The field that names the tenant of a record. Loki uses the same label.
+inline constexpr std::string_view kTenantField = "__tenant_id__";
+
 // The header that stores ReadRecord::event_nanos, the nanoseconds to add to the record's
 // millisecond timestamp, in decimal digits.
 inline constexpr std::string_view kNanosHeader = "__ns";

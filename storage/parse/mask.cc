@@ -296,6 +296,12 @@ std::string Mask::replace(std::string_view text, std::vector<Range> ranges) {
   return masked;
 }
 
+int Mask::instructions_max() const {
+  int largest = 0;
+  for (const Pattern& pattern : patterns_) largest = std::max(largest, pattern.utf8->ProgramSize());
+  return largest;
+}
+
 std::string Mask::text(std::string_view text) const { return replace(text, find(text)); }
 
 std::string Mask::field(std::string_view name, std::string_view value) const {

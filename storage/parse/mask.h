@@ -48,6 +48,18 @@ class Mask {
   // numbers. Anything but a valid object is also masked as text.
   [[nodiscard]] std::string json(std::string_view text) const;
 
+  // The bytes [begin, end) to replace, and the match that they are part of.
+  struct Range {
+    std::size_t begin = 0;
+    std::size_t end = 0;
+    std::size_t match_begin = 0;
+    std::size_t match_end = 0;
+  };
+  // Returns what text() would replace, in no particular order.
+  [[nodiscard]] std::vector<Range> find(std::string_view text) const;
+  // The size of the largest pattern, in RE2 instructions.
+  [[nodiscard]] int instructions_max() const;
+
  private:
   friend class FragmentMasker;
   class JsonRewriter;
@@ -57,20 +69,12 @@ class Mask {
     // Matches bytes that are not UTF-8, at which \S and . would otherwise stop. May be null.
     std::shared_ptr<const re2::RE2> latin1;
   };
-  // The bytes [begin, end) to replace, and the match that they are part of.
-  struct Range {
-    std::size_t begin = 0;
-    std::size_t end = 0;
-    std::size_t match_begin = 0;
-    std::size_t match_end = 0;
-  };
   // How a member is written in its object.
   struct MemberSyntax {
     std::string_view colon = ":";
     std::string_view quote = "\"";
   };
 
-  [[nodiscard]] std::vector<Range> find(std::string_view text) const;
   void add_matches(const re2::RE2& pattern, std::string_view text,
                    std::vector<Range>& ranges) const;
   [[nodiscard]] std::string member(std::string_view name, std::string_view value,

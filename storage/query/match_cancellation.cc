@@ -41,6 +41,10 @@ MatchGuard::MatchGuard(std::function<Result<void>()> check) : check_(std::move(c
 
 MatchGuard::~MatchGuard() { thread_guard() = nullptr; }
 
+MatchGuard::Suspension::Suspension() : guard_(std::exchange(thread_guard(), nullptr)) {}
+
+MatchGuard::Suspension::~Suspension() { thread_guard() = guard_; }
+
 const Result<void>& MatchGuard::poll() {
   check_at_ = work_ + kWorkPerCheck;
   if (status_) status_ = check_();

@@ -32,6 +32,19 @@ class MatchGuard {
   // pattern and each byte of the text. This many take about four seconds.
   static constexpr std::uint64_t kNfaStepsMax = std::uint64_t{1} << 29;
 
+  // Removes the thread's guard, if it has one, for its lifetime. For matching whose cost is bounded
+  // in another way, and whose result cannot be discarded.
+  class Suspension {
+   public:
+    Suspension();
+    ~Suspension();
+    Suspension(const Suspension&) = delete;
+    Suspension& operator=(const Suspension&) = delete;
+
+   private:
+    MatchGuard* const guard_;
+  };
+
   // `check` returns an error to stop the matching. It must not evaluate a query itself.
   explicit MatchGuard(std::function<Result<void>()> check);
   ~MatchGuard();

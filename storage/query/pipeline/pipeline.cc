@@ -1,6 +1,7 @@
 #include "storage/query/pipeline/pipeline.h"
 
 #include <fmt/format.h>
+#include <re2/re2.h>
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -23,6 +24,28 @@
 #include "storage/text/encoding.h"
 
 namespace lignum::query {
+
+namespace {
+
+int instructions_in(const Node& node) {
+  const re2::RE2* const pattern = node.condition.regex();
+  int largest = pattern == nullptr ? 0 : pattern->ProgramSize();
+  for (const Node& child : node.children) largest = std::max(largest, instructions_in(child));
+  return largest;
+}
+
+int instructions_in(const StageSpec::Operation& stage) {
+  if (const auto* mask = std::get_if<MaskSpec>(&stage)) return mask->mask->instructions_max();
+  if (const auto* set = std::get_if<SetSpec>(&stage)) {
+    return set->condition ? instructions_in(set->condition->root()) : 0;
+  }
+  const auto* const parse = std::get_if<ParseSpec>(&stage);
+  const auto* const regexp =
+      parse == nullptr ? nullptr : std::get_if<ParseSpec::Regexp>(&parse->format);
+  return regexp == nullptr ? 0 : (*regexp)->ProgramSize();
+}
+
+}  // namespace
 
 Result<std::size_t> Pipeline::find_stages(std::string_view text) {
   TRY(check_query_size(text));
@@ -67,6 +90,13 @@ Pipeline::Pipeline(Query filter, std::vector<StageSpec> stages, std::string_view
 bool Pipeline::has_filter() const {
   const Node& root = filter_.root();
   return root.kind != Node::Kind::kAll || !root.children.empty();
+}
+
+int Pipeline::instructions_max() const {
+  int largest = instructions_in(filter_.root());
+  for (const StageSpec& stage : stages_)
+    largest = std::max(largest, instructions_in(stage.operation));
+  return largest;
 }
 
 bool Pipeline::filters_rows() const {

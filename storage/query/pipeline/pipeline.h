@@ -46,6 +46,9 @@ class Pipeline {
   [[nodiscard]] Columns columns() const {
     return stages_.empty() ? Columns() : stages_.back().output;
   }
+  // The size, in RE2 instructions, of the largest regular expression in the filter and in the
+  // stages that edit records.
+  [[nodiscard]] int instructions_max() const;
   // True if there is a `where` stage.
   [[nodiscard]] bool filters_rows() const;
   // True if no row is returned until all records have been read.
