@@ -155,6 +155,7 @@ lignum_library(lignum_service
     service/forward.cc
     service/load_measurement.cc
     service/node_handlers.cc
+    service/node_ingest_rules.cc
     service/quota.cc
     service/read_helpers.cc
     service/authorization.cc
@@ -164,9 +165,9 @@ lignum_library(lignum_service
     service/shards.cc
     service/streams.cc
     service/users.cc
-  PUBLIC lignum_group lignum_search lignum_wire_schema
+  PUBLIC lignum_group lignum_ingest lignum_search lignum_wire_schema
   PRIVATE lignum_audit_chain lignum_client lignum_cluster_view
-    lignum_ingest lignum_jwt lignum_logql lignum_text)
+    lignum_jwt lignum_logql lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
 lignum_library(lignum_kafka FRONT_END

@@ -66,6 +66,7 @@
 #include "server/service/catch_up_monitor.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_handlers.h"
+#include "server/service/node_ingest_rules.h"
 #include "server/service/removal_monitor.h"
 #include "server/service/request_handlers.h"
 #include "server/settings/command_line.h"
@@ -483,6 +484,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .access = access_policy(settings_.options),
                      .budgets = resources_->budgets(),
                      .thread_cpu_time = thread_cpu_time});
+  services_->ingest_rules = std::make_shared<NodeIngestRules>();
   services_->audit = std::make_shared<AuditLog>(host_->router(), audit_options());
   host_->router().set_auditor(std::bind_front(&AuditLog::note_deletion, services_->audit));
   front_ends_ = std::make_unique<FrontEnds>(

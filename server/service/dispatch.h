@@ -24,6 +24,7 @@
 namespace lignum::server {
 
 class AuditLog;
+class NodeIngestRules;
 
 // The objects that services use. Must outlive all requests.
 struct ServiceContext {
@@ -42,6 +43,8 @@ struct ServiceContext {
   std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };
   // Null in simulations, which keep no audit log.
   std::shared_ptr<AuditLog> audit{};
+  // Null in simulations, which have no HTTP or syslog input.
+  std::shared_ptr<NodeIngestRules> ingest_rules{};
   // Tracks each user's consumption against its quotas.
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
   // Moves shards between groups to even out the load.

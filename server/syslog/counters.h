@@ -8,7 +8,8 @@
 namespace lignum::server::syslog {
 
 // Each message that reaches the node is eventually counted as stored, or as dropped for one of
-// four reasons. Thread-safe.
+// four reasons. One that an ingest rule drops is no loss, and counts only for that rule.
+// Thread-safe.
 struct Counters {
   using Counter = std::atomic<std::uint64_t>;
 

@@ -2,14 +2,18 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "net/ingest/record_parser.h"
+#include "net/ingest/rule_runner.h"
 #include "server/syslog/framer.h"
 #include "server/syslog/message_parser.h"
+#include "storage/parse/mask.h"
 #include "storage/text/encoding.h"
 #include "storage/text/stream_template.h"
 
@@ -26,7 +30,8 @@ std::size_t record_memory(const Record& record) {
 }  // namespace
 
 std::size_t MessageDecoder::buffer_bytes() const {
-  return unfinished_ ? record_memory(*unfinished_) : 0;
+  // An ingest rule may hold back the end of a fragment.
+  return unfinished_ ? record_memory(*unfinished_) + storage::FragmentMasker::kOverlapBytes : 0;
 }
 
 std::string MessageDecoder::stream_of(const Record& record) const {
@@ -52,11 +57,19 @@ void MessageDecoder::decode(const Frame& frame, const ParseOptions& options, Chu
                              .value = "the connection ended within the message"});
   }
   const std::string stream = stream_of(record);
-  for (Record& part : splitter_.cut(std::move(record), {.continues = frame.continues})) {
-    chunk.messages.push_back({.stream = stream, .record = std::move(part), .is_last_part = false});
+  std::vector<Record> parts = splitter_.cut(std::move(record), {.continues = frame.continues});
+  if (!fragments_ && (frame.continues || parts.size() > 1)) {
+    fragments_ = std::make_shared<ingest::FragmentState>();
+  }
+  for (Record& part : parts) {
+    chunk.messages.push_back({.stream = stream,
+                              .record = std::move(part),
+                              .is_last_part = false,
+                              .fragments = fragments_});
     chunk.bytes += sizeof(Message) + stream.size() + record_memory(chunk.messages.back().record);
   }
   if (frame.continues) return;
+  fragments_.reset();
   chunk.messages.back().is_last_part = true;
   ++chunk.count;
   if (malformed) ++chunk.malformed;

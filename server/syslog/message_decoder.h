@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,6 +13,7 @@
 
 #include "net/client/client.h"
 #include "net/ingest/record_builder.h"
+#include "net/ingest/rule_runner.h"
 #include "server/syslog/framer.h"
 #include "server/syslog/message_parser.h"
 
@@ -23,6 +25,11 @@ struct Message {
   Record record;
   // False for all parts but the last, so that a message is counted once.
   bool is_last_part = true;
+  // The writer has run the ingest rules of `stream`, and those of the fallback stream.
+  bool has_own_rules = false;
+  bool has_fallback_rules = false;
+  // Shared by the parts of a long message, and null otherwise. Only the writer accesses the state.
+  std::shared_ptr<ingest::FragmentState> fragments = nullptr;
 };
 
 // Consecutive messages of one sender.
@@ -55,6 +62,7 @@ class MessageDecoder {
   ingest::RecordSplitter splitter_;
   // The time, level and fields of a message whose last fragment has not arrived.
   std::optional<Record> unfinished_;
+  std::shared_ptr<ingest::FragmentState> fragments_;
 };
 
 }  // namespace lignum::server::syslog

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -21,7 +22,11 @@
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
 #include "net/client/producer/producer_batch.h"
+#include "net/ingest/ingest_rules.h"
+#include "net/ingest/record_builder.h"
+#include "net/ingest/rule_runner.h"
 #include "net/proto/client.pb.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -33,10 +38,12 @@
 #include "server/base/stream_validation.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
+#include "server/service/node_ingest_rules.h"
 #include "server/service/quota.h"
 #include "server/syslog/message_decoder.h"
 #include "server/syslog/message_queue.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/record_batch.h"
 #include "storage/io/thread_name.h"
 
 namespace lignum::server::syslog {
@@ -111,19 +118,13 @@ std::size_t round_bytes(const Router& router, const Caller& caller) {
                                                  : std::numeric_limits<std::size_t>::max();
 }
 
-// About the size of the record in a batch.
-std::uint64_t quota_bytes(const Record& record) {
-  // The minimum encoding overhead, which HTTP writes are charged too.
-  constexpr std::uint64_t kFrameBytes = 7;
-  std::uint64_t bytes = kFrameBytes + record.value.size();
-  for (const Field& field : record.fields) bytes += 2 + field.name.size() + field.value.size();
-  return bytes;
-}
-
 }  // namespace
 
 MessageWriter::MessageWriter(Deps deps)
-    : deps_(std::move(deps)), caller_(caller_for(deps_.user)), thread_([this] { run(); }) {}
+    : deps_(std::move(deps)),
+      caller_(caller_for(deps_.user)),
+      splitter_(fmt::format("syslog-{:x}", to_micros(deps_.node.router.now().wall))),
+      thread_([this] { run(); }) {}
 
 void MessageWriter::stop(Clock::time_point deadline) {
   if (!thread_.joinable()) return;
@@ -155,21 +156,22 @@ MessageWriter::State MessageWriter::pause(Clock::duration duration, State until)
 void MessageWriter::run() {
   set_thread_name("syslog-writer");
   while (true) {
-    const std::vector<MessageQueue::Entry> entries =
+    std::vector<MessageQueue::Entry> entries =
         deps_.queue.take(round_bytes(deps_.node.router, caller_));
     if (entries.empty()) break;
     Messages messages;
     std::uint64_t bytes = 0;
-    for (const MessageQueue::Entry& entry : entries) {
-      for (const Message& message : entry.chunk.messages) {
+    for (MessageQueue::Entry& entry : entries) {
+      for (Message& message : entry.chunk.messages) {
         messages.push_back(&message);
-        bytes += quota_bytes(message.record);
+        bytes += ingest::quota_bytes(message.record);
       }
     }
     // A shutdown ends this wait, because the messages would be lost.
     pause(admit_bytes(deps_.node, caller_, RateLimits::Flow::kWrite, bytes, kNoDeadline),
           State::kStopping);
     write(std::move(messages));
+    extra_parts_.clear();
   }
   const MutexLock lock(mutex_);
   state_ = State::kDone;
@@ -191,8 +193,9 @@ Result<void> MessageWriter::append(Messages& messages) {
   TRY(check_writable(deps_.fallback_stream));
   TRY_ASSIGN(client, connect());
   TRY_ASSIGN(destinations, destinations_of(messages, *client));
+  TRY_ASSIGN(ready, apply_rules(messages, destinations));
   AttemptOutcomes listener(messages.size());
-  for (std::uint64_t tag = 0; tag < messages.size(); ++tag) {
+  for (std::uint64_t tag = 0; tag < ready; ++tag) {
     const Record& record = messages[tag]->record;
     const std::vector<FieldView> fields = net::fields_of(record);
     const Result<void> queued = client->append_view(destinations.at(messages[tag]->stream),
@@ -209,8 +212,13 @@ Result<void> MessageWriter::append(Messages& messages) {
   Messages failed;
   for (std::size_t i = 0; i < messages.size(); ++i) {
     const Outcome outcome = summary.outcomes[i];
-    if (outcome == Outcome::kFailed) failed.push_back(messages[i]);
-    if (outcome == Outcome::kFailed || !messages[i]->is_last_part) continue;
+    if (outcome == Outcome::kFailed) {
+      failed.push_back(messages[i]);
+      continue;
+    }
+    // The queue does not account for what the rules have added.
+    messages[i]->record = {};
+    if (!messages[i]->is_last_part) continue;
     ++(outcome == Outcome::kStored ? deps_.counters.stored : deps_.counters.dropped_as_rejected);
     --deps_.counters.queued;
   }
@@ -225,6 +233,71 @@ Result<void> MessageWriter::append(Messages& messages) {
   }
   if (summary.failure) return std::unexpected(*summary.failure);
   return {};
+}
+
+Result<std::size_t> MessageWriter::apply_rules(Messages& messages,
+                                               const Destinations& destinations) {
+  TRY_ASSIGN(rules, deps_.node.ingest_rules->current(deps_.node, kRetryPause));
+  ingest::RuleRunner runner(rules);
+  Messages kept;
+  kept.reserve(messages.size());
+  auto next = messages.begin();
+  // A rule can enlarge a message a hundredfold, so a round is sent in portions.
+  for (std::size_t bytes = 0; next != messages.end() && bytes < kBatchBytesMax; ++next) {
+    Message& message = **next;
+    if (rules->all().empty() && !message.fragments) {
+      kept.push_back(&message);
+      continue;
+    }
+    // A redirection must not bypass the masks of either stream. It may happen only in a later
+    // attempt, in which no rule may run a second time.
+    const std::string& destination = destinations.at(message.stream);
+    runner.select(message.stream, [&](const ingest::IngestRule& rule) {
+      if (rule.applies_to(message.stream)) return !message.has_own_rules;
+      return rule.applies_to(destination) && !message.has_fallback_rules;
+    });
+    message.has_own_rules = true;
+    message.has_fallback_rules |= destination != message.stream;
+    const std::size_t first = kept.size();
+    apply_rules_to(message, runner, kept);
+    for (const Message* part : std::span(kept).subspan(first))
+      bytes += ingest::quota_bytes(part->record);
+  }
+  deps_.node.ingest_rules->add_counts(runner);
+  const std::size_t ready = kept.size();
+  kept.insert(kept.end(), next, messages.end());
+  messages = std::move(kept);
+  return ready;
+}
+
+void MessageWriter::apply_rules_to(Message& message, ingest::RuleRunner& runner, Messages& kept) {
+  static constexpr std::array<std::string_view, 4> kPartFields = {
+      "partial_message", "partial_id", "partial_ordinal", "partial_last"};
+  // Each part advances the state only once.
+  const std::shared_ptr<ingest::FragmentState> fragments =
+      std::exchange(message.fragments, nullptr);
+  ingest::RuleRunner::Options options{.fragments = fragments.get(),
+                                      .continues = !message.is_last_part};
+  if (fragments) options.fixed_fields = kPartFields;
+  const auto outcome = runner.apply(message.record, options);
+  // The runner has no limit on its memory.
+  CHECK(outcome.has_value());
+  if (*outcome == ingest::RuleRunner::Outcome::kDropped) {
+    message.record = {};
+    if (message.is_last_part) --deps_.counters.queued;
+    return;
+  }
+  if (ingest::RecordSplitter::check(message.record)) {
+    std::vector<Record> parts = splitter_.cut(std::exchange(message.record, {}), {});
+    for (Record& part : std::span(parts).first(parts.size() - 1)) {
+      Message& extra = extra_parts_.emplace_back(message);
+      extra.record = std::move(part);
+      extra.is_last_part = false;
+      kept.push_back(&extra);
+    }
+    message.record = std::move(parts.back());
+  }
+  kept.push_back(&message);
 }
 
 Result<std::shared_ptr<net::AsioClient>> MessageWriter::connect() {
@@ -273,9 +346,9 @@ Result<void> MessageWriter::check_creatable(const std::string& sender) const {
   return {};
 }
 
-Result<std::map<std::string_view, std::string>> MessageWriter::destinations_of(
-    const Messages& messages, net::AsioClient& client) {
-  std::map<std::string_view, std::string> destinations;
+Result<MessageWriter::Destinations> MessageWriter::destinations_of(const Messages& messages,
+                                                                   net::AsioClient& client) {
+  Destinations destinations;
   for (const Message* const message : messages) {
     if (destinations.contains(message->stream)) continue;
     TRY_ASSIGN(destination, destination_of(*message, client));

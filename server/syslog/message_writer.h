@@ -1,10 +1,12 @@
 #pragma once
 
-// Appends the queued syslog messages to their streams, and creates those streams.
+// Passes the queued syslog messages through the ingest rules, appends them to their streams, and
+// creates those streams.
 
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -14,6 +16,8 @@
 #include <vector>
 
 #include "net/client/asio_client.h"
+#include "net/ingest/record_builder.h"
+#include "net/ingest/rule_runner.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"
@@ -64,7 +68,9 @@ class MessageWriter {
 
  private:
   enum class State : std::uint8_t { kRunning, kStopping, kCancelled, kDone };
-  using Messages = std::vector<const Message*>;
+  using Messages = std::vector<Message*>;
+  // Maps each stream that the messages name to its destination. The keys point into the messages.
+  using Destinations = std::map<std::string_view, std::string>;
 
   void run() EXCLUDES(mutex_);
   // Returns when no message is left, or the writer is cancelled.
@@ -73,9 +79,14 @@ class MessageWriter {
   [[nodiscard]] Result<void> append(Messages& messages) EXCLUDES(mutex_);
   // Returns the client, which is new if the last one has failed or its credentials are outdated.
   [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> connect() EXCLUDES(mutex_);
-  // Maps each stream that the messages name to its destination. The keys point into the messages.
-  [[nodiscard]] Result<std::map<std::string_view, std::string>> destinations_of(
-      const Messages& messages, net::AsioClient& client);
+  // Runs the ingest rules on the first messages, unless an earlier attempt has. Removes those that
+  // are dropped, and returns the number that may be sent.
+  [[nodiscard]] Result<std::size_t> apply_rules(Messages& messages,
+                                                const Destinations& destinations);
+  // Runs the selected rules on one message, and adds what remains of it to `kept`.
+  void apply_rules_to(Message& message, ingest::RuleRunner& runner, Messages& kept);
+  [[nodiscard]] Result<Destinations> destinations_of(const Messages& messages,
+                                                     net::AsioClient& client);
   // Returns the stream that receives the message, which exists afterwards.
   [[nodiscard]] Result<std::string> destination_of(const Message& message, net::AsioClient& client);
   // Checks that the user may write to the stream.
@@ -101,6 +112,10 @@ class MessageWriter {
   // The members below belong to the thread.
   // The token with which client_ was created.
   std::string token_;
+  // Splits the records that a rule has made too long. Their leading parts live until the round
+  // ends.
+  ingest::RecordSplitter splitter_;
+  std::deque<Message> extra_parts_;
   std::size_t created_streams_ = 0;
   std::map<std::string, std::size_t> created_by_sender_;
   // After a creation was refused, no other is tried until this time.

@@ -22,9 +22,11 @@
 
 #include "net/client/client.h"
 #include "net/client/producer/producer_batch.h"
+#include "net/ingest/ingest_rules.h"
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
+#include "net/ingest/rule_runner.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -37,9 +39,11 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
+#include "server/service/node_ingest_rules.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/json_record.h"
 #include "storage/parse/level_parser.h"
 #include "storage/parse/line_parser.h"
@@ -157,6 +161,8 @@ struct ParsedBody {
   std::deque<std::unique_ptr<const std::string>> decoded;
   std::deque<Record> owned;
   std::deque<std::vector<FieldView>> fields;
+  // The number of items that an ingest rule has dropped.
+  std::uint64_t dropped = 0;
 };
 
 // Collects the records of a body, and charges their memory.
@@ -175,6 +181,7 @@ class BodyRecords {
     if (const auto bytes = is_fragment ? std::nullopt : add_view(item.text))
       return charge_.add(*bytes);
     TRY_ASSIGN(taken, ingest_.take(item));
+    if (taken.records.empty() && !item.continues) ++body_.dropped;
     for (Record& record : taken.records) {
       if (tenant_) set_tenant(*tenant_, record);
       // memory_of() includes two PushRecords, which is more than the elements of body_ take.
@@ -194,15 +201,15 @@ class BodyRecords {
  private:
   // Adds an ordinary JSON object without a copy of each field, and returns the memory to charge.
   // Returns nothing if the item is invalid, if it is large enough that it may have to be split, or
-  // if set_tenant() has to edit its fields.
+  // if set_tenant() or an ingest rule may edit it.
   std::optional<std::size_t> add_view(std::string_view text) {
-    if (options_.format != ingest::InputFormat::kJson || tenant_ ||
+    if (options_.format != ingest::InputFormat::kJson || tenant_ || options_.rules != nullptr ||
         text.size() > kRecordBytesMax / 16)
       return std::nullopt;
     std::vector<char> item(text.begin(), text.end());
     auto view = ingest::view_json_item({item.data(), item.size()}, options_);
     if (!view || view->record.fields.size() > kRecordHeadersMax / 2) return std::nullopt;
-    const std::size_t encoded = quota_bytes_of(view->record);
+    const std::size_t encoded = ingest::quota_bytes(view->record);
     if (encoded > kRecordBytesMax / 2) return std::nullopt;
     storage::JsonRecord& parts = view->parts;
     // A growing vector has capacity for up to twice its elements.
@@ -297,10 +304,12 @@ json::object position(ShardNumber shard, Offset offset, std::uint64_t records) {
   return out;
 }
 
-Reply acknowledged(std::uint64_t records, json::array positions, bool duplicate) {
+Reply acknowledged(std::uint64_t records, json::array positions, bool duplicate,
+                   std::uint64_t dropped = 0) {
   json::object out;
   out["records"] = records;
   out["positions"] = std::move(positions);
+  if (dropped > 0) out["dropped"] = dropped;
   if (duplicate) out["duplicate"] = true;
   return {.body = json::serialize(out) + "\n"};
 }
@@ -323,6 +332,17 @@ Result<std::optional<IdempotencyKey>> idempotency_key_of(const Request& request)
                         .key = request.parameter("key")};
 }
 
+// Returns null if no ingest rule applies to the request.
+Result<std::shared_ptr<const ingest::IngestRules>> rules_for_request(const HandlerContext& backend,
+                                                                     const Request& request,
+                                                                     std::string_view stream) {
+  TRY_ASSIGN(form, form_of(request.media_type()));
+  // A producer's sequence counts its records, so none may be dropped or split differently.
+  if (form == BodyForm::kOneRecord || request.parameter("producer")) return nullptr;
+  TRY_ASSIGN(rules, backend.node.ingest_rules->current(backend.node));
+  return rules->any_applies_to(stream) ? rules : nullptr;
+}
+
 }  // namespace
 
 HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) {
@@ -334,14 +354,24 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
   TRY_ASSIGN(tenant, writing_tenant(request));
   // Added before splitting, so that each part of a large record leaves space for this field.
   if (tenant) options.fields.push_back({.name = std::string(kTenantField), .value = *tenant});
-  TRY_ASSIGN(body, backend.parse_body(
-                       [&] { return read_body(request, options, tenant, backend.memory); }));
+  TRY_ASSIGN(rules, rules_for_request(backend, request, stream));
+  std::optional<ingest::RuleRunner> runner;
+  const auto parse = [&] {
+    // Each attempt has its own runner, so that no record is counted twice.
+    if (rules) {
+      options.rules = &runner.emplace(rules, backend.memory);
+      options.rules->select(stream);
+    }
+    return read_body(request, options, tenant, backend.memory);
+  };
+  TRY_ASSIGN(body, backend.parse_body(parse));
   const std::vector<BorrowedRecord>& records = body.records;
   TRY(backend.streams.find(stream, create, backend.client));
-  if (records.empty()) return acknowledged(0, {}, false);
+  if (records.empty() && body.dropped == 0) return acknowledged(0, {}, false);
   std::uint64_t bytes = 0;
-  for (const BorrowedRecord& record : records) bytes += quota_bytes_of(record);
-  if (auto refusal = backend.admit_write(bytes)) return refusal;
+  for (const BorrowedRecord& record : records) bytes += ingest::quota_bytes(record);
+  if (auto refusal = backend.admit_write(runner ? runner->received_bytes() : bytes)) return refusal;
+  if (runner) backend.node.ingest_rules->add_counts(*runner);
   if (idempotency_key) {
     TRY_ASSIGN(ack, append_idempotent(backend.client, stream, *idempotency_key, records));
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
@@ -358,7 +388,7 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
   for (const RequestAppender::Position& location : outcome.positions) {
     positions.push_back(position(location.shard, location.offset, location.records));
   }
-  return acknowledged(outcome.appended, std::move(positions), false);
+  return acknowledged(outcome.appended, std::move(positions), false, body.dropped);
 }
 
 HandlerResult new_producer(const HandlerContext& backend, Exchange& exchange) {

@@ -30,6 +30,7 @@
 #include "server/process/latencies.h"
 #include "server/service/authorization.h"
 #include "server/service/node_handlers.h"
+#include "server/service/node_ingest_rules.h"
 #include "server/syslog/counters.h"
 #include "storage/text/utf8.h"
 
@@ -141,6 +142,20 @@ void add_syslog(MetricsWriter& out, const syslog::Counters* counters) {
   out.begin(MetricType::kCounter, "syslog_refused_connections_total",
             "Syslog connections from addresses that are not allowed, or above the limit");
   add(&Counters::refused_connections);
+}
+
+void add_ingest_rules(MetricsWriter& out, const NodeIngestRules::Counts& rules) {
+  out.begin(MetricType::kCounter, "ingest_rule_records_total",
+            "Records that have matched the filter of an ingest rule on this node");
+  for (const auto& [name, counts] : rules) {
+    for (const auto& [outcome, records] : {std::pair{"unchanged", counts.unchanged},
+                                           {"changed", counts.changed},
+                                           {"dropped", counts.dropped},
+                                           {"failed", counts.failed}}) {
+      out.add(static_cast<double>(records),
+              {{.name = "rule", .value = name}, {.name = "outcome", .value = outcome}});
+    }
+  }
 }
 
 void add_audit(MetricsWriter& out, const AuditLog* audit) {
@@ -426,6 +441,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
             static_cast<double>(stat.clock_ahead_us()) * kSecondsPerMicro);
   add_rejections(out, backend.rejections);
   add_syslog(out, backend.syslog);
+  add_ingest_rules(out, backend.node.ingest_rules->counts(backend.node));
   add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
   out.counter("stalls_total", "Tasks that have stalled a reactor or the alert evaluator",

@@ -150,7 +150,7 @@ Result<Reply> document_reply(BulkItem item) {
 }
 
 constexpr std::string_view kPipelineAdvice =
-    "documents are stored as they are sent; parse or remove fields in the shipper";
+    "parse or remove fields in the shipper, or with 'logctl ingest-rules'";
 
 // Warns about an acknowledged change on which the sender may rely to remove or redirect data.
 Result<void> warn_of_ignored_setup(const HandlerContext& backend, const Exchange& exchange,

@@ -20,11 +20,14 @@
 
 #include "net/client/admin/admin_client.h"
 #include "net/client/client.h"
+#include "net/ingest/ingest_rules.h"
 #include "net/ingest/record_builder.h"
+#include "net/ingest/rule_runner.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
+#include "net/wire/client_credentials.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -41,6 +44,8 @@
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
 #include "server/service/dispatch.h"
+#include "server/service/node_ingest_rules.h"
+#include "storage/format/byte_order.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
@@ -53,6 +58,34 @@ namespace lignum::server::http {
 
 namespace {
 
+// If the fields leave no space for the message, moves them into the message, which can be stored in
+// parts. The fields added by tag_tenant() stay.
+void reserve_capacity(Record& record) {
+  if (ingest::RecordSplitter::check(record)) return;
+  std::size_t retained = 0;
+  for (const std::string_view name : {kNanosHeader, kTenantField}) {
+    const bool tagged = retained < record.fields.size() && record.fields[retained].name == name &&
+                        record.fields[retained].value.size() <= kTenantBytesMax;
+    if (tagged) ++retained;
+  }
+  for (const Field& field : std::span(record.fields).subspan(retained)) {
+    const std::string line = "\n" + field.name + "=" + field.value;
+    const std::vector<std::byte> bytes = to_bytes(line);
+    record.value.insert(record.value.end(), bytes.begin(), bytes.end());
+  }
+  record.fields.resize(retained);
+}
+
+// Runs the selected ingest rules on a record, and charges the memory by which it grows. Returns
+// false if it is dropped.
+Result<bool> apply_rules_to(Record& record, ingest::RuleRunner& runner, std::size_t growth_max,
+                            net::MemoryMeter& memory) {
+  const std::size_t charged = memory_of(record);
+  TRY_ASSIGN(outcome, runner.apply(record, {.growth_max = growth_max}));
+  TRY(memory.add(std::max(memory_of(record), charged) - charged));
+  return outcome != ingest::RuleRunner::Outcome::kDropped;
+}
+
 // Appends the records of one request to one stream, idempotently.
 //
 // The batches, their IDs and their shard depend only on the records, and a shard deduplicates such
@@ -60,22 +93,36 @@ namespace {
 // the first attempt is still in progress. The exception is a batch that changes a document which
 // this node remembers: only this node recognizes its retry.
 //
+// The records count as they were received. Ingest rules only replace what is sent for each of them,
+// so a retry is recognized even if the rules have changed.
+//
 // Used by one thread.
 class ContentAppend {
  public:
-  // `recent` must outlive this object. A `salt` other than 0 makes the batches differ from equal
-  // ones of another request.
-  ContentAppend(const KnownStream& stream, RecentLines& recent, Deduplication deduplication,
-                std::uint64_t salt)
-      : stream_(stream), recent_(recent), deduplication_(deduplication), salt_(salt) {}
+  struct Options {
+    Deduplication deduplication = Deduplication::kById;
+    // A value other than 0 makes the batches differ from equal ones of another request.
+    std::uint64_t salt = 0;
+    // True if the caller will call apply_rules().
+    bool has_rules = false;
+    // Not empty if a rule hides something. All nodes must have the same value.
+    std::string secret;
+  };
+
+  // `recent` and `memory` must outlive this object.
+  ContentAppend(const KnownStream& stream, RecentLines& recent, net::MemoryMeter& memory,
+                Options options)
+      : stream_(stream), recent_(recent), memory_(memory), options_(std::move(options)) {}
 
   // All records are added before the first batch is sent. Those over the size limit are stored in
   // parts.
-  void add(PushRecord record);
+  [[nodiscard]] Result<void> add(PushRecord record);
   // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
   // Adds those with an ID to `duplicates`.
   [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name,
                                         std::vector<std::uint32_t>& duplicates);
+  // Runs the selected rules, after skip_known(). Like add(), it fails only for lack of memory.
+  [[nodiscard]] Result<void> apply_rules(ingest::RuleRunner& runner);
 
   // Sends the next batch; returns false if there is none. The previous batch must have completed.
   // Batches that consist only of skipped lines are not sent.
@@ -99,13 +146,31 @@ class ContentAppend {
     // The number of lines, ending with this one, that are skipped together.
     std::uint32_t parts = 1;
     bool skipped = false;
+    // True if the line is the last of a full batch.
+    bool ends_batch = false;
     // Identifies the batch with the previous version of the document, or is 0 if none is known.
     std::uint64_t predecessor = 0;
   };
 
+  // A record that add() has split or rearranged. The rules must see it as it was received.
+  struct Oversized {
+    Record received;
+    std::size_t lines = 0;
+    // If the rules' result has more parts than there are lines, these precede the first line.
+    std::vector<Record> extra_parts{};
+  };
+
+  // Returns what readers may see of a hash of the received text. With the hash itself, they could
+  // test their guesses at a masked secret.
+  [[nodiscard]] std::uint64_t conceal(std::uint64_t hash) const;
+  // Returns the end of the batch that begins with this line.
+  [[nodiscard]] std::size_t batch_end(std::size_t begin) const;
+  // Replaces the lines of an oversized record, from `first` on, by the parts of the rules' result.
+  void replace_parts(std::size_t first, Oversized& oversized, bool is_kept);
+  [[nodiscard]] Result<void> encode(std::size_t line, BatchBuilder& batch) const;
   // Returns the line's key in recent_, or nothing if it is not tracked.
   [[nodiscard]] std::optional<std::uint64_t> key_of(const Line& line) const {
-    if (deduplication_ == Deduplication::kByContent) return line.fingerprint;
+    if (options_.deduplication == Deduplication::kByContent) return line.fingerprint;
     return line.id ? std::optional(line.id->hash) : std::nullopt;
   }
   // Returns the position of the record that was last appended with `key`, if it still exists.
@@ -115,11 +180,15 @@ class ContentAppend {
 
   const KnownStream stream_;
   RecentLines& recent_;
-  const Deduplication deduplication_;
-  const std::uint64_t salt_;
+  net::MemoryMeter& memory_;
+  const Options options_;
   // Fetched for the first line that is found in recent_, and kept during skip_known().
   std::optional<StreamDescription> description_;
   std::vector<Line> lines_;
+  // By the index of their first line. Empty without rules.
+  std::map<std::size_t, Oversized> oversized_;
+  // The size of the lines after the last full batch.
+  std::size_t open_bytes_ = 0;
   // The batch that was sent last.
   std::size_t begin_ = 0;
   std::size_t end_ = 0;
@@ -154,18 +223,40 @@ std::uint64_t hash_of_position(const RecentLines::Position& position) {
   return XXH3_64bits_withSeed(&offset, sizeof(offset), position.shard.value());
 }
 
-void ContentAppend::add(PushRecord record) {
+std::uint64_t ContentAppend::conceal(std::uint64_t hash) const {
+  if (options_.secret.empty()) return hash;
+  // The input has a fixed length and the digest is truncated, so SHA-256 needs no HMAC around it.
+  const net::KeyHash digest =
+      net::hash_key(fmt::format("content id {} {:016x}", options_.secret, hash));
+  return load_be<std::uint64_t>(digest, 0);
+}
+
+Result<void> ContentAppend::add(PushRecord record) {
+  const std::size_t first = lines_.size();
+  Oversized* oversized = nullptr;
+  if (options_.has_rules &&
+      (!ingest::RecordSplitter::check(record.record) ||
+       ingest::RecordSplitter::stored_bytes(record.record) > kRecordBytesMax)) {
+    TRY(memory_.add(memory_of(record.record)));
+    oversized = &oversized_.emplace(first, Oversized{.received = record.record}).first->second;
+  }
+  reserve_capacity(record.record);
   std::uint64_t fingerprint = fingerprint_of(stream_.id, record);
   if (lines_.empty())
-    shard_ = ShardNumber(static_cast<std::uint32_t>(fingerprint % stream_.shards));
-  ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint ^ salt_));
-  const std::size_t first = lines_.size();
+    shard_ = ShardNumber(static_cast<std::uint32_t>(conceal(fingerprint) % stream_.shards));
+  ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint ^ options_.salt));
   for (Record& part : parts.cut(std::move(record.record), {})) {
-    lines_.push_back({.record = std::move(part), .fingerprint = fingerprint++});
+    open_bytes_ += bytes_of(part);
+    const bool is_full = open_bytes_ >= kBatchBytes;
+    if (is_full) open_bytes_ = 0;
+    lines_.push_back(
+        {.record = std::move(part), .fingerprint = fingerprint++, .ends_batch = is_full});
   }
-  if (!record.id) return;
+  if (oversized != nullptr) oversized->lines = lines_.size() - first;
+  if (!record.id) return {};
   lines_.back().id = record.id;
   lines_.back().parts = static_cast<std::uint32_t>(lines_.size() - first);
+  return {};
 }
 
 Result<std::optional<RecentLines::Position>> ContentAppend::find_stored(std::uint64_t key,
@@ -211,6 +302,74 @@ Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
   return {};
 }
 
+std::size_t ContentAppend::batch_end(std::size_t begin) const {
+  std::size_t end = begin + 1;
+  while (end < lines_.size() && !lines_[end - 1].ends_batch) ++end;
+  return end;
+}
+
+Result<void> ContentAppend::apply_rules(ingest::RuleRunner& runner) {
+  // A batch that has grown cannot be divided: a retry under other rules would be taken for a
+  // duplicate of its first half. The margin is for the parts of the records at its two ends, which
+  // replace_parts() may move into it.
+  constexpr std::size_t kGrownBytesMax = kBatchRecordsBytesMax - 2 * kRecordBytesMax;
+  const auto size_of = &ingest::RecordSplitter::stored_bytes;
+  std::size_t end = 0;
+  std::size_t spare = 0;
+  for (std::size_t i = 0; i < lines_.size();) {
+    while (end <= i) {
+      spare = kGrownBytesMax;
+      for (const std::size_t next = batch_end(end); end < next; ++end) {
+        spare -= std::min(spare, size_of(lines_[end].record));
+      }
+    }
+    auto oversized = oversized_.find(i);
+    const bool is_whole = oversized == oversized_.end();
+    const std::size_t first = std::exchange(i, i + (is_whole ? 1 : oversized->second.lines));
+    if (is_whole && lines_[first].skipped) continue;
+    Record& record = is_whole ? lines_[first].record : oversized->second.received;
+    const std::size_t before = size_of(record);
+    TRY_ASSIGN(is_kept, apply_rules_to(record, runner, spare, memory_));
+    const std::size_t after = size_of(record);
+    spare -= std::min(spare, std::max(after, before) - before);
+    if (is_whole && after <= kRecordBytesMax) {
+      lines_[first].skipped = !is_kept;
+      continue;
+    }
+    if (is_whole) {
+      oversized =
+          oversized_.emplace(first, Oversized{.received = std::move(record), .lines = 1}).first;
+    }
+    replace_parts(first, oversized->second, is_kept);
+  }
+  return {};
+}
+
+void ContentAppend::replace_parts(std::size_t first, Oversized& oversized, bool is_kept) {
+  std::vector<Record>& parts = oversized.extra_parts;
+  if (is_kept) {
+    reserve_capacity(oversized.received);
+    const std::uint64_t id = conceal(lines_[first].fingerprint ^ options_.salt);
+    parts = ingest::RecordSplitter(fmt::format("{:x}", id)).cut(std::move(oversized.received), {});
+  }
+  // The last part takes the last line, which has the record's ID.
+  for (std::size_t i = first + oversized.lines; i-- > first;) {
+    if (parts.empty()) {
+      lines_[i].skipped = true;
+      continue;
+    }
+    lines_[i].record = std::move(parts.back());
+    parts.pop_back();
+  }
+}
+
+Result<void> ContentAppend::encode(std::size_t line, BatchBuilder& batch) const {
+  if (const auto oversized = oversized_.find(line); oversized != oversized_.end()) {
+    for (const Record& part : oversized->second.extra_parts) TRY(add_record(batch, part));
+  }
+  return add_record(batch, lines_[line].record);
+}
+
 Result<bool> ContentAppend::send(net::AdminClient& client) {
   BatchBuilder builder;
   std::vector<std::uint64_t> fingerprints;
@@ -218,20 +377,19 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
     fingerprints.clear();
     begin_ = end_;
     // The same lines as in the first attempt, whatever is skipped.
-    for (std::size_t bytes = 0; end_ < lines_.size() && bytes < kBatchBytes; ++end_) {
+    for (const std::size_t end = batch_end(begin_); end_ < end; ++end_) {
       const Line& line = lines_[end_];
-      if (!line.skipped) TRY(add_record(builder, line.record));
+      if (!line.skipped) TRY(encode(end_, builder));
       // An index action does not repeat a create action, which may have been skipped. Nor does a
       // document that is changed back repeat the request that first stored it.
       fingerprints.push_back(line.id && line.id->must_be_new ? ~line.fingerprint
                                                              : line.fingerprint ^ line.predecessor);
-      bytes += bytes_of(line.record);
     }
   }
   if (builder.empty()) return false;
   const std::uint64_t hash = XXH3_64bits_withSeed(
-      fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t), begin_ ^ salt_);
-  const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(hash >> 2U));
+      fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t), begin_ ^ options_.salt);
+  const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(conceal(hash) >> 2U));
   TRY_ASSIGN(batch, builder.build(ProducerInfo{.id = id}, Codec::kNone));
   const ShardKey shard{.stream = stream_.id, .shard = shard_};
   wire::Request request;
@@ -272,31 +430,27 @@ void tag_tenant(const std::optional<std::string>& tenant, PushRecord& sent) {
                                  .value = std::to_string(*sent.time_ns % kPerMs)});
 }
 
-// If the fields leave no space for the message, moves them into the message, which can be stored in
-// parts. The fields added by tag_tenant() stay.
-void reserve_capacity(Record& record) {
-  if (ingest::RecordSplitter::check(record)) return;
-  std::size_t retained = 0;
-  for (const std::string_view name : {kNanosHeader, kTenantField}) {
-    const bool tagged = retained < record.fields.size() && record.fields[retained].name == name &&
-                        record.fields[retained].value.size() <= kTenantBytesMax;
-    if (tagged) ++retained;
-  }
-  for (const Field& field : std::span(record.fields).subspan(retained)) {
-    const std::string line = "\n" + field.name + "=" + field.value;
-    const std::vector<std::byte> bytes = to_bytes(line);
-    record.value.insert(record.value.end(), bytes.begin(), bytes.end());
-  }
-  record.fields.resize(retained);
-}
-
 using Streams = std::map<std::string, KnownStream, std::less<>>;
 
-RequestAppender::Outcome append_new(const HandlerContext& backend,
-                                    std::vector<PushRecord> records) {
+// Like append_deduplicated(), it returns an error only before anything is appended.
+Result<RequestAppender::Outcome> append_new(const HandlerContext& backend,
+                                            ingest::RuleRunner& runner,
+                                            std::vector<PushRecord> records) {
+  std::vector<bool> dropped(records.size());
+  bool has_rules = false;
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    if (i == 0 || records[i].stream != records[i - 1].stream)
+      has_rules = runner.select(records[i].stream);
+    if (!has_rules) continue;
+    TRY_ASSIGN(is_kept, apply_rules_to(records[i].record, runner, kBatchBytesMax, backend.memory));
+    dropped[i] = !is_kept;
+  }
   RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
   ingest::RecordSplitter parts(writer_name());
-  for (PushRecord& sent : records) {
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    if (dropped[i]) continue;
+    PushRecord& sent = records[i];
+    reserve_capacity(sent.record);
     for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);
   }
   return run.wait();
@@ -340,21 +494,29 @@ std::uint64_t salt_of(const PushBatch& batch, Deduplication deduplication) {
   return salt;
 }
 
-RequestAppender::Outcome append_deduplicated(const HandlerContext& backend, const Streams& streams,
-                                             PushBatch batch, Deduplication deduplication,
-                                             std::uint64_t salt,
-                                             std::vector<std::uint32_t>& duplicates) {
+Result<RequestAppender::Outcome> append_deduplicated(const HandlerContext& backend,
+                                                     ingest::RuleRunner& runner,
+                                                     const Streams& streams, PushBatch batch,
+                                                     Deduplication deduplication,
+                                                     std::uint64_t salt,
+                                                     std::vector<std::uint32_t>& duplicates) {
   constexpr std::size_t kTogetherMax = 16;
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
   for (const auto& [name, stream] : streams) {
     numbers.emplace(name, appends.size());
-    appends.emplace_back(stream, backend.recent_lines, deduplication, salt);
+    appends.emplace_back(stream, backend.recent_lines, backend.memory,
+                         ContentAppend::Options{.deduplication = deduplication,
+                                                .salt = salt,
+                                                .has_rules = runner.rules().any_applies_to(name),
+                                                .secret = runner.rules().any_hides_in(name)
+                                                              ? backend.node.router.cluster_token()
+                                                              : ""});
   }
-  for (PushRecord& sent : batch.records) appends[numbers.at(sent.stream)].add(std::move(sent));
+  for (PushRecord& sent : batch.records) TRY(appends[numbers.at(sent.stream)].add(std::move(sent)));
   for (const auto& [name, number] : numbers) {
-    const auto skipped = appends[number].skip_known(backend.client, name, duplicates);
-    if (!skipped) return {.positions = {}, .error = skipped.error()};
+    TRY(appends[number].skip_known(backend.client, name, duplicates));
+    if (runner.select(name)) TRY(appends[number].apply_rules(runner));
   }
   RequestAppender::Outcome outcome;
   for (std::size_t i = 0; i < appends.size() && !outcome.error; i += kTogetherMax) {
@@ -374,11 +536,17 @@ RequestAppender::Outcome append_sent(const HandlerContext& backend, const Stream
                                      std::uint64_t salt, std::vector<std::uint32_t>& duplicates) {
   const bool has_ids = std::ranges::any_of(
       batch.records, [](const PushRecord& sent) { return sent.id.has_value(); });
-  for (PushRecord& sent : batch.records) reserve_capacity(sent.record);
+  const auto rules = backend.node.ingest_rules->current(backend.node);
+  if (!rules) return {.positions = {}, .error = rules.error()};
+  ingest::RuleRunner runner(*rules, backend.memory);
+  Result<RequestAppender::Outcome> attempt =
+      batch.repeatable || has_ids ? append_deduplicated(backend, runner, streams, std::move(batch),
+                                                        deduplication, salt, duplicates)
+                                  : append_new(backend, runner, std::move(batch.records));
+  if (attempt) backend.node.ingest_rules->add_counts(runner);
   RequestAppender::Outcome outcome =
-      batch.repeatable || has_ids
-          ? append_deduplicated(backend, streams, std::move(batch), deduplication, salt, duplicates)
-          : append_new(backend, std::move(batch.records));
+      attempt ? *std::move(attempt)
+              : RequestAppender::Outcome{.positions = {}, .error = attempt.error()};
   if (outcome.error && outcome.error->code() == Errc::kNotFound) {
     // One of them was deleted: the sender repeats the request, which creates it again.
     for (const auto& [name, stream] : streams) backend.streams.forget(name);
@@ -530,7 +698,7 @@ PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushB
     return outcome;
   }
   std::uint64_t bytes = 0;
-  for (const PushRecord& sent : batch.records) bytes += quota_bytes_of(sent.record);
+  for (const PushRecord& sent : batch.records) bytes += ingest::quota_bytes(sent.record);
   if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
   const RequestAppender::Outcome appended = append_sent(backend, streams->usable, std::move(batch),
                                                         deduplication, salt, outcome.duplicates);

@@ -50,7 +50,8 @@ struct PushOutcome {
 // How a record that was recently appended is recognized in a different request (see RecentLines).
 enum class Deduplication : std::uint8_t { kById, kByContent };
 
-// Appends the records, and creates their streams if necessary.
+// Runs the ingest rules, appends the records, and creates their streams if necessary. The sender is
+// not told about dropped records, because it would retry or report them.
 [[nodiscard]] PushOutcome append_push(const HandlerContext& backend, Exchange& exchange,
                                       PushBatch batch, Deduplication deduplication);
 

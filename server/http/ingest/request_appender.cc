@@ -42,18 +42,11 @@ namespace lignum::server::http {
 
 namespace {
 
-// These three accept a Record or a BorrowedRecord.
+// These two accept a Record or a BorrowedRecord.
 std::size_t content_bytes_of(const auto& record) {
   std::size_t bytes = record.value.size();
   for (const auto& field : record.fields) bytes += field.name.size() + field.value.size();
   return bytes;
-}
-
-std::size_t framed_bytes_of(const auto& record) {
-  // The minimum encoding overhead, so that empty records are not free.
-  constexpr std::size_t kFrameBytes = 7;
-  return kFrameBytes + (record.key ? record.key->size() : 0) + 2 * record.fields.size() +
-         content_bytes_of(record);
 }
 
 Result<void> add_to_batch(BatchBuilder& batch, const auto& record) {
@@ -220,8 +213,6 @@ Result<wire::StreamInfo> resolve(net::AdminClient& client, const std::string& na
 }  // namespace
 
 std::size_t bytes_of(const Record& record) { return content_bytes_of(record); }
-std::size_t quota_bytes_of(const Record& record) { return framed_bytes_of(record); }
-std::size_t quota_bytes_of(const BorrowedRecord& record) { return framed_bytes_of(record); }
 
 Result<void> add_record(BatchBuilder& batch, const Record& record) {
   return add_to_batch(batch, record);

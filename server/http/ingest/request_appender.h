@@ -134,9 +134,6 @@ struct IdempotentAck {
 
 // The size of a record's message and fields.
 [[nodiscard]] std::size_t bytes_of(const Record& record);
-// The bytes that a record counts against a write quota: about its size in an uncompressed batch.
-[[nodiscard]] std::size_t quota_bytes_of(const Record& record);
-[[nodiscard]] std::size_t quota_bytes_of(const BorrowedRecord& record);
 
 // Adds a record to a batch. The event time (the record's own timestamp) defaults to now. Fails like
 // BatchBuilder::add().
