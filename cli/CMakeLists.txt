@@ -16,6 +16,8 @@ lignum_library(lignum_cli FRONT_END
     config/global_flags.cc
     program.cc
     agent/agent.cc
+    agent/agent_rules.cc
+    agent/delivery.cc
     agent/file_discovery.cc
     agent/followed_file_set.cc
     agent/follow_state.cc

@@ -20,6 +20,8 @@
 #include <utility>
 #include <vector>
 
+#include "cli/agent/agent_rules.h"
+#include "cli/agent/delivery.h"
 #include "cli/agent/follow_options.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
@@ -34,8 +36,8 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
+#include "net/ingest/rule_runner.h"
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
 #include "storage/io/thread_name.h"
@@ -43,96 +45,6 @@
 namespace lignum::cli {
 
 namespace {
-
-// Tracks the acknowledged position of each file.
-//
-// Thread-safe: one thread sends, and outcomes arrive on the client's thread. All records go to one
-// shard, in the order in which they were sent.
-class Delivery {
- public:
-  // Keyed by file number.
-  using Positions = std::unordered_map<std::uint32_t, std::uint64_t>;
-  struct State {
-    // The offset from which the log may hold records that positions() does not cover. Empty until
-    // the first record is acknowledged.
-    std::optional<ShardOffset> next;
-    // The last record that was acknowledged.
-    std::optional<AppendAck> last;
-    std::uint64_t acknowledged = 0;
-    std::uint64_t in_flight_count = 0;
-    // The first append error. No record is sent after it.
-    std::optional<Error> failure;
-  };
-
-  void start() EXCLUDES(mutex_);
-  // Undoes the last start().
-  void withdraw() EXCLUDES(mutex_);
-  // As in FollowedRecord.
-  struct Sent {
-    std::uint32_t file = 0;
-    std::uint64_t position = 0;
-    bool is_ahead = false;
-  };
-  void finish(const Sent& sent, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
-  [[nodiscard]] State state() EXCLUDES(mutex_);
-  // May include records that were acknowledged since state() was called.
-  [[nodiscard]] Positions positions() EXCLUDES(mutex_);
-  // Drops the position of a file that has no more records.
-  void forget(std::uint32_t file) EXCLUDES(mutex_);
-  // Resets everything but the count of acknowledged records. No record may be in flight.
-  void restart() EXCLUDES(mutex_);
-
- private:
-  Mutex mutex_;
-  State state_ GUARDED_BY(mutex_);
-  Positions positions_ GUARDED_BY(mutex_);
-};
-
-void Delivery::start() {
-  const MutexLock lock(mutex_);
-  ++state_.in_flight_count;
-}
-
-void Delivery::withdraw() {
-  const MutexLock lock(mutex_);
-  --state_.in_flight_count;
-}
-
-void Delivery::finish(const Sent& sent, const Result<AppendAck>& outcome) {
-  const MutexLock lock(mutex_);
-  --state_.in_flight_count;
-  if (!outcome) {
-    if (!state_.failure) state_.failure = outcome.error();
-    return;
-  }
-  ++state_.acknowledged;
-  state_.last = *outcome;
-  positions_[sent.file] = sent.position;
-  // Only the record itself stores how far it extends past the position, so `next` must not pass it.
-  if (sent.is_ahead) return;
-  state_.next = {.shard = outcome->shard.value(), .offset = outcome->offset.value() + 1};
-}
-
-Delivery::State Delivery::state() {
-  const MutexLock lock(mutex_);
-  return state_;
-}
-
-Delivery::Positions Delivery::positions() {
-  const MutexLock lock(mutex_);
-  return positions_;
-}
-
-void Delivery::forget(std::uint32_t file) {
-  const MutexLock lock(mutex_);
-  positions_.erase(file);
-}
-
-void Delivery::restart() {
-  const MutexLock lock(mutex_);
-  state_ = {.acknowledged = state_.acknowledged};
-  positions_.clear();
-}
 
 // Reads the files and the journal, appends their records, and persists its positions.
 //
@@ -179,6 +91,8 @@ class Agent {
   [[nodiscard]] bool is_obsolete(Clock::time_point now);
   // Finds or creates the stream, and skips what an earlier run has appended.
   [[nodiscard]] Result<void> open_log();
+  // The hash in a position covers the lines before it, including what a rule has masked or dropped.
+  [[nodiscard]] Result<void> encrypt_positions();
   [[nodiscard]] Result<void> skip_sent_records();
   // Recovers the positions from the log when the state of the earlier run is lost.
   [[nodiscard]] Result<void> find_lost_positions();
@@ -219,7 +133,10 @@ class Agent {
   void tell_resumed();
 
   Session& session_;
-  const FollowOptions& options_;
+  // Its requests use client_.
+  AgentRules rules_;
+  // The inputs refer to rules_.
+  const FollowOptions options_;
   const StateFile& state_file_;
   const AgentShare* const share_;
   // The session's client, or own_client_ after reconnect().
@@ -235,7 +152,7 @@ class Agent {
   std::vector<ShardOffset> unconfirmed_;
   // True until lost positions have been recovered from the log.
   bool positions_lost_;
-  const std::string position_key_;
+  std::string position_key_;
   FileSet files_;
   std::optional<JournalFollower> journal_;
   Delivery delivery_;
@@ -249,7 +166,7 @@ class Agent {
   bool looked_ = false;
   // Files were added or closed since the state was stored.
   bool files_changed_ = false;
-  std::uint64_t stored_acknowledged_ = 0;
+  std::uint64_t stored_advances_ = 0;
   Clock::time_point stored_at_;
   bool store_failed_ = false;
 
@@ -327,10 +244,21 @@ ClientOptions agent_client_options(const GlobalOptions& global) {
   return options;
 }
 
+FollowOptions with_rules(FollowOptions options, ingest::RuleRunner* rules) {
+  options.input.rules = rules;
+  options.input.from_agent = true;
+  if (options.journal) options.journal->input.rules = rules;
+  return options;
+}
+
 Agent::Agent(Session& session, const FollowOptions& options, const StateFile& file,
              const FollowState& state, const AgentShare* share)
     : session_(session),
-      options_(options),
+      rules_({.stream = options.stream,
+              .fetch = [this] { return fetch_ingest_rules(*client_, options_.stream); },
+              .prepare = [this] { return encrypt_positions(); },
+              .tell = [this](std::string_view text) { tell(text); }}),
+      options_(with_rules(options, rules_.runner())),
       state_file_(file),
       share_(share),
       client_(&session.client),
@@ -341,7 +269,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
               .excluded = options.excluded,
               .from_end = options.from_end,
               .once = options.once,
-              .input = options.input,
+              .input = options_.input,
               .rule = options.rule,
               .open_max = share != nullptr ? share->open_max : raise_descriptor_limit(options),
               .list_files = share != nullptr ? share->list_files : nullptr},
@@ -353,9 +281,9 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
   if (positions_lost_) {
     session.terminal.status(state.corruption + "; recovering the positions from the log");
   }
-  if (!options.journal) return;
+  if (!options_.journal) return;
   journal_.emplace(
-      *options.journal,
+      *options_.journal,
       JournalFollower::Start{.tracked_files = state.journals, .from_end = options.from_end},
       [&terminal = session.terminal](const std::string& text) { terminal.status(text); });
 }
@@ -363,6 +291,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
 // Closing the client stops callbacks that would access this object.
 Agent::~Agent() {
   if (probe_.valid()) probe_.wait();
+  rules_.wait();
   client_->close();
 }
 
@@ -387,7 +316,7 @@ Outcome Agent::run() {
     const bool busy = read(now);
     const bool at_ends =
         !busy && records_.empty() && !files_.is_short_of_descriptors() && !files_.is_undecided();
-    if (failed_ || (options_.once && at_ends)) break;
+    if (failed_ || (options_.once && (at_ends || !rules_.status()))) break;
     monitor_outage(now);
     store_if_due(now);
     if (!busy) idle();
@@ -406,6 +335,7 @@ Result<bool> Agent::recover(Clock::time_point now) {
     TRY(reconnect());
     return false;
   }
+  rules_.poll(now);
   if (failed_) TRY(retry_failed_append());
   return log_is_open_;
 }
@@ -419,7 +349,7 @@ void Agent::look() {
 }
 
 bool Agent::read(Clock::time_point now) {
-  const bool in_journal = journal_ && send() && journal_->read(records_);
+  const bool in_journal = journal_ && send() && rules_.status() && journal_->read(records_);
   return read_files(now) || in_journal;
 }
 
@@ -497,6 +427,8 @@ Result<void> Agent::open_log() {
     TRY_ASSIGN(client, connect_reader());
     TRY(check_writable(*client, options_.stream));
   }
+  // No line is read before this has succeeded.
+  TRY(rules_.load(Clock::now()));
   TRY_ASSIGN(stat, client_->stat());
   cluster_ = std::move(stat.cluster_id);
   if (!anchors_.empty()) TRY(check_anchors());
@@ -515,6 +447,14 @@ Result<void> Agent::open_log() {
   refused_since_.reset();
   tell_resumed();
   files_changed_ = true;
+  return {};
+}
+
+Result<void> Agent::encrypt_positions() {
+  if (!position_key_.empty()) return {};
+  TRY_ASSIGN(key, state_file_.create_position_key());
+  position_key_ = std::move(key);
+  files_.set_position_key(position_key_);
   return {};
 }
 
@@ -549,6 +489,7 @@ bool Agent::suspects_loss(Clock::time_point now) {
 Result<void> Agent::reconnect() {
   TRY_ASSIGN(client, connect_appender(session_.global, options_));
   if (probe_.valid()) static_cast<void>(probe_.get());
+  rules_.wait();
   client_->close();
   own_client_ = std::move(client);
   client_ = own_client_.get();
@@ -681,7 +622,7 @@ Result<void> Agent::find_lost_positions() {
 
 bool Agent::read_files(Clock::time_point now) {
   const bool looked = std::exchange(looked_, false);
-  const auto take = [this] { return log_is_open_ && send(); };
+  const auto take = [this] { return log_is_open_ && send() && rules_.status(); };
   // While the client's buffer is full, files are only checked for truncation.
   if (!take() && !looked) return false;
   const auto progress = files_.read(buffer_, now, records_, take);
@@ -694,6 +635,11 @@ bool Agent::send() {
     const FollowedRecord& next = records_.front();
     const Delivery::Sent sent{
         .file = next.file, .position = next.position, .is_ahead = next.is_ahead};
+    if (next.is_dropped) {
+      delivery_.skip(sent);
+      records_.pop_front();
+      continue;
+    }
     delivery_.start();
     const auto queued = client_->append(
         options_.stream, next.record,
@@ -709,8 +655,11 @@ bool Agent::send() {
 }
 
 Outcome Agent::finish() {
-  files_.end_records({.last_line = options_.once}, records_);
-  if (journal_) journal_->end_records(records_);
+  // Otherwise reading may have stopped within a line.
+  if (rules_.status()) {
+    files_.end_records({.last_line = options_.once}, records_);
+    if (journal_) journal_->end_records(records_);
+  }
   const auto until = Clock::now() + kShutdownTimeout;
   bool done = !log_is_open_;
   while (!done && (options_.once || Clock::now() < until)) {
@@ -722,6 +671,8 @@ Outcome Agent::finish() {
     unconfirmed_.clear();
   }
   store();
+  rules_.tell_counts();
+  if (options_.once) TRY(rules_.status());
   if (state.failure) {
     return fail(state.failure->code(),
                 fmt::format("{}; restart it to resume after the last record in the log",
@@ -754,7 +705,7 @@ FollowState Agent::snapshot() {
 
 void Agent::store() {
   if (positions_lost_) return;
-  stored_acknowledged_ = delivery_.state().acknowledged;
+  stored_advances_ = delivery_.state().advances;
   const FollowState stored = snapshot();
   stored_at_ = Clock::now();
   const auto done = state_file_.store(stored);
@@ -779,7 +730,7 @@ void Agent::close_quiet_files(Clock::time_point now) {
 void Agent::store_if_due(Clock::time_point now) {
   const bool is_due = now - stored_at_ >= kStoreEvery;
   if (is_due || files_.is_short_of_descriptors()) close_quiet_files(now);
-  if (is_due && (delivery_.state().acknowledged != stored_acknowledged_ || store_failed_)) store();
+  if (is_due && (delivery_.state().advances != stored_advances_ || store_failed_)) store();
 }
 
 void Agent::monitor_outage(Clock::time_point now) {

@@ -142,6 +142,8 @@ std::string longest_position(std::string_view name) {
 
 ingest::InputOptions with_file(ingest::InputOptions input, const TrackedFile& tracked,
                                const std::string& position) {
+  // Ingest rules protect only the first field with this name.
+  std::erase_if(input.fields, [](const Field& field) { return field.name == kPositionField; });
   input.fields.push_back({.name = std::string(kFileField), .value = tracked.path});
   input.fields.push_back({.name = std::string(kPositionField), .value = position});
   const auto add = [&input](std::string_view name, std::string_view value) {
@@ -355,12 +357,19 @@ std::optional<std::uint32_t> FollowedFile::tail_before(std::uint64_t position) c
 
 void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next,
                               std::deque<FollowedRecord>& records) {
-  if (input_.format == ingest::InputFormat::kJson && is_blank(item.text)) return;
+  // The builder must see the end of a long line, or it would continue that line with the next one.
+  if (input_.format == ingest::InputFormat::kJson && is_blank(item.text) &&
+      !record_builder_.in_fragments())
+    return;
   auto taken = record_builder_.take(item);
   // Only strict mode rejects input.
   CHECK(taken.has_value());
   has_non_utf8_text_ = has_non_utf8_text_ || taken->invalid_utf8;
   std::size_t left = taken->records.size();
+  if (left == 0) {
+    records.push_back(
+        {.record = {}, .file = number_, .position = next.position, .is_dropped = true});
+  }
   for (Record& record : taken->records) {
     // A record in parts is in the log once its last part is.
     FilePosition position = --left == 0 ? next : FilePosition{.position = record_begin_};

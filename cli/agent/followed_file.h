@@ -100,7 +100,8 @@ inline constexpr std::string_view kFileField = "file";
 // says that the lines of that output are already in records up to END.
 //
 // HASH covers the bytes of the file, so a reader of the stream could use it to test guesses at
-// masked text. An agent that masks therefore encrypts it with FollowState::position_key, and writes
+// masked text. An agent with a mask or ingest rules therefore encrypts it with
+// FollowState::position_key, and writes
 // "~HASH".
 struct FilePosition {
   std::uint64_t position = 0;
@@ -131,6 +132,8 @@ struct FollowedRecord {
   // True if part of the record lies after `position`. That happens in a container's log file while
   // an earlier record of the other output is still incomplete.
   bool is_ahead = false;
+  // An ingest rule has dropped the record, so only its position remains.
+  bool is_dropped = false;
 };
 
 // A log file that is read as it grows, and the records built from its lines.
@@ -213,6 +216,7 @@ class FollowedFile {
   // Notes that the file was found at its path at the wall clock time `now_ns`, in nanoseconds since
   // 1970. tracked() shows that time once read() finds the content unchanged.
   void set_seen(std::int64_t now_ns) { seen_ns_ = now_ns; }
+  void set_position_key(std::string key) { position_key_ = std::move(key); }
 
   // True if one of the agent's glob patterns still matches the file. Otherwise the file was renamed
   // or deleted, and will soon stop growing.
@@ -242,7 +246,7 @@ class FollowedFile {
   // A placeholder for kPositionField in `input_`. It has the maximum length, so the real value
   // always fits.
   const std::string reserved_position_;
-  const std::string position_key_;
+  std::string position_key_;
   ingest::InputOptions input_;
   ingest::RecordBuilder record_builder_;
   PrefixHash prefix_;

@@ -370,6 +370,13 @@ void FileSet::recall(std::vector<TrackedFile> tracked_files) {
   static_cast<void>(look(now_ns_));
 }
 
+void FileSet::set_position_key(const std::string& key) {
+  position_key_ = key;
+  for (const auto& [path, at] : paths_) {
+    for (const auto& file : at.files) file->set_position_key(key);
+  }
+}
+
 void FileSet::rewind(const std::unordered_map<std::string, std::uint64_t>& positions) {
   const auto rewound = [&positions](TrackedFile tracked) {
     const auto found = positions.find(tracked.name);

@@ -123,6 +123,8 @@ class FileSet {
   // is not in records yet. Open files keep their descriptors, so deleted ones are read, too. An
   // open file without an entry returns to where its reading began.
   void rewind(const std::unordered_map<std::string, std::uint64_t>& positions);
+  // Sets FollowState::position_key for all later records.
+  void set_position_key(const std::string& key);
   // Reports to the Notify callback the files of the last run that disappeared before they were
   // fully read. Call after skip_sent().
   void tell_lost() const;
@@ -237,7 +239,7 @@ class FileSet {
 
   const Options options_;
   const Notify notify_;
-  const std::string position_key_;
+  std::string position_key_;
   DirectoryWatcher directories_;
   std::map<std::string, PathFiles> paths_;
   std::unordered_map<FileId, FollowedFile*, IdHash> open_;

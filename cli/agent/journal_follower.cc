@@ -371,6 +371,10 @@ void JournalFollower::add_records(Journal& journal, std::deque<FollowedRecord>& 
     const Field position{.name = std::string(kPositionField), .value = position_text(joined->end)};
     std::vector<Record> parts = journal_records(joined->entry, options_, position, splitter_);
     std::size_t left = parts.size();
+    if (left == 0) {
+      records.push_back(
+          {.record = {}, .file = journal.number, .position = joined->end, .is_dropped = true});
+    }
     for (Record& record : parts) {
       // A record in parts is in the log once its last part is.
       const std::uint64_t reached = --left == 0 ? joined->end : joined->entry.number;

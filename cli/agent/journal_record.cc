@@ -23,6 +23,7 @@
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
+#include "net/ingest/rule_runner.h"
 #include "raft/base/check.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -272,6 +273,14 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
     add_fields(std::move(source), options.input, record);
     add_reason(fits.error().message(), record);
     record.fields.push_back(position);
+  }
+  if (options.input.rules != nullptr) {
+    static constexpr std::array<std::string_view, 1> kFixed = {"host"};
+    const auto outcome =
+        options.input.rules->apply(record, {.fixed_fields = kFixed, .fixed_key = true});
+    // An agent's runner has no limit on its memory.
+    CHECK(outcome.has_value());
+    if (*outcome == ingest::RuleRunner::Outcome::kDropped) return {};
   }
   return parts.cut(std::move(record), {.continues = false});
 }

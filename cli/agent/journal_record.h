@@ -67,7 +67,8 @@ class JournalJoiner {
 // Returns one record for the entry or, if the entry exceeds the record size limit, several records
 // into which `parts` splits it. `position`, the field that tells the agent where to resume, becomes
 // the last field of each record. If an entry has no message or too many fields, the record's value
-// lists the entry's fields and the field parse_error gives the reason.
+// lists the entry's fields and the field parse_error gives the reason. Returns no record if an
+// ingest rule drops the entry.
 [[nodiscard]] std::vector<Record> journal_records(const JournalEntry& entry,
                                                   const JournalOptions& options,
                                                   const Field& position,

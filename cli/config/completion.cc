@@ -110,11 +110,12 @@ NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
   if (command == "consumers seek" && arguments[arguments.size() - 2] != "seek")
     return NameKind::kStream;
   using Row = std::pair<std::string_view, NameKind>;
-  static constexpr std::array<Row, 23> kCommands = {{{"append", NameKind::kStream},
+  static constexpr std::array<Row, 24> kCommands = {{{"append", NameKind::kStream},
                                                      {"follow", NameKind::kStream},
                                                      {"read", NameKind::kStream},
                                                      {"tail", NameKind::kStream},
                                                      {"count", NameKind::kStream},
+                                                     {"ingest-rules test", NameKind::kStream},
                                                      {"streams describe", NameKind::kStream},
                                                      {"streams set", NameKind::kStream},
                                                      {"streams trim", NameKind::kStream},

@@ -13,6 +13,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *read* _STREAM_... [_FILTER_...]++
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
+*logctl* *ingest-rules* *add*|*ls*|*rm*|*test*++
 *logctl* *erase* [*--yes*] [*--dry-run*] _STREAM_... [_FILTER_...]++
 *logctl* *alerts* *add*|*set*|*ls*|*describe*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*|*restrict*++
 *logctl* *receivers* *add*|*set*|*ls*|*test*|*restrict*|*rm*++
@@ -348,6 +349,23 @@ but no pipes.
 	Add the sum, average, minimum, maximum and percentiles of this numeric field.
 *-o*, *--output* _table|json_
 	A table with bars, or one JSON object per line.
+
+# INGEST RULES
+
+An ingest rule drops or edits new records. The rules of a stream run in the order of their names. They
+apply to *follow*, syslog and the HTTP inputs, but not to *append*, Kafka clients or the C++ library.
+
+*ingest-rules add* _RULE_ _STREAMS_ _QUERY_ [*--drop*] [*--replace*] [*-y*, *--yes*]
+	Pass the records that match the query's filter through its stages or, with *--drop*, discard them.
+	_STREAMS_ are names or prefixes, separated by commas. *--drop* asks for confirmation unless *--yes*
+	is given. *--replace* changes an existing rule. Requires an administrator.
+*ingest-rules ls* [*-o*, *--output* *table*|*json*]
+	List the rules.
+*ingest-rules rm* _RULE_
+	Remove a rule.
+*ingest-rules test* [_STREAM_...] [*-f*, *--file* _PATH_] [*--query* _QUERY_ [*--drop*]] [*-S*, *--since* _TIME_] [*-n*, *--lines* _COUNT_]
+	Show what the rules in files for *apply*, a single query, or else the cluster's rules would do to
+	stored records. By default, it reads the newest 100,000 records of the last hour.
 
 # ERASE
 
