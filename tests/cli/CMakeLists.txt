@@ -5,6 +5,7 @@ lignum_test(cli_tests
     commands/shard_comparison_test.cc
     config/cluster_access_test.cc
     config/contexts_test.cc
+    input/ingest_rules_test.cc
     input/mask_test.cc
     input/multiline_test.cc
     input/record_parser_test.cc
@@ -19,6 +20,7 @@ target_link_options(rotation_race_test PRIVATE LINKER:--wrap=statx,--wrap=pread)
 
 lignum_test(cli_command_tests
   SOURCES
+    agent/agent_rules_test.cc
     agent/followed_file_set_test.cc
     agent/followed_file_test.cc
     agent/kubernetes_namespace_test.cc

@@ -42,12 +42,14 @@ SETUP = [
     "alerts mute errors 1h",
     "policies add k8s-* --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h",
     "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada --viewers staff --private",
+    "ingest-rules add probes web path=/healthz --drop --yes",
     "contexts add local 127.0.0.1:1",
 ]
 RECORDS = '{"level":"error","msg":"failed","host":"web1","ms":12}\n{"level":"info","msg":"done","ms":3}\n'
 
 JSON_COMMANDS = [
     "policies ls", "searches describe slow", "searches ls",
+    "ingest-rules ls",
     "alerts describe errors", "alerts history errors", "alerts ls", "alerts test errors", "append app --json",
     "backups create URL", "backups ls URL", "backups verify URL", "balance", "cluster status",
     "consumers describe billing", "consumers ls", "consumers seek billing app --from start", "contexts ls",

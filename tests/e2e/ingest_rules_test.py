@@ -1,0 +1,243 @@
+#!/usr/bin/env -S python3 -B
+"""Tests ingest rules in every input, across retries, and in the agent.
+
+    tests/e2e/ingest_rules_test.py build/dev/bin [Inputs ...]
+"""
+
+import itertools
+import json
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+import time
+import unittest
+
+from input_case import InputCase, main, syslog_port
+from http_case import JSON, LOKI_PUSH, PUSH_FORMATS, loki_json, programs, wait_until
+from node import Node
+
+MASK = r'| mask "password=(\S+)"'
+JOURNAL_WRITER = pathlib.Path("/lib/systemd/systemd-journal-remote")
+# The long line has a secret wherever it is split.
+LONG = ("password=hunter2" + "x" * 980 + " ") * 1200 + "y" * 1_200_000
+LINES = ["a password=hunter2", "probe hunter2", LONG, "probe " + LONG, "end"]
+KEPT = "a password=***" + "password=*** " * 1200 + "y" * 1_200_000 + "end"
+
+
+def timed(stream, lines):
+    now = time.time_ns()
+    return [(stream, now + number, line) for number, line in enumerate(lines)]
+
+
+class RulesCase(InputCase):
+    has_users = False
+
+    @classmethod
+    def flags(cls):
+        return ["--groups", "1", "--syslog-tcp", "127.0.0.1:0", "--syslog-stream", "{app}"]
+
+    @classmethod
+    def rule(cls, name, streams, query):
+        cls.logctl("ingest-rules", "add", "--replace", name, streams, query, *([] if "|" in query else ["--drop", "--yes"]))
+
+    def post(self, path, body, headers=None, **more):
+        reply = self.call(path, body, headers, **more)
+        self.assertLess(reply.status, 300, reply.body)
+        return reply
+
+    def messages(self, stream):
+        return [record["msg"] for record in self.records(stream)]
+
+
+class Inputs(RulesCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.rule("10-mask", "in-*", MASK)
+        cls.rule("20-drop", "in-*", "probe")
+
+    def expect_kept(self, stream, kept=KEPT):
+        self.assertTrue("".join(self.messages(stream)) == kept, stream)
+
+    def follow(self, stream, *words):
+        return self.logctl("follow", *words, stream, "--create", "--once", "--compress", "none",
+                           "--state-file", self.directory / f"{stream}.state")
+
+    def test_pushes_mask_and_drop(self):
+        for name in "loki-protobuf", "otlp-protobuf":
+            path, headers, encode = PUSH_FORMATS[name]
+            body = encode(timed(f"in-{name}", LINES))
+            for _ in range(2):
+                self.post(path, body, headers)
+            self.expect_kept(f"in-{name}")
+        # Without timestamps, these are not deduplicated.
+        bulk = "".join('{"create":{"_index":"in-bulk"}}\n' + json.dumps({"message": line, "password": "hunter2"}) + "\n"
+                       for line in LINES)
+        self.assertFalse(json.loads(self.post("/es/_bulk", bulk, JSON).body)["errors"])
+        self.expect_kept("in-bulk")
+
+    def test_text_and_json_report_what_was_dropped(self):
+        counter = 'ingest_rule_records_total{rule="20-drop",outcome="dropped"}'
+        before = self.metric(counter)
+        for stream, body, headers in [("in-text", "\n".join(LINES), None),
+                                      ("in-json", json.dumps([{"msg": line} for line in LINES]), JSON)]:
+            self.assertEqual(json.loads(self.post(f"/v1/streams/{stream}/records", body, headers).body)["dropped"], 2)
+            self.expect_kept(stream)
+        self.assertEqual(json.loads(self.post("/v1/streams/in-text/records", "probe").body),
+                         {"records": 0, "positions": [], "dropped": 1})
+        self.assertEqual(self.metric(counter), before + 5)
+
+    def test_syslog_masks_and_drops_across_fragments(self):
+        with socket.create_connection(("127.0.0.1", syslog_port(self.node, "tcp"))) as connection:
+            connection.sendall("".join(f"<14>1 - web1 in-syslog - - - {line}\n" for line in LINES).encode())
+        wait_until(lambda: "end" in self.messages("in-syslog"), "the last message")
+        self.expect_kept("in-syslog")
+        wait_until(lambda: self.metric("syslog_queued_messages") == 0, "an empty queue")
+
+    def test_native_binary_and_sequenced_writes_are_unchanged(self):
+        line = "probe password=open"
+        self.logctl("append", "in-native", "--create", input=line)
+        self.post("/v1/streams/in-native/records", line, {"Content-Type": "application/octet-stream"})
+        producer = json.loads(self.post("/v1/producers", "").body)["producer"]
+        self.post(f"/v1/streams/in-native/records?producer={producer}&sequence=0", line)
+        self.assertEqual(self.messages("in-native"), [line] * 3)
+
+    @unittest.skipUnless(shutil.which("kcat"), "kcat is not installed")
+    def test_kafka_writes_are_unchanged(self):
+        self.logctl("streams", "create", "in-kafka")
+        subprocess.run(["kcat", "-b", self.node.endpoint, "-P", "-t", "in-kafka"], input=b"probe password=open\n",
+                       check=True, timeout=60)
+        self.assertEqual(self.messages("in-kafka"), ["probe password=open"])
+
+    def test_agent_passes_dropped_lines_and_recovers_its_position(self):
+        log, state = self.directory / "app.log", self.directory / "in-agent.state"
+        log.write_text("\n".join([*LINES, "probe\n"]))
+        self.rule("30-fields", "in-agent", "| fields -host, -file*")
+        self.assertIn("20-drop: 0 changed, 3 dropped", self.follow("in-agent", log).stderr)
+        self.expect_kept("in-agent")
+        self.assertRegex(self.records("in-agent")[0]["fields"]["file_position"], r":19~[0-9a-f]{8}$")
+        self.assertNotIn("dropped", self.follow("in-agent", log).stderr)
+        state.write_text("corrupt")
+        self.assertIn("the positions were found in the log", self.follow("in-agent", log).stderr)
+        self.expect_kept("in-agent")
+
+    def test_killed_agent_stores_each_kept_line_once(self):
+        log = self.directory / "killed.log"
+        command = [programs() / "logctl", "-q", "--endpoints", self.node.endpoint, "follow", log, "in-killed", "--create",
+                   "--state-file", self.directory / "in-killed.state"]
+        for first in range(0, 15_000, 5_000):
+            with log.open("a") as file:
+                file.writelines(f"line {number}\nprobe\n" for number in range(first, first + 5_000))
+            with subprocess.Popen(command, env=os.environ | {"LOGCTL_CONFIG": str(self.directory / "none")}) as agent:
+                try:
+                    wait_until(lambda: self.count("in-killed") > first, "new records")
+                finally:
+                    agent.kill()
+        self.follow("in-killed", log)
+        stored = self.logctl("read", "in-killed", "-o", "cat").stdout.splitlines()
+        self.assertTrue(stored == [f"line {number}" for number in range(15_000)])
+
+    @unittest.skipUnless(JOURNAL_WRITER.exists(), "systemd-journal-remote is not installed")
+    def test_agent_applies_rules_to_the_journal(self):
+        export = "".join(f"__REALTIME_TIMESTAMP={1_700_000_000_000_000 + i}\n__MONOTONIC_TIMESTAMP=5\n"
+                         f"_BOOT_ID={'0123456789abcdef' * 2}\nMESSAGE={line}\nPASSWORD=hunter2\n\n"
+                         for i, line in enumerate(LINES[:2]))
+        journal = self.directory / "journal"
+        journal.mkdir()
+        subprocess.run([JOURNAL_WRITER, f"--output={journal}/system.journal", "-"], input=export, text=True,
+                       capture_output=True, check=True)
+        self.assertIn("1 dropped", self.follow("in-journal", "--journal-dir", journal).stderr)
+        self.assertNotIn("dropped", self.follow("in-journal", "--journal-dir", journal).stderr)
+        self.expect_kept("in-journal", "a password=***")
+
+    def test_batch_that_would_outgrow_its_limit_keeps_every_record(self):
+        self.rule("05-grow", "in-grown", "| set padding=" + "p" * 2000)
+        self.post(LOKI_PUSH, loki_json(timed("in-grown", ["password=x"] * 5000)), JSON)
+        self.assertEqual(self.logctl("read", "in-grown", "-o", "cat").stdout.splitlines(), ["password=***"] * 5000)
+        self.assertGreater(self.metric('ingest_rule_records_total{rule="05-grow",outcome="failed"}'), 0)
+
+    def test_record_that_grows_is_split(self):
+        self.rule("longer", "longer", '| mask "z"')
+        self.post(LOKI_PUSH, loki_json(timed("longer", ["z " * 20_000 + "y" * 1_000_000, "end"])), JSON)
+        self.expect_kept("longer", "*** " * 20_000 + "y" * 1_000_000 + "end")
+
+    def test_mask_conceals_the_hashes_of_the_received_text(self):
+        path, headers, encode = PUSH_FORMATS["otlp-protobuf"]
+        body = encode(timed("hashes", ["y" * 1_100_000]))
+        self.post(path, body, headers)
+        self.rule("hashes", "hashes", MASK)
+        # The batches have other IDs now, so they are stored again.
+        self.post(path, body, headers)
+        self.assertEqual(len({record["fields"]["partial_id"] for record in self.records("hashes")}), 2)
+
+    def test_trial_reports_shares_and_leftovers(self):
+        self.logctl("append", "trial", "--create", "--json", input='{"msg":"probe"}\n{"token":"abcdef"}\n')
+        rules = self.directory / "rules.yaml"
+        rules.write_text("ingest_rules:\n- {name: a, streams: [trial], query: probe, drop: true}\n"
+                         "- {name: b, streams: ['tri*'], query: '| fields -token'}\n")
+        done = self.logctl("ingest-rules", "test", "-f", rules)
+        self.assertRegex(done.stdout, r"\(together\) +1 \(50.0%\) +1 \(50.0%\) +0 ")
+        self.assertIn("rule b removes the field 'token'", done.stderr)
+        self.assertEqual(self.logctl("ingest-rules", "add", "a", "trial", "probe", "--drop", input="", check=False).returncode, 2)
+        self.assertNotIn("trial", self.logctl("ingest-rules", "ls").stdout)
+
+    def test_z_no_secret_has_reached_the_disk(self):
+        found = subprocess.run(["grep", "-rlF", "hunter2", self.directory / "data", self.directory / "log"],
+                               capture_output=True, text=True, check=False)
+        self.assertEqual(found.stdout, "")
+
+
+class Cluster(RulesCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.nodes = [cls.node]
+        for name in "second", "third":
+            (cls.directory / name).mkdir()
+            cls.nodes.append(Node(programs(), cls.directory / name,
+                                  ["--join", cls.node.endpoint, "--token-file", cls.directory / "data/token",
+                                   "--access-max-staleness", "3s"]))
+            cls.addClassCleanup(cls.nodes[-1].stop)
+        wait_until(lambda: all(len(group["voters"]) == 3 for group in json.loads(cls.logctl("stat", "-o", "json").stdout)["groups"]),
+                   "three voters")
+
+    def wait_for_rule(self, node, name):
+        wait_until(lambda: f'rule="{name}"' in node.request("/metrics"), f"the rule {name}")
+
+    def test_1_retry_on_another_node_with_other_rules_stores_nothing_twice(self):
+        # There are several batches, and the rules change their sizes and the first record.
+        lines = [f"{word} {number} {'x' * 5000}" for number in range(150) for word in ("first", "second", "both")]
+        self.rule("mask", "masked-*", MASK)
+        for prefix, name in itertools.product(["plain", "masked"], ["loki-protobuf", "otlp-protobuf"]):
+            stream = f"{prefix}-{name}"
+            path, headers, encode = PUSH_FORMATS[name]
+            body = encode(timed(stream, lines))
+            for number, (node, query) in enumerate(zip(self.nodes, ["first", "second", "| set a=" + "b" * 500])):
+                self.rule(f"{stream}-{number}", stream, query)
+                self.wait_for_rule(node, f"{stream}-{number}")
+                self.post(path, body, headers, port=node.port())
+                self.logctl("ingest-rules", "rm", f"{stream}-{number}")
+            self.assertTrue(self.messages(stream) == [line for line in lines if not line.startswith("first")], stream)
+
+    def test_2_restarted_node_waits_for_the_rule_that_it_missed(self):
+        node = self.nodes[2]
+        node.stop()
+        self.rule("missed", "missed", MASK)
+        node.restart()
+        wait_until(lambda: self.call("/v1/streams/missed/records", "password=hunter2", port=node.port()).status == 200, "a write")
+        self.assertEqual(set(self.messages("missed")), {"password=***"})
+
+    def test_3_isolated_node_refuses_writes(self):
+        for node in self.nodes[:2]:
+            node.process.send_signal(signal.SIGSTOP)
+            self.addCleanup(node.process.send_signal, signal.SIGCONT)
+        # The body is invalid, so that a request does not wait for a quorum while the rules are trusted.
+        wait_until(lambda: b"missed an ingest rule" in self.call("/v1/streams/missed/records", "x", {"Content-Encoding": "gzip"},
+                                                                 port=self.nodes[2].port()).body, "a refusal")
+
+
+if __name__ == "__main__":
+    main()
