@@ -128,6 +128,40 @@ class Console(PageCase):
         self.assertNotIn(name, self.logctl("consumers", "ls").stdout)
         self.assertEqual(len(self.records("shop-orders")), 30)
 
+    def test_topic_is_marked_and_left_out_of_the_default_search(self):
+        page = self.page
+        (self.directory / "ca.pem").write_text(self.logctl("cluster", "certificate").stdout)
+        kafka = Admin(self.node.endpoint, "ada", self.admin, self.directory / "ca.pem")
+        self.addCleanup(kafka.file.close)
+        self.assertEqual(kafka.create("payments", {})[0], 0)
+        for stream in "payments", "first":
+            self.call(f"/v1/streams/{stream}/records?key=k7", f"paid in {stream}", key=self.admin)
+        self.show("#q=paid")
+        page.expect_texts("#rows .msg", ["paid in first"])
+        page.click("#all-streams")
+        page.expect("texts('#rows .msg').length", 2)
+        page.click("#streams [data-stream=payments] .tag")
+        page.expect_texts("#list-box .cell", ["partition", "offset", "key", "0", "0", "k7"])
+        self.logctl("consumers", "seek", "billing", "payments", "-n", "1")
+        self.show("#/streams/payments")
+        page.expect_texts("[data-key='Consumer groups'] td:first-child", ["billing"])
+
+    def test_room_for_records_counts_each_replica_once(self):
+        self.show("#/cluster")
+        self.page.expect_text("Room for records")
+        node = {"node": 1, "group_count": 8, "disk_free_bytes": 100}
+        limited = node | {"disk_limit": {"limit_bytes": 50, "used_bytes": 20}}
+        for nodes, room in (3 * [node], 100), (6 * [node | {"group_count": 4}], 200), ([node, limited], 30):
+            self.assertEqual(self.page.run(
+                f"import('./ui/views/cluster.js').then(view => view.roomForRecords({json.dumps(nodes)}, 8).room)"), room)
+
+    def test_managed_stream_has_a_notice(self):
+        file = self.directory / "managed.yaml"
+        file.write_text("streams: [{name: managed}]")
+        self.logctl("apply", "-f", file, "--set", "shop", "--yes")
+        self.show("#/streams/managed")
+        self.page.expect_text("Managed by the set shop")
+
     def test_consumer_group_shows_its_members(self):
         page = self.page
         self.append("shop-members", 30)

@@ -375,7 +375,7 @@ def check_time_zone(page):
     page.expect("texts('#rows .time')[0]?.slice(-12)", "15:30:00.000")
     page.click("#when")
     page.click("#zone [value=utc]")
-    page.expect("$('since').value", "2026-12-01T09:00")
+    page.expect("$('since').value", "2026-12-01 09:00:00")
     for _ in ("as chosen", "as remembered"):
         page.expect("texts('#rows .time')[0]?.slice(-12)", "10:00:00.000")
         page.show(f"#streams=shop{PAST}")
@@ -445,6 +445,7 @@ def check_queries(page):
     page.click("#save-name")
     page.type("The old host")
     page.press("Enter")
+    page.expect_texts("#saved .tag", ["private"])
     page.run("go({query: 'level:wran'})")
     page.expect("$('filter-error').hidden", False)
     page.run("go({query: 'status=500'})")
@@ -458,6 +459,7 @@ def check_queries(page):
     page.expect("$('by').value", "zone")
     page.click("#queries-button")
     page.click("#saved [data-action=close]")
+    page.click("#saved [data-action=delete]")
     page.expect_texts("#saved li", [])
     page.click("#recent li:nth-child(2) button")
     page.expect_filter("status=500")
@@ -602,7 +604,7 @@ def check_live_result(page):
 def check_pipes_as_on_server(page):
     """The page finds a stage exactly if the server does, which then accepts `summary`."""
     page.show(f"#streams=shop{PAST}")
-    for query in ("a|b", "~xml|json", "a || b", '"a | json"', "'a | json'", "sep = |", "error: | json", "a| json",
+    for query in ("a|b", "get|set x", "a | set b=1", "~xml|json", "a || b", '"a | json"', "'a | json'", "sep = |", "error: | json", "a| json",
                   "a|json|uniq b", "a|patterns", "a|TOP b", '"a"|json', "(a)|json", "a ||  json x", "it's | json"):
         parameters = json.dumps({"query": query, "summary": "true"})
         on_server = page.run(f"fetch(pathOf('shop', 'records', {parameters})).then(reply => reply.ok)")
@@ -670,7 +672,143 @@ def check_alert_link_describes_the_search(page):
                           ("| stats p99(status) by 30s", "| stats p99(status)")]:
         page.show(with_query("web", query))
         page.expect("[...new URLSearchParams($('alert-link').hash.split('?')[1])].slice(1)",
-                    [["streams", "web"], ["query", wanted]])
+                    [["streams", "web"], ["query", wanted],
+                     ["since", "2026-12-01T09:00:00.000Z"], ["until", "2026-12-01T11:00:00.000Z"]])
+
+
+def drag(page, selector, pixels):
+    x, y = page.run(f"(box => [box.x + box.width / 2, box.y + box.height / 2])"
+                    f"(document.querySelector('{selector}').getBoundingClientRect())")
+    for kind, moved in ("mousePressed", 0), ("mouseMoved", pixels), ("mouseReleased", pixels):
+        page.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, x=x + moved, y=y)
+
+
+def check_stack_traces_show_their_cause(page):
+    frames = 60 * f"\tat {30 * 'shop.'}Cart.pay(Cart.java:7)\n"
+    java = f"failed\njava.lang.IllegalStateException: no\n{frames}Caused by: java.io.IOException: reset\n{frames}"
+    python = 'Traceback (most recent call last):\n  File "a.py", line 1, in f\n    f()\n'
+    append(page.node, "traces", [{"msg": java}, {"msg": "failed", "stack": f"{python}KeyError: 7\n\n{python}Other"},
+                                 {"msg": "panic: nil map\n\ngoroutine 1:\nmain.f()\n\t/a/main.go:7 +0x1"}])
+    page.show("#streams=traces")
+    for row, cause in (3, "panic: nil map"), (2, "KeyError: 7"), (1, "java.io.IOException: reset"):
+        page.click(f"#rows .row:nth-child({row})")
+        page.expect_texts("#detail .cause", ["Cause" + cause])
+    page.expect("$('detail-message').scrollWidth > $('detail-message').clientWidth")
+    drag(page, "#detail-edge", -200)
+    page.expect("Math.round($('detail').offsetWidth / 100)", 7)
+    page.click("#detail-full")
+    page.expect("$('detail').offsetWidth", 1280)
+    page.press("Escape")
+    page.expect("$('detail').hidden")
+
+
+def check_fields_are_those_of_the_result_by_frequency(page):
+    append(page.node, "uneven", [{"msg": "a", "often": 1, "alone": 1}, {"msg": "b", "often": 1}, {"msg": "c"}])
+    names = "#fields .field-head .cut"
+    page.show("#streams=uneven")
+    page.expect_texts(names, ["level", "key", "often", "alone"])
+    page.click(f"{field('often')} [data-action=pin]")
+    page.show("#streams=uneven")
+    page.expect_texts(names, ["often", "level", "key", "alone"])
+    page.run("go({query: 'c'})")
+    page.expect_texts(names, ["often", "level", "key"])
+
+
+def check_access_logs_have_fields(page):
+    page.node.request("/v1/streams/access/records",
+                      b'10.0.0.7 - - [01/Dec/2026:10:00:00 +0000] "GET /cart HTTP/1.1" 502 17 "-" "curl/8"')
+    page.show(f"#streams=access{PAST}")
+    page.click("#rows .row")
+    page.expect_texts("#detail :is([data-field=client_ip], [data-field=status])", ["client_ip 10.0.0.7", "status 502"])
+    page.click("#tabs [value=patterns]")
+    page.click("#result-table [data-action=show]")
+    page.expect_texts("#pattern-terms button", ["Only GET /cart 502"])
+    page.expect_records(1)
+
+
+def check_chart_is_grouped_by_stream(page):
+    page.show(f"#streams=web,shop&by=_stream{PAST}")
+    page.expect_texts("#legend button", ["web 1,200", "shop 2"])
+    page.click("#legend button:last-child")
+    page.expect_records(2)
+
+
+def check_context_keeps_to_the_source(page):
+    append(page.node, "pods", [{"msg": msg, "pod": pod} for msg, pod in
+                               [("charging", "checkout"), ("query", "search"), ("declined", "checkout")]])
+    page.show("#streams=pods,shop&q=declined")
+    page.click("#rows .row")
+    page.click("#around")
+    page.expect_texts("#rows .msg", ["charging", "declined"])
+    page.expect_texts("#pattern-terms button", ["Only pod=checkout"])
+    page.click("#pattern-terms button")
+    page.expect_texts("#rows .msg", ["charging", "query", "declined"])
+    page.expect_texts("#rows [aria-selected=true] .msg", ["declined"])
+
+
+def check_counts_are_stacked_on_one_axis(page):
+    page.show(with_query("web", "| stats count() as n, avg(status) by 5m, zone"))
+    page.expect_texts("#plot .scale span", ["300", "150", "0"])
+    page.expect("[texts('.axis').length, texts('#plot .legend > span').at(-1)]", [1, "4 others"])
+    page.call("Input.dispatchMouseEvent", type="mouseMoved", x=400, y=250)
+    page.expect_texts("#plot .tip .count", 9 * ["0"])
+    page.click("#measures :last-child")
+    page.expect("document.querySelectorAll('#plot .stacked').length", 0)
+    drag(page, "#plot .area", 50)
+    page.expect("isoTime(state.until)", "2026-12-01T10:10:00.000Z")
+
+
+def check_a_new_error_is_the_first_pattern(page):
+    append(page.node, "trends", [
+        {"time": f"2026-12-01T10:{n:02}:00Z", "level": level, "msg": msg} for level, msg, minutes in
+        [("info", "served", range(60)), ("error", "cache miss", range(0, 60, 5)), ("error", "pool is empty", [52, 58])]
+        for n in minutes])
+    page.show(f"#streams=trends&tab=patterns{PAST}")
+    page.expect_texts("#result-table td:is(.level, .text), #result-table .tag",
+                      ["error", "new", "pool is empty", "info", "served", "error", "cache miss"])
+    page.expect("[...document.querySelectorAll('.trend path')].map(bars => bars.getAttribute('d').match(/M/g).length)",
+                [2, 12, 12])
+    page.click("#result-table [data-action=hide]")
+    page.expect_texts("#pattern-terms button", ["Hidden pool is empty"])
+
+
+def check_ranges_are_typed_moved_and_widened(page):
+    page.show("#streams=shop&since=2020-01-01T09:00:00Z&until=2020-01-01T11:00:00Z")
+    for button, hours in ("earlier", [7, 9]), ("zoom-out", [6, 10]), ("later", [10, 14]):
+        page.click(f"#{button}")
+        page.expect("[state.since, state.until].map(ms => new Date(ms).getUTCHours())", hours)
+    page.show("#streams=shop")
+    page.click("#when")
+    for typed, shown in ("2020-02-30", "is not a time"), ("now", "must end"), ("now-90m", "Last 90m"):
+        page.run("$('since').select()")
+        page.type(typed)
+        page.press("Enter")
+        page.expect_text(shown)
+    page.click("#zoom-out")
+    page.expect_texts("#when", ["Last 3 hours"])
+
+
+def check_link_has_absolute_times_and_columns(page):
+    append(page.node, "linked", [{"msg": "m", "pod": "a", "zone": "b"}])
+    page.show("#streams=linked&alert=errors")
+    page.expect("$('alert-origin').hash", "#/alerts/errors")
+    page.click(f"{field('pod')} [data-action=columns]")
+    page.run("navigator.clipboard.writeText = text => window.copied = text")
+    page.click("#share")
+    page.run("localStorage.columns = JSON.stringify(['zone'])")
+    page.show(page.run("new URL(copied).hash"))
+    page.expect("[isLive(), texts('#rows .cell'), loadList('columns')]", [False, ["a"], ["zone"]])
+
+
+def check_queries_of_the_browser_are_uploaded(page):
+    page.show("#streams=shop")
+    old = [{"name": name, "address": "#streams=web&q=x&span=3600"} for name in ("my errors", "my errors!")]
+    page.run(f"storeQueries('saved', {json.dumps(old)})")
+    page.click("#queries-button")
+    page.click("#upload")
+    page.expect("[queriesOf('saved'), saved.searches.map(({name, since}) => `${name} ${since}`)]",
+                [[], ["my-errors 1h", "my-errors-2 1h"]])
+    page.run("Promise.all(saved.searches.map(deleteSearch))")
 
 
 def check_policy_stops_markup_and_other_hosts(page):

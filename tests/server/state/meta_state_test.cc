@@ -137,6 +137,19 @@ TEST_F(MetaStateTest, StreamGetsNextIdAndHashRingPlacement) {
   }
 }
 
+TEST_F(MetaStateTest, StreamKeepsTheOriginOfItsFirstCreation) {
+  init();
+  create("app");
+  for (const char* name : {"app", "orders"}) {
+    apply(encode_create_stream(name, {.shards = 4}, "", 0, /*from_kafka=*/true));
+    apply(encode_change_stream(name, {.retention_ms = 5000}));
+  }
+  MetaState other;
+  ASSERT_TRUE(restore_all(other, pairs_of(state)));
+  EXPECT_FALSE(other.table()->find("app")->from_kafka);
+  EXPECT_TRUE(other.table()->find("orders")->from_kafka);
+}
+
 TEST_F(MetaStateTest, CreatingTwiceIsTheSameStreamOrAConflict) {
   init();
   create("app");

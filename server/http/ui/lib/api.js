@@ -71,6 +71,16 @@ export const getJson = async (path, signal) => (await get(path, signal)).json();
 export const call = async (method, path, body, signal) =>
   (await sendAsUser(path, {method, body, signal})).json();
 
+// Returns all pages of a list of documents, such as 'searches'.
+export async function getDocuments(list, signal) {
+  const all = [];
+  for (;;) {
+    const page = await getJson(`v1/${list}${queryOf({after: all.at(-1)?.id})}`, signal);
+    all.push(...page[list]);
+    if (!page.more) return all;
+  }
+}
+
 export const errorMessageOf = error =>
   error.status ? error.message : 'cannot connect to this node';
 // True if the node has rejected the parameter `tz`. All invalid parameters have the same code.

@@ -1,8 +1,8 @@
-// What all charts share, and the line chart.
+// What all charts share, and the chart of series over time.
 
 import {make, makeSvg, updateChildren} from './dom.js';
 import {formatCompact, formatCount, formatNumber, minute, roundedUp} from './format.js';
-import {axisLabels, clock} from './time.js';
+import {axisLabels, barEnd, barStart, clock} from './time.js';
 
 export const kSeriesMax = 8; // series of a chart; the rest are grouped as "others", or omitted
 
@@ -45,7 +45,31 @@ const seriesLabel = ({color, label}) => [
   make('span', {class: 'cut'}, label),
 ];
 
-function linePaths({points, color}, {xOf, yOf, step, width}) {
+// Returns {tops, bars}: the total at each time, and for each series its bars as [time, bottom, top].
+function stackOf(series) {
+  const tops = new Map();
+  const place = ([time, value]) => {
+    const bottom = tops.get(time) ?? 0;
+    tops.set(time, bottom + value);
+    return [time, bottom, bottom + value];
+  };
+  return {tops, bars: series.map(({points}) => [...points].map(place))};
+}
+
+function barPath(bars, color, {at, yOf, step}) {
+  const outlines = bars.map(([time, bottom, top]) => {
+    const room = at(barEnd(time, step)) - at(time);
+    const width = Math.max(1, room > 4 ? room - 1 : room).toFixed(1);
+    const [x, y0, y1] = [at(time), yOf(bottom), yOf(top)].map(n => n.toFixed(1));
+    return `M${x} ${y0}h${width}V${y1}h-${width}z`;
+  });
+  return makeSvg('path', {class: 'stacked', d: outlines.join(''), style: `fill: ${color}`});
+}
+
+// `above` are the series that are drawn over this one. It is widened for each that would hide it.
+function linePaths({points, color}, above, {xOf, yOf, step, width}) {
+  const hides = other =>
+    [...points].every(([time, value]) => Math.abs(yOf(other.points.get(time)) - yOf(value)) < 2);
   const d = [...points]
     .sort(([a], [b]) => a - b)
     .map(([time, value], i, sorted) => {
@@ -56,18 +80,45 @@ function linePaths({points, color}, {xOf, yOf, step, width}) {
     .join('');
   const isDense = points.size * 8 > width;
   const dots = isDense ? d.match(/M[^ML]+(?=M|$)/g)?.join('') : d.replaceAll('L', 'M');
-  const style = `stroke: ${color}`;
+  const style = `stroke: ${color}; --wider: ${3 * above.filter(hides).length}px`;
   return [
     makeSvg('path', {d, style}),
     makeSvg('path', {d: dots || '', style, class: isDense ? 'specks' : 'dots'}),
   ];
 }
 
+// Calls `select` with the intervals that the user drags across. `intervalAt` returns the
+// [start, end] below a pointer.
+function selectByDragging(area, intervalAt, select) {
+  const mark = make('div', {class: 'dragged', hidden: ''});
+  let first;
+  area.append(mark);
+  area.addEventListener('pointerdown', event => {
+    if (event.button) return;
+    first = event;
+    area.setPointerCapture(event.pointerId);
+  });
+  area.addEventListener('pointermove', ({pointerId, clientX}) => {
+    if (!area.hasPointerCapture(pointerId)) return;
+    mark.hidden = false;
+    mark.style.left = Math.min(first.clientX, clientX) - area.getBoundingClientRect().left + 'px';
+    mark.style.width = Math.abs(first.clientX - clientX) + 'px';
+  });
+  area.addEventListener('pointerup', event => {
+    if (mark.hidden) return;
+    const times = [first, event].flatMap(intervalAt);
+    select(Math.min(...times), Math.max(...times));
+  });
+  area.addEventListener('lostpointercapture', () => (mark.hidden = true));
+}
+
 // Turns `box` into a line chart, and returns the function that draws it. That takes
 // {from, to, step, series, description} and optionally {omitted, threshold, bands}. A series is
 // {label, labels, points}, where `points` maps the start of each interval to a value. `omitted`
-// counts further series, and `bands` are the time ranges [from, to] to mark.
-export function makeLineChart(box) {
+// counts further series, and `bands` are the time ranges [from, to] to mark. With `isStacked`, the
+// series are stacked bars, and with `isMissingZero`, an interval without a point has the value 0.
+// The optional `select` receives the time range that the user drags across.
+export function makeLineChart(box, select) {
   const [legend, scale, tip, axis] = ['legend', 'scale', 'tip', 'axis'].map(name =>
     make('div', {class: name}),
   );
@@ -82,7 +133,9 @@ export function makeLineChart(box) {
     if (!shown || !area.clientWidth) return;
     const {from, to, step, series, description, omitted, threshold = null, bands = []} = shown;
     const {clientWidth: width, clientHeight: height} = area;
-    const values = [threshold ?? 0, ...series.flatMap(({points}) => [...points.values()])];
+    const stack = shown.isStacked && stackOf(series);
+    const scaled = stack ? [{points: stack.tops}] : series;
+    const values = [threshold ?? 0, ...scaled.flatMap(({points}) => [...points.values()])];
     const low = -roundedUp(-Math.min(0, ...values)) || 0;
     const high = roundedUp(Math.max(0, ...values)) || (low ? 0 : 1);
     const at = time => ((Math.min(to, Math.max(from, time)) - from) / (to - from)) * width;
@@ -94,7 +147,11 @@ export function makeLineChart(box) {
     );
     updateChildren(svg, [
       makeSvg('path', {class: 'bands', d: marks.join('')}),
-      series.toReversed().map(one => linePaths(one, {xOf, yOf, step, width})),
+      stack
+        ? series.map(({color}, i) => barPath(stack.bars[i], color, {at, yOf, step}))
+        : series
+            .map((one, i) => linePaths(one, series.slice(0, i), {xOf, yOf, step, width}))
+            .reverse(),
       threshold !== null &&
         makeSvg('path', {class: 'threshold', d: `M0 ${yOf(threshold).toFixed(1)}H${width}`}),
     ]);
@@ -111,16 +168,24 @@ export function makeLineChart(box) {
     ]);
   }
 
+  function intervalAt({clientX}) {
+    const {left, width} = area.getBoundingClientRect();
+    const part = Math.min(0.9999, Math.max(0, (clientX - left) / width));
+    const start = barStart(shown.from + part * (shown.to - shown.from), shown.step);
+    return [start, barEnd(start, shown.step)];
+  }
+  if (select) selectByDragging(area, intervalAt, select);
+
   area.addEventListener('pointermove', event => {
     if (!shown) return;
     const {left, width} = area.getBoundingClientRect();
     const x = event.clientX - left;
     const time = shown.from + (x / width) * (shown.to - shown.from);
     const starts = shown.series.flatMap(({points}) => [...points.keys()]);
-    const start = Math.max(
-      ...starts.filter(start => start <= time && time < start + 1.05 * shown.step),
-    );
-    const found = shown.series.filter(({points}) => points.has(start));
+    const start = shown.isMissingZero
+      ? intervalAt(event)[0]
+      : Math.max(...starts.filter(start => start <= time && time < start + 1.05 * shown.step));
+    const found = shown.series.filter(({points}) => shown.isMissingZero || points.has(start));
     tip.hidden = !found.length;
     if (tip.hidden) return;
     tip.replaceChildren(
@@ -130,7 +195,7 @@ export function makeLineChart(box) {
           'div',
           {},
           seriesLabel(one),
-          make('span', {class: 'count'}, formatNumber(one.points.get(start))),
+          make('span', {class: 'count'}, formatNumber(one.points.get(start) ?? 0)),
         ),
       ),
     );
@@ -141,7 +206,7 @@ export function makeLineChart(box) {
   new ResizeObserver(draw).observe(area);
   return data => {
     const colors = colorsOf(data.series.map(({labels}) => labels));
-    shown = {...data, series: data.series.map((one, i) => ({...one, color: colors[i]}))};
+    shown = {...data, series: data.series.map((one, i) => ({color: colors[i], ...one}))};
     draw();
   };
 }

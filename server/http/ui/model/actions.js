@@ -1,10 +1,13 @@
 // What the user can do to the search. Each action changes the state and the URL, and loads what
 // the new state needs.
 
-import {useUtc} from '../lib/time.js';
+import {now, useUtc} from '../lib/time.js';
+import {loadColumns} from './columns.js';
 import {chart, readCounts} from './counts.js';
-import {hasOr, hasTerm, masked, splitPipeline, withoutTerm} from './query.js';
+import {hasOr, hasTerm, masked, splitPipeline, splitQuery, termsOf, withoutTerm} from './query.js';
+import {kSpanMax} from './ranges.js';
 import {show} from './reading.js';
+import {derivedPairs, positionOf} from './records.js';
 import {invalidateResults} from './results.js';
 import {choose, following, pause, resume} from './rows.js';
 import {
@@ -17,11 +20,13 @@ import {rememberStreams} from './streams.js';
 function showNewState() {
   setDenied('');
   rememberStreams();
+  loadColumns();
   show();
 }
 
 export function go(change) {
   const {rest} = splitPipeline(state.query);
+  if (change.streams) state.alert = null;
   Object.assign(state, change);
   if (change.at || splitPipeline(state.query).rest !== rest) state.tab = '';
   history.pushState(null, '', addressOf(state));
@@ -45,8 +50,26 @@ export function addTerm(term, opposite) {
   go({query: withTerms([query, term].filter(Boolean).join(needsAnd ? ' AND ' : ' ')), at: null});
 }
 
-export const removeTerm = term =>
-  go({query: withTerms(withoutTerm(filterTerms(), term)), at: null});
+// Removing terms widens a record's context. Any other change could exclude that record.
+export function useQuery(query) {
+  const isWider = splitQuery(query).every(term => hasTerm(state.query, term));
+  go({query, at: isWider ? state.at : null});
+}
+
+export const removeTerm = term => useQuery(withTerms(withoutTerm(filterTerms(), term)));
+
+// Returns the state that shows a record among those of the same host, pod or file.
+export function contextOf(record) {
+  const terms = derivedPairs(record, 'source').map(
+    ([name, value]) => termsOf(name, value, {isStrict: true})?.only,
+  );
+  return {
+    ...live,
+    streams: record.stream,
+    query: terms.filter(Boolean).join(' '),
+    at: positionOf(record),
+  };
+}
 
 // Changes the state without reloading the records.
 function adjust(change) {
@@ -82,4 +105,19 @@ export function toggleLive() {
   if (!isLive()) go(live);
   else if (following) pause();
   else resume();
+}
+
+// Moves the time range by its length: back for -1, and forward for 1.
+export function stepRange(direction) {
+  const length = chart.to - chart.from;
+  const until = Math.min(chart.to + direction * length, Math.max(chart.to, now()));
+  go({since: until - length, until, at: null});
+}
+
+// Doubles the time range around its middle, but does not extend it into the future.
+export function zoomOut() {
+  if (isLive()) return go({span: Math.min(2 * state.span, kSpanMax)});
+  const length = Math.min(chart.to - chart.from, kSpanMax / 2);
+  const until = Math.min(chart.to + Math.ceil(length / 2), Math.max(chart.to, now()));
+  go({since: until - 2 * length, until, at: null});
 }

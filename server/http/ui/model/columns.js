@@ -3,24 +3,43 @@
 import {stripAnsi, sum} from '../lib/format.js';
 import {loadList, localSetting} from '../lib/storage.js';
 import {fields} from './fields.js';
-import {kPathFields, kPosition, messageOf, partsOf, repeatedLength} from './records.js';
-import {changed} from './state.js';
+import {kPathFields, kPosition, messageOf, partsOf, repeatedLength, valuesOf} from './records.js';
+import {addressOf, changed, state} from './state.js';
 import {spansOf} from './words.js';
 
 export const kBuiltinColumns = ['time', 'level', 'stream'];
-export let columns = loadList('columns'); // names of fields, from left to right
+export let columns = []; // names of fields, from left to right
 export const omitted = new Set(loadList('omitted')); // of kBuiltinColumns
 export let rest = localSetting('rest') || 'all'; // which other fields follow the message
-export let shownColumns = []; // [{name, width}]: those that these streams have
+export let shownColumns = []; // [{name, width, read}]: those that these streams have
 export const shownParts = () => ({time: !omitted.has('time'), level: !omitted.has('level')});
 export const followsMessage = name =>
   name !== kPosition &&
   name !== 'key' &&
   (rest === 'changing' ? !fields.get(name)?.isConstant : rest !== 'none');
 
+// The columns that precede the fields if a topic is selected.
+export const kTopicColumns = [
+  {name: 'partition', width: 8, read: record => String(record.shard)},
+  {name: 'offset', width: 11, read: record => String(record.offset)},
+  {name: 'key', width: 16, read: record => valuesOf(record, 'key')[0] ?? ''},
+];
+
+export const shownFields = () => columns.filter(name => fields.has(name));
+
+export function loadColumns() {
+  columns = state.columns ?? loadList('columns');
+}
+
 export function toggleColumn(name) {
   columns = columns.includes(name) ? columns.filter(other => other !== name) : [...columns, name];
-  localSetting('columns', JSON.stringify(columns));
+  // The columns of a link or a saved search must not replace those that the user has chosen.
+  if (state.columns) {
+    state.columns = columns;
+    history.replaceState(null, '', addressOf(state));
+  } else {
+    localSetting('columns', JSON.stringify(columns));
+  }
   changed('columns');
 }
 
@@ -37,15 +56,20 @@ export function chooseRest(value) {
 }
 
 // Sets `shownColumns` for a list of this width in pixels.
-export function fitColumns(viewWidth) {
-  const names = columns.filter(name => fields.has(name));
+export function fitColumns(viewWidth, showsTopics) {
+  const names = shownFields();
   const widths = names.map(name => Math.min(40, Math.max(name.length + 1, fields.get(name).width)));
   // Reserve part of the row for the message.
   const scale = Math.min(1, ((viewWidth / 7.6 - 22) * 0.6) / sum(widths.map(width => width + 2)));
   shownColumns = names.map((name, i) => ({
     name,
     width: Math.max(Math.min(8, widths[i]), Math.floor(widths[i] * scale)),
+    read: record => valuesOf(record, name).join(', '),
   }));
+  if (showsTopics)
+    shownColumns.unshift(
+      ...kTopicColumns.filter(({name}) => name !== 'key' || !names.includes(name)),
+    );
 }
 
 // Returns the message without a prefix that the columns `parts` repeat, unless the filter matches

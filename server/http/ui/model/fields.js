@@ -2,13 +2,14 @@
 
 import {errorMessageOf, get, pathOf} from '../lib/api.js';
 import {second, sum} from '../lib/format.js';
+import {loadList, localSetting} from '../lib/storage.js';
 import {isoTime, now} from '../lib/time.js';
 import {chart, increase, mostFrequentFirst} from './counts.js';
 import {measureKind, percentilesIn} from './measures.js';
 import {canCountBy, canFilterBy} from './query.js';
 import {kBinary, kPathFields, kPosition, partsOf, valuesOf} from './records.js';
 import {isStale, kPage, loadedRecords, reach, rows} from './rows.js';
-import {changed, denied, queryError, recordQuery, state} from './state.js';
+import {changed, denied, hasSeveralStreams, queryError, recordQuery, state} from './state.js';
 
 export const kFieldsMax = 300; // field names listed
 const kSampleMax = 1000; // loaded records sampled for fields
@@ -16,8 +17,9 @@ export const kValuesMax = 50; // values per field in the panel
 const kCountingMax = 2; // concurrent count requests; the rest are queued
 
 // The fields seen in the loaded records of the selected streams. Names persist across filter
-// changes. Maps name -> {counts, width, isConstant, isUnique, isConfirmedUnique, isUngroupable,
-// isMeasure, hasUnits}.
+// changes, for completion. Maps name -> {percent, counts, width, isConstant, isUnique,
+// isConfirmedUnique, isUngroupable, isMeasure, hasUnits}. `percent` is the share of the current
+// sample that has the field.
 export const fields = new Map();
 export const fieldSample = {streams: null, size: 0, records: 0, newest: null, suggested: null};
 // Value counts from the server: name -> {query, request, result, error, isOld, at, ms}.
@@ -29,6 +31,24 @@ export const fieldNames = () => [
   'level',
   ...[...fields.keys()].filter(name => name !== 'level').sort(),
 ];
+export const withStream = names => (hasSeveralStreams() ? [...names, '_stream'] : names);
+
+export const pinned = new Set(loadList('pinned'));
+
+export function togglePin(name) {
+  if (!pinned.delete(name)) pinned.add(name);
+  localSetting('pinned', JSON.stringify([...pinned]));
+  changed('fields');
+}
+
+// Returns the pinned fields, the level, and the fields of the loaded records by frequency.
+export function resultFields() {
+  const rank = name => (pinned.has(name) ? 102 : name === 'level' ? 101 : fields.get(name).percent);
+  return fieldNames()
+    .filter(rank)
+    .sort((a, b) => rank(b) - rank(a));
+}
+
 export function isCountedOnServer(name) {
   const {isMeasure, hasUnits, isUnique} = fields.get(name) || {};
   return canGroupBy(name) && (isMeasure ? !hasUnits : !isUnique || forceCounted.has(name));
@@ -57,7 +77,11 @@ export function sampleFields() {
       found.get(name)?.push(values) || found.set(name, [values]);
     }
   }
-  for (const field of fields.values()) field.counts = new Map();
+  const isCrowded = fields.size + found.size > kFieldsMax;
+  for (const [name, field] of fields) {
+    Object.assign(field, {counts: new Map(), percent: 0});
+    if (isCrowded && !found.has(name)) fields.delete(name);
+  }
   for (const [name, lists] of found) {
     if (!records.length || (!fields.has(name) && fields.size >= kFieldsMax)) continue;
     const field = fields.get(name) || {counts: new Map(), width: 0};
@@ -67,6 +91,7 @@ export function sampleFields() {
       field.width = Math.max(field.width, value.length);
     }
     const without = records.length - lists.filter(list => list.length).length;
+    field.percent = without ? Math.min(99, Math.ceil(100 - (100 * without) / records.length)) : 100;
     if (without) field.counts.set(null, without);
     field.isConstant = records.length > 1 && field.counts.size === 1;
     // The server counts only the first value of a list, and formats binary values differently.

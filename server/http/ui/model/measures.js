@@ -17,8 +17,8 @@ function millisecondsOf(text) {
     : sum([...text.matchAll(part)].map(([, n, unit]) => n * kUnitMs[unit]));
 }
 
-// Returns {isMeasure, hasUnits} for a field with these values. The server cannot compute with
-// units.
+// Returns {isMeasure, hasUnits} for a field with these values. Counts on the server ignore values
+// with units.
 export function measureKind(name, values) {
   const nearlyAll = test => values.filter(test).length >= 0.9 * values.length;
   const isNamed = kMeasureName.test(name.replace(/(?<=[a-z])(?=[A-Z])/g, '_').toLowerCase());

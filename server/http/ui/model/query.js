@@ -24,7 +24,7 @@ export function termsOf(name, value, {isStrict = false} = {}) {
     const pattern = `"(?-im)^${literal.replace(/\\(?=[\\"])|"/g, '\\$&')}$"`;
     return {only: `${quotedName(name)}=~${pattern}`, not: `${quotedName(name)}!~${pattern}`};
   }
-  const key = isStrict ? inQuotes(name) : quotedName(name);
+  const key = isStrict && name !== '_stream' ? inQuotes(name) : quotedName(name);
   return {only: `${key}=${quoted(value)}`, not: `${key}!=${quoted(value)}`};
 }
 
@@ -78,8 +78,26 @@ export const kStageExamples = {
   where: 'ms>100',
   fields: '_time, host, msg',
   uniq: 'host',
+  math: '100 * bad / all as percent',
+  rename: 'ip as client_ip',
+  set: 'slow=yes if (took>1s)',
+  parse: '',
+  mask: '"password=(\\S+)"',
 };
-const kStage = `(?:${Object.keys(kStageExamples).join('|')})`;
+// The stages that change single records.
+export const kEditingStages = [
+  'extract',
+  'regexp',
+  'json',
+  'logfmt',
+  'parse',
+  'math',
+  'rename',
+  'set',
+  'mask',
+];
+// Only the stages of version 1.0 can follow a word directly, so `get|set` remains a word.
+const kStage = '(?:extract|regexp|json|logfmt|where|fields|stats|top|uniq|sort|limit|patterns)';
 // The text after a '|' that ends a word. It corresponds to begins_stage() in
 // storage/query/lexer.cc.
 const kBeginsStage = new RegExp(
@@ -112,8 +130,8 @@ export function stagesOf(query) {
 // all extracted fields and is the one that clicks edit. `head` precedes it.
 export function splitPipeline(query) {
   const stages = stagesOf(query);
-  const keepsRecords = ({begin}) =>
-    /^\|\s*((extract|regexp|json|logfmt|where)\b|fields\s*-)/i.test(query.slice(begin));
+  const keepsRecords = ({begin, name}) =>
+    kEditingStages.includes(name) || /^\|\s*(where\b|fields\s*-)/i.test(query.slice(begin));
   const first = stages.find(stage => !keepsRecords(stage));
   const last = stages.findLast(({begin}) => begin < (first?.begin ?? Infinity));
   const rest = first ? query.slice(first.begin) : '';
@@ -132,13 +150,18 @@ export function splitPipeline(query) {
   };
 }
 
-// Returns the pattern from which the server has made this term, or null for other terms.
+// Returns the pattern from which the server has made this term, or null for other terms. It reverses
+// PatternClusterer::regex() in storage/query/pipeline.
 export function patternOf(term) {
-  const [, regex, end] = term.match(/^-?(?:_line:)?~"\(\?-i\)\^\\s\*(.*?)(\\s\*\$)?"$/) || [];
+  const [, regex] =
+    term.match(/^-?(?:\(-?level:\S+ )?(?:_line:)?~"\(\?-i\)\^.*?\\s\*(.*)"\)?$/) || [];
+  if (regex === undefined) return null;
+  // The expression ends with the end of the line, or with the status in an access log.
+  const [, words, end, status] = regex.match(/^(.*?)(\\s\*\$|(?:\[\?\\s\])?\.\*\\x22 \*(\S+) )?$/);
   const decode = (all, hex, sign) =>
     hex ? String.fromCharCode(parseInt(hex, 16)) : (sign ?? (all === '\\s+' ? ' ' : '<*>'));
-  if (regex === undefined) return null;
-  return regex.replace(/\\S\*(?:\\d\\S\*)?|\\s\+|\\x(\w\w)|\\(\W)/g, decode) + (end ? '' : ' ...');
+  const text = words.replace(/\\S\*(?:\\d\\S\*)?|\\s\+|\\x(\w\w)|\\(\W)/g, decode);
+  return [text, status, !end && '...'].filter(Boolean).join(' ');
 }
 
 // These names are reserved in queries.
@@ -147,3 +170,22 @@ export const canFilterBy = name =>
 // The parameter `by` is a list, and may have a duration.
 export const canCountBy = name =>
   name === 'level' || (canFilterBy(name) && !/,|^ | $|^([\d.]+([nuµm]?s|[mhdwy]))+$/.test(name));
+
+// Returns {names, isComplete}: the columns of the result whose values can be added up, and whether
+// a missing row means that no record has matched.
+export function additiveColumns(query) {
+  const stages = stagesOf(query);
+  const index = stages.findLastIndex(({name}) => name === 'stats');
+  if (index < 0) return {names: [], isComplete: false};
+  const later = stages.slice(index + 1);
+  const text = masked(query).slice(stages[index].begin, later[0]?.begin);
+  const call =
+    /\b(count|sum)\b(?:\((?:\w+\()?([^()]*)\)+)?(?:\s+if\s*\((?:[^()]|\([^()]*\))*\))?(?:\s+as\s+([^\s,]+))?/gi;
+  return {
+    names: [...text.matchAll(call)].map(
+      ([, kind, field, alias]) =>
+        alias ?? kind.toLowerCase() + (field && field !== '*' ? `_${field}` : ''),
+    ),
+    isComplete: later.every(({name}) => /^(sort|fields|math|rename)$/.test(name)),
+  };
+}

@@ -92,7 +92,7 @@ async function follow(after = '') {
   const tail = new AbortController();
   source = tail;
   try {
-    const path = pathOf(state.streams, 'records', {query: recordQuery(), after});
+    const path = pathOf(state.streams, 'records', {query: recordQuery(), after, derived: true});
     const response = await get(path, tail.signal, {Accept: 'text/event-stream'});
     tail.isOpen = true;
     retryMs = second;
@@ -295,8 +295,10 @@ async function showAround() {
   let row;
   // A large batch shares one append time, so the record may be on a later page.
   while (!row && !reach.bottom && !signal.aborted) {
+    const {cursor} = reach;
     await readNewer();
     row = rows.find(row => row.record && positionOf(row.record) === state.at);
+    if (cursor === reach.cursor) break; // The request has failed.
   }
   if (!row || signal.aborted) return;
   choose(row);

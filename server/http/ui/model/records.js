@@ -1,4 +1,4 @@
-// Reads records, and finds their messages and fields.
+// Reads records, with the fields that the server has found in them.
 
 import {get, pathOf} from '../lib/api.js';
 import {showToast} from '../lib/dom.js';
@@ -12,8 +12,12 @@ export function parse(line) {
   }
 }
 
+// Hides the member `derived` from JSON.stringify(), so that copies and downloads have the record as
+// it is stored.
+export const asRecord = object => Object.defineProperty(object, 'derived', {enumerable: false});
+
 export const rowsOf = lines =>
-  lines.filter(Boolean).map(line => ({record: parse(line), size: line.length}));
+  lines.filter(Boolean).map(line => ({record: asRecord(parse(line)), size: line.length}));
 
 export const gapText = ({stream, shard, from, to, reason}) =>
   `Offsets ${from} to ${to - 1} of ${stream}/${shard} ` +
@@ -21,7 +25,7 @@ export const gapText = ({stream, shard, from, to, reason}) =>
 
 // Reads records and passes their rows to `take` as they arrive. Returns the cursor to resume from.
 export async function readRecords(names, parameters, signal, take) {
-  const response = await get(pathOf(names, 'records', parameters), signal);
+  const response = await get(pathOf(names, 'records', {derived: true, ...parameters}), signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   let cursor = null;
@@ -69,26 +73,9 @@ export function jsonOf(text) {
   }
 }
 
-// Flattens JSON into fields: {"user":{"id":7}} becomes user.id=7.
-function membersOf(value, name = '') {
-  if (JSON.isRawJSON?.(value)) return [[name, value.rawJSON]];
-  if (value === null || typeof value !== 'object') return [[name, String(value)]];
-  if (Array.isArray(value)) return value.flatMap(item => membersOf(item, name));
-  const inner = key => (name ? `${name}.${key}` : key);
-  return Object.entries(value).flatMap(([key, member]) => membersOf(member, inner(key)));
-}
-
-// The logfmt pairs of a message, as [name, value] (docs/query.md).
-function pairsOf(message) {
-  if (message.startsWith('{') || !message.includes('=')) return [];
-  const token =
-    /"(?:[^"\\]|\\.)*"|([\w.\/@$\x80-\uffff-]+)=(?!=)(?:"((?:[^"\\]|\\.?)*)"?|([^ \t\r\n]*))|[^ \t\r\n]+/gs;
-  const unescaped = text =>
-    text.replace(/\\(["\\\/bfnrt]|u[\da-fA-F]{4})/g, one => JSON.parse(`"${one}"`));
-  return [...stripAnsi(message).matchAll(token)]
-    .filter(([, name]) => name)
-    .map(([, name, inQuotes, bare]) => [name, bare ?? unescaped(inQuotes)]);
-}
+// Returns [[name, value]] for the record's stored 'fields', its 'message' or its 'source'.
+export const derivedPairs = (record, part) =>
+  (record.derived?.[part] || []).map(pair => pair.map(textOf));
 
 // Returns {message, fields, inMessage}. `fields` maps each name, as a query writes it, to its
 // values. If the message is JSON with a member msg, `message` is this member. Otherwise `inMessage`
@@ -100,18 +87,11 @@ export function partsOf(record) {
   const add = ([name, value]) =>
     parts.fields.get(name)?.push(value) || parts.fields.set(name, [value]);
   if (record.key !== null && record.key !== undefined) add(['key', textOf(record.key)]);
-  for (const [name, values] of Object.entries(record.fields || {})) {
-    for (const text of [values].flat().map(textOf)) {
-      const members = membersOf(jsonOf(text) || {}, name);
-      (members.length ? members : [[name, text]]).forEach(add);
-    }
-  }
-  const json = jsonOf(parts.message) || {};
-  const inner = [json.msg, json.message].find(text => typeof text === 'string');
-  const pairs = pairsOf(parts.message).filter(
-    ([name]) => !Object.hasOwn(record.fields || {}, name),
-  );
-  const members = [...membersOf(json), ...pairs];
+  derivedPairs(record, 'fields').forEach(add);
+  const members = derivedPairs(record, 'message');
+  const inner =
+    parts.message.startsWith('{') &&
+    members.find(([name]) => name === 'msg' || name === 'message')?.[1];
   for (const member of members.filter(([name]) => !kBuiltinMembers.test(name))) {
     add(member);
     if (!inner) parts.inMessage.add(member[0]);
@@ -121,8 +101,10 @@ export function partsOf(record) {
   return parts;
 }
 
-export const valuesOf = (record, name) =>
-  name === 'level' ? [record.level].filter(Boolean) : partsOf(record).fields.get(name) || [];
+export function valuesOf(record, name) {
+  if (name === 'level') return [record.level].filter(Boolean);
+  return name === '_stream' ? [record.stream] : partsOf(record).fields.get(name) || [];
+}
 
 // At most `max` characters of the message.
 export const messageOf = (record, max = Infinity) =>

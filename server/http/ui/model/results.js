@@ -1,16 +1,17 @@
 // Runs the stages of a query (docs/pipelines.md).
 
 import {errorMessageOf, get, HttpError, isZoneError, pathOf} from '../lib/api.js';
-import {plural, second} from '../lib/format.js';
-import {isoTime, now, zoneName} from '../lib/time.js';
+import {exactDuration, plural, second} from '../lib/format.js';
+import {isoTime, kSteps, now, zoneName} from '../lib/time.js';
 import {chart} from './counts.js';
 import {stagesOf} from './query.js';
-import {gapText, parse} from './records.js';
+import {asRecord, gapText, parse} from './records.js';
 import {kCharactersMax, rejectQuery} from './rows.js';
 import {recordRecentQuery} from './searches.js';
 import {
   activeTab, changed, denied, isByEventTime, queryError, recordQuery, state,
 } from './state.js';
+import {newProblemsFirst} from './trends.js';
 
 const kResultRowsMax = 10000; // rows of a table; the user is told if there are more
 const kResultRecordsMax = 1000; // the same for records and patterns
@@ -48,8 +49,15 @@ async function jsonLinesOf(response) {
     .map(line => JSON.parse(line));
 }
 
+// The interval of the patterns' trends in a time range.
+export const trendStep = ({from, to}) =>
+  kSteps.find(step => (to - from) / step <= 30) || kSteps.at(-1);
+
 async function readTable(tab, signal) {
-  const query = tab === 'patterns' ? `${recordQuery()} | patterns` : state.query;
+  const query =
+    tab === 'patterns'
+      ? `${recordQuery()} | patterns by ${exactDuration(trendStep(chart))}`
+      : state.query;
   const aggregates = stagesOf(query).some(({name}) => /^(stats|top|uniq)$/.test(name));
   const rowsMax = aggregates ? kResultRowsMax : kResultRecordsMax;
   const {from, to} = chart;
@@ -61,6 +69,7 @@ async function readTable(tab, signal) {
     order: isByEventTime() && state.order,
     limit: rowsMax + 1,
     summary: 'true',
+    derived: true,
   };
   const lines = await jsonLinesOf(await get(pathOf(state.streams, 'records', parameters), signal));
   const {columns, hints, records, step_ms: step} = lines.pop().summary;
@@ -69,11 +78,12 @@ async function readTable(tab, signal) {
   for (const line of lines) {
     if (line.warning?.message) table.warnings.push(line.warning.message);
     else if (line.gap?.stream) table.warnings.push(`incomplete: ${gapText(line.gap)}`);
-    else table.rows.push(line);
+    else table.rows.push(columns.length ? line : asRecord(line));
   }
   if (table.rows.splice(rowsMax).length) {
     table.warnings.push(`truncated: only the first ${plural(rowsMax, 'row')} were loaded`);
   }
+  if (tab === 'patterns') table.rows = newProblemsFirst(table.rows);
   return table;
 }
 

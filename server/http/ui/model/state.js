@@ -1,7 +1,7 @@
 // The state of the search (docs/design/0044-console.md). This module has the part that the URL
 // encodes, and tells the views about changes. The other modules here hold what is loaded for it.
 
-import {day, duration, hour, minute, second} from '../lib/format.js';
+import {day, exactDuration, hour, minute, second} from '../lib/format.js';
 import {clock, dayOf, isoTime, now} from '../lib/time.js';
 import {canCountBy, splitPipeline, stagesOf} from './query.js';
 
@@ -9,28 +9,47 @@ import {canCountBy, splitPipeline, stagesOf} from './query.js';
 // `at` is STREAM/SHARD/OFFSET: a record that is shown with its context.
 // `by` is the field that the chart is grouped by. `order` applies only between `since` and `until`.
 // `tab` is 'records' or 'patterns', or empty for the default of the query.
+// `columns` replaces the user's own columns, unless it is null. `alert` names the rule whose
+// notification links to this search.
 export const state = {};
 export const kSpan = 15 * minute;
 
-export function readAddress() {
-  const given = new URLSearchParams(location.hash.slice(1));
-  state.streams = given.get('streams') || '*';
-  state.query = given.get('q') || '';
-  state.span = Number(given.get('span')) * second || kSpan;
-  state.since = Date.parse(given.get('since')) || null;
-  state.until = state.since && (Date.parse(given.get('until')) || now());
-  state.at = given.get('at');
-  state.tab = ['records', 'patterns'].find(tab => tab === given.get('tab')) || '';
-  state.order = given.get('order') === 'event-time' ? 'event-time' : 'append-time';
-  state.by = canCountBy(given.get('by') || '') ? given.get('by') : 'level';
+export function stateOfAddress(address) {
+  const given = new URLSearchParams(address.slice(1));
+  const parsed = {};
+  parsed.streams = given.get('streams') || '*';
+  parsed.query = given.get('q') || '';
+  parsed.span = Number(given.get('span')) * second || kSpan;
+  parsed.since = Date.parse(given.get('since')) || null;
+  parsed.until = parsed.since && (Date.parse(given.get('until')) || now());
+  parsed.columns = given.has('col') ? given.getAll('col').filter(Boolean) : null;
+  parsed.alert = given.get('alert');
+  parsed.at = given.get('at');
+  parsed.tab = ['records', 'patterns'].find(tab => tab === given.get('tab')) || '';
+  parsed.order = given.get('order') === 'event-time' ? 'event-time' : 'append-time';
+  parsed.by = canCountBy(given.get('by') || '') ? given.get('by') : 'level';
+  return parsed;
 }
 
-export function addressOf({streams, query, span, since, until, at, by, order, tab}) {
-  const parts = {q: query, at, tab};
+export const readAddress = () => Object.assign(state, stateOfAddress(location.hash));
+
+export function addressOf({
+  streams,
+  query,
+  span,
+  since,
+  until,
+  at,
+  by,
+  order,
+  tab,
+  columns,
+  alert,
+}) {
+  const parts = {q: query, at, tab, alert};
   if (by !== 'level') parts.by = by;
   if (order === 'event-time') parts.order = order;
-  // An empty address selects the streams of the last visit, if there are many.
-  if (streams !== '*' || !query) parts.streams = streams;
+  parts.streams = streams;
   if (since) Object.assign(parts, {since: isoTime(since), until: isoTime(until)});
   else if (!at && span !== kSpan) parts.span = span / second;
   const readable = text =>
@@ -43,11 +62,13 @@ export function addressOf({streams, query, span, since, until, at, by, order, ta
     '#' +
     Object.entries(parts)
       .filter(([, value]) => value)
+      .concat((columns?.length === 0 ? [''] : columns || []).map(name => ['col', name]))
       .map(([name, value]) => `${name}=${readable(value)}`)
       .join('&')
   );
 }
 
+export const hasSeveralStreams = () => /[,*?]/.test(state.streams);
 export const isLive = () => !state.since && !state.at;
 export const isByEventTime = () =>
   state.order === 'event-time' && Boolean(state.since) && !state.at;
@@ -71,14 +92,17 @@ export const spans = new Map([
   [5 * minute, '5 min'],
   [15 * minute, '15 min'],
   [hour, '1 hour'],
+  [3 * hour, '3 hours'],
   [6 * hour, '6 hours'],
   [day, '1 day'],
+  [2 * day, '2 days'],
   [7 * day, '7 days'],
+  [30 * day, '30 days'],
 ]);
 
 export function timeText() {
   if (state.at) return 'Around a record';
-  if (!state.since) return `Last ${spans.get(state.span) || duration(state.span)}`;
+  if (!state.since) return `Last ${spans.get(state.span) || exactDuration(state.span)}`;
   const isOneDay = dayOf(state.since) === dayOf(state.until);
   const seconds = Boolean(state.since % minute || state.until % minute);
   return `${clock(state.since, {seconds, ...(!isOneDay && {date: true})})} – ${clock(state.until, {
@@ -120,6 +144,7 @@ const kParts = [
   'results',
   'streams',
   'rates',
+  'searches', // the saved ones
   'side',
   'zone',
   'tick', // a second has passed

@@ -10,10 +10,15 @@ import {show} from './reading.js';
 import {rows, waiting} from './rows.js';
 import {changed, isLive, state} from './state.js';
 
+export const kAllLogs = '*:logs'; // selects all streams except topics
+export const isAllStreams = () => ['*', kAllLogs].includes(state.streams);
+
 export const kPolledMax = 64; // streams in one poll, which stays below 20 kB
 const kSearchedMax = 100; // with more streams, the page does not begin by searching all of them
 
 export let streams = null; // the sorted names; null until the server has sent them
+export let topics = new Set(); // the names that are Kafka topics
+export const isTopic = name => topics.has(name);
 export let refreshStreams = () => {};
 const listing = {epoch: null, at: 0};
 let namesInView = [];
@@ -21,6 +26,7 @@ export const setNamesInView = names => (namesInView = names);
 
 // Returns a predicate for a comma-separated list of stream names and patterns.
 export function matcherOf(names) {
+  if (names === kAllLogs) return name => !isTopic(name);
   const patterns = names
     .replace(/[.+^${}()|[\]\\]/g, '\\$&')
     .replace(/\*/g, '.*')
@@ -45,22 +51,26 @@ export function chosenStreams() {
 const lastStreamsKey = () => `streams ${me.user || ''}`;
 
 export function rememberStreams() {
-  if (state.streams !== '*') localSetting(lastStreamsKey(), state.streams);
+  if (!isAllStreams()) localSetting(lastStreamsKey(), state.streams);
 }
 
 // Returns the streams that an address without any selects.
 export function initialStreams() {
-  if (!(streams?.length > kSearchedMax)) return '*';
+  const logs = (streams || []).filter(matcherOf(kAllLogs));
+  const offered = logs.length ? logs : streams || [];
+  if (offered.length <= kSearchedMax || state.query)
+    return topics.size && logs.length ? kAllLogs : '*';
   const last = localSetting(lastStreamsKey());
   return last && streams.some(matcherOf(last))
     ? last
-    : streams.find(name => !name.startsWith('__') && may('read', name)) || '*';
+    : offered.find(name => !name.startsWith('__') && may('read', name)) || '*';
 }
 
 async function readNames(signal) {
   const reply = await getJson('v1/streams?names=true', signal);
   const wasMissing = streams && !chosenStreams().length;
   streams = reply.streams;
+  topics = new Set(reply.topics?.map(index => streams[index]));
   Object.assign(listing, {epoch: reply.epoch, at: performance.now()});
   // The stream that the page waits for was created.
   if (wasMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length) show();

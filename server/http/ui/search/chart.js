@@ -6,7 +6,7 @@ import {duration, formatCount, plural, roundedUp, sum} from '../lib/format.js';
 import {axisLabels, barEnd, barStart, clock} from '../lib/time.js';
 import {addTerm, go, groupBy} from '../model/actions.js';
 import {chart, kOthers, totalsOf} from '../model/counts.js';
-import {canGroupBy, fieldNames, fields} from '../model/fields.js';
+import {canGroupBy, fields, resultFields, withStream} from '../model/fields.js';
 import {termsOf} from '../model/query.js';
 import {labelOf} from '../model/records.js';
 import {isLive, state, watch} from '../model/state.js';
@@ -25,7 +25,9 @@ $('by').onchange = () => groupBy($('by').value);
 function showGroupings() {
   const names = [
     ...new Set([
-      ...fieldNames().filter(name => canGroupBy(name) && !fields.get(name)?.isMeasure),
+      ...withStream(resultFields()).filter(
+        name => canGroupBy(name) && !fields.get(name)?.isMeasure,
+      ),
       state.by,
     ]),
   ];

@@ -2,11 +2,11 @@
 
 import {$, make, makeMenu, makeSwitch} from '../lib/dom.js';
 import {
-  chooseRest, columns, kBuiltinColumns, omitted, rest, shownColumns, toggleBuiltinColumn,
+  chooseRest, columns, kBuiltinColumns, omitted, rest, shownFields, toggleBuiltinColumn,
   toggleColumn,
 } from '../model/columns.js';
 import {fieldNames} from '../model/fields.js';
-import {state} from '../model/state.js';
+import {hasSeveralStreams} from '../model/state.js';
 
 makeMenu($('view'), $('view-button'), () => {
   const line = (name, isOn, toggle) =>
@@ -21,8 +21,8 @@ makeMenu($('view'), $('view-button'), () => {
       }),
       make('span', {class: 'cut'}, name),
     );
-  const own = kBuiltinColumns.filter(name => name !== 'stream' || /[,*?]/.test(state.streams));
-  const names = new Set([...shownColumns.map(({name}) => name), ...fieldNames().slice(1)]);
+  const own = kBuiltinColumns.filter(name => name !== 'stream' || hasSeveralStreams());
+  const names = new Set([...shownFields(), ...fieldNames().slice(1)]);
   $('columns').replaceChildren(
     ...own.map(name => line(name, !omitted.has(name), toggleBuiltinColumn)),
     ...[...names].map(name => line(name, columns.includes(name), toggleColumn)),

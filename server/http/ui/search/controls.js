@@ -1,16 +1,19 @@
 // The time range, the live button and the other controls above the records.
 
 import {$, make, makeMenu, makeSwitch} from '../lib/dom.js';
-import {formatCompact, second} from '../lib/format.js';
-import {displayDate, isUtc} from '../lib/time.js';
-import {chooseZone, go, toggleLive, useOrder} from '../model/actions.js';
+import {exactDuration, formatCompact, second} from '../lib/format.js';
+import {displayDate, isoTime, isUtc, now} from '../lib/time.js';
+import {chooseZone, go, stepRange, toggleLive, useOrder, zoomOut} from '../model/actions.js';
 import {chart} from '../model/counts.js';
 import {splitPipeline} from '../model/query.js';
+import {parseRange} from '../model/ranges.js';
 import {arrived, isConnected} from '../model/reading.js';
 import {following, resume} from '../model/rows.js';
 import {
   denied, isByEventTime, isLive, live, queryError, spans, state, timeText, watch,
 } from '../model/state.js';
+import {isAllStreams, kAllLogs} from '../model/streams.js';
+import {copyLink} from './parts.js';
 
 for (const [span, text] of spans) {
   const use = () => {
@@ -21,18 +24,29 @@ for (const [span, text] of spans) {
 }
 
 function showRange() {
-  const written = ms => displayDate(ms).toISOString().slice(0, 19);
-  $('since').value = written(chart.from);
-  $('until').value = written(chart.to);
+  const written = ms => displayDate(ms).toISOString().slice(0, 19).replace('T', ' ');
+  $('since').value = isLive() ? `now-${exactDuration(state.span)}` : written(chart.from);
+  $('until').value = isLive() ? 'now' : written(chart.to);
+  $('times-error').textContent = '';
 }
 makeMenu($('times'), $('when'), showRange);
 $('times-form').addEventListener('submit', event => {
   event.preventDefault();
-  const times = [$('since'), $('until')].map(({value}) => Date.parse(value + (isUtc ? 'Z' : '')));
-  const since = Math.min(...times);
+  const {range, error = ''} = parseRange($('since').value.trim(), $('until').value.trim());
+  $('times-error').textContent = error;
+  if (error) return;
   $('times').hidePopover();
-  go({since, until: Math.max(...times, since + second), at: null});
+  go(range);
 });
+$('earlier').onclick = () => chart.hasRange && stepRange(-1);
+$('later').onclick = () => chart.hasRange && stepRange(1);
+$('zoom-out').onclick = () => chart.hasRange && zoomOut();
+
+// The link has absolute times, so that it shows the same records tomorrow.
+$('share').onclick = () => {
+  const range = isLive() && {since: chart.hasRange ? chart.from : now() - state.span, until: now()};
+  copyLink({...state, ...range});
+};
 
 makeSwitch($('zone'), isUtc ? 'utc' : 'local', chooseZone);
 
@@ -67,7 +81,11 @@ function showControls() {
   for (const button of $('spans').children) {
     button.setAttribute('aria-pressed', isLive() && button.dataset.span * second === state.span);
   }
-  document.title = state.streams === '*' ? 'Lignum' : `${state.streams} · Lignum`;
+  document.title = isAllStreams() ? 'Lignum' : `${state.streams} · Lignum`;
+  $('later').disabled = isLive();
+  $('alert-origin').hidden = !state.alert;
+  $('alert-origin').textContent = `Alert ${state.alert}`;
+  $('alert-origin').href = `#/alerts/${encodeURIComponent(state.alert)}`;
   $('alert-link').href = alertAddress();
 }
 
@@ -83,7 +101,14 @@ function alertAddress() {
         new RegExp(String.raw`(?<=\bby )${interval}, *|, *${interval}| +by +${interval}(?!,)`),
         '',
       );
-  return `#/alerts?new&${new URLSearchParams({streams: state.streams, query: query.trim()})}`;
+  const parameters = {
+    // A rule cannot select streams by their kind.
+    streams: state.streams === kAllLogs ? '*' : state.streams,
+    query: query.trim(),
+    // The form suggests a threshold at which the rule would have fired in this range.
+    ...(state.since && {since: isoTime(state.since), until: isoTime(state.until)}),
+  };
+  return `#/alerts?new&${new URLSearchParams(parameters)}`;
 }
 
 let arrivedBefore = 0;

@@ -4,7 +4,7 @@ import {errorMessageOf} from '../lib/api.js';
 import {$, make, makeMenu, makeSwitch, showToast} from '../lib/dom.js';
 import {formatCount, minute, plural} from '../lib/format.js';
 import {displayDate, isoTime, isUtc, now, offsetText} from '../lib/time.js';
-import {columns, followsMessage, kBuiltinColumns, shownColumns} from '../model/columns.js';
+import {columns, followsMessage, kBuiltinColumns, shownFields} from '../model/columns.js';
 import {chart} from '../model/counts.js';
 import {kFieldsMax} from '../model/fields.js';
 import {current} from '../model/reading.js';
@@ -60,7 +60,7 @@ function csvCell(text) {
 
 // Adds a sentence to `notes` if fields are left out.
 function csvLines(records, notes) {
-  const all = new Set([...shownColumns.map(({name}) => name), ...records.flatMap(exportedNames)]);
+  const all = new Set([...shownFields(), ...records.flatMap(exportedNames)]);
   const names = [...all].slice(0, kFieldsMax);
   if (names.length < all.size)
     notes.push(`The file has the first ${kFieldsMax} fields. Use NDJSON for all fields.`);
@@ -87,11 +87,12 @@ const formats = {
 };
 
 // Reads the records in the chart's time range, up to the download limits: {records, isTruncated}.
-async function recordsInTime(signal) {
+async function recordsInTime(format, signal) {
   const parameters = {
     query: recordQuery(),
     since: isoTime(chart.from),
     until: isoTime(chart.to),
+    derived: format !== 'ndjson',
     limit: kDownloadMax + 1,
     order: isByEventTime() && state.order,
   };
@@ -123,7 +124,7 @@ async function download(format) {
     const {records, isTruncated} =
       table || extent === 'list'
         ? {records: table?.rows ?? loadedRecords()}
-        : await recordsInTime(signal);
+        : await recordsInTime(format, signal);
     const all = plural(records.length, table ? 'row' : 'record');
     const notes = [
       isTruncated

@@ -8,8 +8,8 @@ import {addTerm, go, groupBy, removeTerm} from '../model/actions.js';
 import {columns, toggleColumn} from '../model/columns.js';
 import {approximationText, chart, mostFrequentFirst} from '../model/counts.js';
 import {
-  canGroupBy, facets, fieldNames, fields, fieldSample, forceCounted, isCountedOnServer, kFieldsMax,
-  kValuesMax, refreshFacets, sampleFields,
+  canGroupBy, facets, fields, fieldSample, forceCounted, isCountedOnServer, kFieldsMax, kValuesMax,
+  pinned, refreshFacets, resultFields, sampleFields, togglePin,
 } from '../model/fields.js';
 import {kPercentiles, loadedPercentiles} from '../model/measures.js';
 import {hasTerm, quotedName, termsOf} from '../model/query.js';
@@ -166,22 +166,31 @@ function fieldSection(name) {
       iconButton(action, title, onclick, {'aria-pressed': isOn, 'data-key': `${action} ${name}`}),
     );
   if (name !== 'level') {
+    tool('pin', `Pin ${name} to the top`, pinned.has(name), () => togglePin(name));
     tool('columns', `Show ${name} as a column`, columns.includes(name), () => toggleColumn(name));
   }
   if (fields.get(name)?.isMeasure) {
-    if (isCountedOnServer(name))
+    if (canGroupBy(name))
       tool('chart', `Plot the percentiles of ${name}`, false, () => plotPercentiles(name));
   } else if (canGroupBy(name)) {
     tool('chart', `Group the chart by ${name}`, state.by === name, () =>
       groupBy(state.by === name ? 'level' : name),
     );
   }
+  const {percent = 0} = fields.get(name) || {};
+  head.append(
+    make(
+      'span',
+      {class: 'frequency', title: 'The share of the loaded records that have this field'},
+      `${percent}%`,
+    ),
+  );
   return make('div', {'data-field': name}, head, isOpen(name) ? fieldBody(name) : '');
 }
 
 function showFields() {
   const find = $('fields-find').value.trim().toLowerCase();
-  const names = fields.size ? fieldNames().filter(name => name.toLowerCase().includes(find)) : [];
+  const names = fields.size ? resultFields().filter(name => name.toLowerCase().includes(find)) : [];
   const isShown = isSideShown && $('fields-toggle').ariaExpanded === 'true';
   const wanted = isShown ? names.filter(name => isOpen(name) && isCountedOnServer(name)) : [];
   refreshFacets(wanted, isTailing() && !isPanelHovered());
@@ -208,7 +217,7 @@ function percentileLines(name, result) {
   if (!found.total) return [make('p', {}, found.total === 0 ? 'No numbers' : 'Counting …')];
   const lines = Object.keys(kPercentiles).map(label => {
     const value = found[label];
-    const term = !field.hasUnits && `${quotedName(name)}>=${value}`;
+    const term = `${quotedName(name)}>=${field.hasUnits ? `${+value.toFixed(6)}ms` : value}`;
     const share =
       (100 * (value - Math.min(0, found.min))) / (found.max - Math.min(0, found.min)) || 0;
     const use = () => {
@@ -223,7 +232,8 @@ function percentileLines(name, result) {
         {
           'data-action': 'only',
           'data-key': `${label} ${name}`,
-          ...(term ? {title: `Filter for: ${term}`, onclick: use} : {disabled: ''}),
+          title: `Filter for: ${term}`,
+          onclick: use,
         },
         make('span', {class: 'cut'}, label),
         make('span', {class: 'count'}, formatNumber(value) + (field.hasUnits ? ' ms' : '')),
@@ -237,7 +247,8 @@ function percentileLines(name, result) {
 
 function plotPercentiles(name) {
   const step = kSteps.find(step => (chart.to - chart.from) / step <= 60) || kSteps.at(-1);
-  const functions = ['p50', 'p90', 'p99'].map(label => `${label}(${quotedName(name)})`).join(', ');
+  const operand = fields.get(name).hasUnits ? `duration(${quotedName(name)})` : quotedName(name);
+  const functions = ['p50', 'p90', 'p99'].map(label => `${label}(${operand})`).join(', ');
   if (narrow.matches) showSide(false);
   go({query: `${recordQuery()} | stats ${functions} by ${exactDuration(step)}`.trim(), at: null});
 }

@@ -1,13 +1,14 @@
 // The filter: its terms, its errors and its suggestions.
 
 import {$, make, narrow} from '../lib/dom.js';
-import {go} from '../model/actions.js';
+import {go, useQuery} from '../model/actions.js';
 import {chart, mostFrequentFirst} from '../model/counts.js';
-import {countValues, fieldNames, fields, isCountedOnServer} from '../model/fields.js';
+import {countValues, fieldNames, fields, isCountedOnServer, withStream} from '../model/fields.js';
 import {kStageExamples, masked, quoted, quotedName, stagesOf, termsOf} from '../model/query.js';
 import {current} from '../model/reading.js';
 import {labelOf} from '../model/records.js';
 import {queryError, state, watch} from '../model/state.js';
+import {chosenStreams} from '../model/streams.js';
 import {focusRecords} from './parts.js';
 
 const kSuggestionsMax = 30;
@@ -29,7 +30,7 @@ function applyFilter() {
   // The filter is applied when it loses the focus, which it also does if another view opens.
   if ($('search').hidden) return;
   const query = $('filter').value.trim();
-  if (query !== state.query) go({query, at: null});
+  if (query !== state.query) useQuery(query);
 }
 $('filter-form').addEventListener('submit', event => {
   event.preventDefault();
@@ -45,11 +46,31 @@ const examples = {
   'level:>=warn': 'a level and above',
   'host=web1': 'the value of a field',
   'status:>=500': 'numbers',
+  'took>500ms': 'durations and sizes',
   'timeout OR refused': 'either',
   '-healthcheck': 'exclude a word',
   '~"time.?out \\d+ ms"': 'a regular expression',
   '| top 10 level': 'the most frequent values',
   '| stats count() by 1m, level': 'a chart and a table',
+  '| stats count() if (level:error) as bad, count() as all': 'conditional counts',
+};
+// The functions of a stage, with their hints.
+const kUnitFunctions = {'duration(': '1.5s or 250ms, in seconds', 'bytes(': '2KiB, in bytes'};
+const kFunctions = {
+  stats: {
+    'count()': 'the number of records',
+    'sum(': 'the total',
+    'avg(': 'the mean',
+    'min(': 'the least value',
+    'max(': 'the greatest value',
+    'p99(': 'a percentile',
+    'first(': 'the earliest value',
+    'last(': 'the latest value',
+    'if (': 'only the records that match',
+    ...kUnitFunctions,
+  },
+  math: {'round(': 'the nearest integer', 'abs(': 'without the sign', ...kUnitFunctions},
+  set: {'if (': 'only the records that match'},
 };
 const kLevels = ['error', 'warn', 'info', 'debug', 'trace', 'notice', 'critical', 'alert', 'fatal'];
 const suggestedValues = new Map(); // name -> values returned by the server
@@ -60,6 +81,7 @@ let active = -1; // index of the highlighted suggestion
 // ignore the filter, which the user is editing.
 function valuesToSuggest(name) {
   if (name === 'level') return kLevels;
+  if (name === '_stream') return chosenStreams();
   if (fields.get(name)?.isMeasure) return [];
   if (fields.has(name) && isCountedOnServer(name) && chart.hasRange && !suggestedValues.has(name)) {
     const {signal} = current;
@@ -111,7 +133,7 @@ function suggestionsFor(query, caret) {
     const typed = query.slice(begin, caret);
     // If the term already has an operator, replace only the field name.
     const nameEnd = caret + mask.slice(caret, end).search(/[:=!<>~]|$/);
-    return matching(fieldNames(), unquoted(typed)).map(name => ({
+    return matching(withStream(fieldNames()), unquoted(typed)).map(name => ({
       label: name,
       hint: 'field',
       begin,
@@ -239,10 +261,16 @@ function stageSuggestions(query, caret) {
   }
   if (stage.name === 'where') return null;
   if (!typed || /^\d/.test(typed)) return [];
-  return matching(fieldNames(), typed).map(name => ({
-    ...place,
-    label: name,
-    hint: 'field',
-    text: quotedName(name),
-  }));
+  const functions = Object.entries(kFunctions[stage.name] || {}).filter(([text]) =>
+    text.startsWith(typed),
+  );
+  return [
+    ...matching(withStream(fieldNames()), typed).map(name => ({
+      ...place,
+      label: name,
+      hint: 'field',
+      text: quotedName(name),
+    })),
+    ...functions.map(([text, hint]) => ({...place, label: text, hint, text})),
+  ].sort((a, b) => b.label.startsWith(typed) - a.label.startsWith(typed));
 }

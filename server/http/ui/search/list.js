@@ -4,17 +4,18 @@ import {$, iconButton, make, narrow} from '../lib/dom.js';
 import {duration, minute, plural, stripAnsi, sum} from '../lib/format.js';
 import {clock} from '../lib/time.js';
 import {
-  fieldsText, fitColumns, followsMessage, kBuiltinColumns, listedMessage, omitted, rest,
-  shownColumns, shownParts, toggleColumn,
+  fieldsText, fitColumns, followsMessage, kBuiltinColumns, kTopicColumns, listedMessage, omitted,
+  rest, shownColumns, shownParts, toggleColumn,
 } from '../model/columns.js';
 import {fieldNames} from '../model/fields.js';
 import {askForHint, hint, readNewer, readOlder, source} from '../model/reading.js';
-import {groupOf, messageOf, positionOf, timeOf, valuesOf} from '../model/records.js';
+import {groupOf, messageOf, positionOf, timeOf} from '../model/records.js';
 import {
   choose, following, isDetailOpen, isStale, pause, reach, resume, rows, selected, takeWaiting,
   unseen, waiting,
 } from '../model/rows.js';
-import {denied, isLive, queryError, state, watch} from '../model/state.js';
+import {denied, hasSeveralStreams, isLive, queryError, state, watch} from '../model/state.js';
+import {chosenStreams, isTopic} from '../model/streams.js';
 import {spansOf, words} from '../model/words.js';
 
 const kShownMax = 2000; // characters of a record in the list
@@ -171,9 +172,7 @@ function fill(element, row) {
   element.stream.textContent = record.stream;
   element.stream.style.setProperty('--hue', hueOf(record.stream));
   element.cells.replaceChildren(
-    ...shownColumns.map(column =>
-      cellOf(column, stripAnsi(valuesOf(record, column.name).join(', ').slice(0, 200))),
-    ),
+    ...shownColumns.map(column => cellOf(column, stripAnsi(column.read(record).slice(0, 200)))),
   );
 
   const lines = listedMessage(record, kCountedMax, shownParts()).trimEnd().split('\n');
@@ -300,7 +299,7 @@ function highlightTerms(wanted) {
     element.fields,
     ...element.cells.children,
   ]);
-  if (isDetailOpen) boxes.push(...$('detail-body').querySelectorAll('pre, dd span'));
+  if (isDetailOpen) boxes.push(...$('detail-body').querySelectorAll('pre span, dd span'));
   for (const {firstChild: text} of boxes) {
     for (const [startOffset, endOffset] of spansOf(text?.data || '')) {
       ranges.push(
@@ -317,9 +316,9 @@ const cellOf = ({name, width}, ...content) =>
 let shownLayout = '';
 
 function showColumns() {
-  fitColumns(viewWidth);
+  fitColumns(viewWidth, chosenStreams().some(isTopic));
   for (const name of kBuiltinColumns) {
-    const isRedundant = name === 'stream' && /^[^,*?]+$/.test(state.streams);
+    const isRedundant = name === 'stream' && !hasSeveralStreams();
     $('list-box').classList.toggle('no-' + name, omitted.has(name) || isRedundant);
   }
   const layout = JSON.stringify([
@@ -337,7 +336,8 @@ function showColumns() {
       cellOf(
         column,
         label(column.name),
-        iconButton('close', `Remove the column ${column.name}`, () => toggleColumn(column.name)),
+        !kTopicColumns.includes(column) &&
+          iconButton('close', `Remove the column ${column.name}`, () => toggleColumn(column.name)),
       ),
     ),
     make('span', {}, label('message')),
@@ -353,6 +353,6 @@ $('wrap').onclick = () => {
 watch(['rows'], preserveScroll);
 watch(['context'], () => selected && (list.scrollTop = topOf(selected) - viewHeight / 3));
 watch(['selection'], showSelection);
-watch(['address', 'fields', 'columns'], showColumns);
+watch(['address', 'fields', 'columns', 'streams'], showColumns);
 watch(['zone'], layOut);
 watch(['rows', 'selection', 'status'], draw);

@@ -2,14 +2,17 @@
 
 import {kSeriesMax, makeLineChart} from '../lib/charts.js';
 import {$, make, updateChildren} from '../lib/dom.js';
-import {hasOr, splitQuery} from '../model/query.js';
+import {plural} from '../lib/format.js';
+import {go} from '../model/actions.js';
+import {increase} from '../model/counts.js';
+import {additiveColumns, hasOr, splitQuery} from '../model/query.js';
 import {labelOf, timeOf} from '../model/records.js';
 import {shownTable} from '../model/results.js';
-import {filterTerms, watch} from '../model/state.js';
+import {filterTerms, state, watch} from '../model/state.js';
 
-// A table that is grouped by time is also plotted: one number column, with a line for each
+// A table that is grouped by time is also plotted: one number column, with a series for each
 // combination of the text columns. `series` is [{label, color, points}]; `points` maps times to
-// values.
+// values. The plot takes the place of the chart of records, so that there is one time axis.
 export const plot = {measure: null, series: []};
 
 function seriesOfTable({rows, columns}, measure) {
@@ -38,7 +41,14 @@ function seriesOfTable({rows, columns}, measure) {
     .sort((a, b) => b.peak - a.peak);
 }
 
-const drawLines = makeLineChart($('plot'));
+const drawLines = makeLineChart($('plot'), (since, until) => go({since, until, at: null}));
+
+// Adds up the series that do not get their own color.
+function othersOf(series) {
+  const points = new Map();
+  for (const one of series) for (const [time, value] of one.points) increase(points, time, value);
+  return {label: plural(series.length, 'other'), labels: {}, color: 'var(--bar-others)', points};
+}
 
 function drawPlot() {
   const table = shownTable();
@@ -56,6 +66,7 @@ function drawPlot() {
     name ? seriesOfTable(table, name) : [],
   );
   $('plot-box').hidden = !series.length && (measures.length < 2 || !table.rows.length);
+  $('chart-box').hidden = !$('plot-box').hidden;
   if ($('plot-box').hidden) return;
   $('measures').hidden = isSpread || measures.length < 2;
   updateChildren(
@@ -76,7 +87,10 @@ function drawPlot() {
     ),
   );
   plot.series = series.slice(0, kSeriesMax);
-  // A single line of a search for errors is one of errors.
+  const {names, isComplete} = additiveColumns(state.query);
+  const isStacked = names.includes(measure) && table.rows.every(row => row[measure] >= 0);
+  if (isStacked && series.length > kSeriesMax) plot.series.push(othersOf(series.slice(kSeriesMax)));
+  // A single series of a search for errors is one of errors.
   const level = splitQuery(filterTerms())
     .map(term => term.match(/^level[:=](?:>=)?(\w+)$/)?.[1])
     .find(Boolean);
@@ -84,7 +98,9 @@ function drawPlot() {
   drawLines({
     ...table,
     series: plot.series,
-    omitted: series.length - plot.series.length,
+    isStacked,
+    isMissingZero: isStacked && isComplete && !table.warnings.length,
+    omitted: isStacked ? 0 : series.length - plot.series.length,
     description: `${measure} over time; the table below has the values`,
   });
 }

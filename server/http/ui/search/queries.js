@@ -1,71 +1,159 @@
-// Saved and recent queries.
+// The menu of saved and recent searches.
 
-import {$, iconButton, make, makeMenu, showToast} from '../lib/dom.js';
+import {$, iconButton, make, makeMenu, showToast, updateChildren} from '../lib/dom.js';
 import {forgetRecentQueries} from '../lib/storage.js';
-import {go, showAddress} from '../model/actions.js';
-import {queriesOf, storeQueries} from '../model/searches.js';
-import {addressOf, state} from '../model/state.js';
+import {go} from '../model/actions.js';
+import {shownFields} from '../model/columns.js';
+import {chart} from '../model/counts.js';
+import {parseRange} from '../model/ranges.js';
+import {
+  deleteSearch, forgetQuery, queriesOf, refreshSearches, replacedSearch, saved, saveSearch,
+  searchName, uploadQueries,
+} from '../model/searches.js';
+import {state, stateOfAddress, watch} from '../model/state.js';
+import {kAllLogs} from '../model/streams.js';
 
-const kSavedMax = 100; // queries; saving more fails
-
-// Version 1.0 kept them there.
+// Version 1.0 kept the recent queries there.
 forgetRecentQueries('localStorage');
 
-function queryLine(kind, {address, name}) {
-  const given = new URLSearchParams(address.slice(1));
-  const query = given.get('q') || '';
-  const streams = given.get('streams') || '*';
+let doomed = null; // the ID of the search whose deletion awaits confirmation
+
+// `change` returns the state that a click opens.
+function searchLine({title, description, query, streams}, change, tool) {
   const use = () => {
     $('queries').hidePopover();
-    // A recent query keeps the current time range and grouping. A saved query restores its own.
-    if (kind === 'recent') return go({streams, query, at: null});
-    history.pushState(null, '', address);
-    showAddress();
+    go(change());
   };
-  const remove = () => {
-    storeQueries(
-      kind,
-      queriesOf(kind).filter(other => other.address !== address || other.name !== name),
-    );
-    showQueries();
-  };
-  const where = streams === '*' ? 'all streams' : streams;
-  const button = make(
-    'button',
-    {title: query, onclick: use},
-    name ? make('b', {class: 'cut'}, name) : '',
+  const where = streams === '*' ? 'all streams' : streams === kAllLogs ? 'all logs' : streams;
+  return make(
+    'li',
+    {},
     make(
-      'span',
-      {class: 'cut'},
-      make('code', {}, query),
-      make('span', {class: 'soft'}, ` in ${where}`),
+      'button',
+      {title: description || query, onclick: use},
+      title && make('b', {class: 'cut'}, title),
+      make(
+        'span',
+        {class: 'cut'},
+        make('code', {}, query),
+        make('span', {class: 'soft'}, ` in ${where}`),
+      ),
     ),
+    tool,
   );
-  return make('li', {}, button, iconButton('close', `Remove ${name || query}`, remove));
+}
+
+function queryLine(kind, stored) {
+  const all = stateOfAddress(stored.address);
+  const {streams, query} = all;
+  return searchLine(
+    {title: stored.name, query, streams},
+    // A recent query keeps the current time range and grouping. A saved query restores its own.
+    () => (kind === 'recent' ? {streams, query, at: null} : all),
+    iconButton('close', `Remove ${stored.name || query}`, () => forgetQuery(kind, stored)),
+  );
+}
+
+// Deleting takes two clicks, because colleagues may rely on the search.
+function deleteButton(search) {
+  if (doomed === search.id) {
+    const onclick = () => refreshSearches(() => deleteSearch(search));
+    return make('button', {class: 'framed danger', 'data-action': 'delete', onclick}, 'Delete');
+  }
+  return iconButton('close', `Delete ${search.id}`, () => {
+    doomed = search.id;
+    showQueries();
+  });
+}
+
+function savedLine(search) {
+  const {id, description, query = '', since, until, by, columns, set} = search;
+  const streams = search.streams.join(',');
+  const change = () => {
+    // Without a start, a search with an end covers all earlier records.
+    const {range, error} = since || until ? parseRange(since || '10y', until || 'now') : {};
+    if (error) showToast(`The time range is unchanged. ${error}`);
+    return {
+      streams,
+      query,
+      at: null,
+      tab: '',
+      by: by || 'level',
+      columns: columns?.length ? columns : null,
+      ...range,
+    };
+  };
+  const title = [
+    id,
+    make('span', {class: 'tag'}, search.private ? 'private' : 'shared'),
+    set &&
+      make(
+        'span',
+        {class: 'tag', title: 'The next logctl apply undoes changes'},
+        `managed by ${set}`,
+      ),
+  ];
+  return searchLine(
+    {title, description, query, streams},
+    change,
+    search.editable && deleteButton(search),
+  );
 }
 
 function showQueries() {
-  for (const kind of ['saved', 'recent']) {
-    $(kind).replaceChildren(...queriesOf(kind).map(query => queryLine(kind, query)));
-  }
+  // The name also filters the list, which a team can fill with hundreds of searches.
+  const typed = $('save-name').value.trim();
+  const find = typed && searchName(typed).toLowerCase();
+  updateChildren(
+    $('saved'),
+    saved.searches
+      .filter(({id}) => id.replace('/', '-').toLowerCase().includes(find))
+      .map(savedLine),
+  );
+  updateChildren(
+    $('local'),
+    queriesOf('saved').map(query => queryLine('saved', query)),
+  );
+  updateChildren(
+    $('recent'),
+    queriesOf('recent').map(query => queryLine('recent', query)),
+  );
+  updateChildren(
+    $('save'),
+    typed && replacedSearch(typed, $('save-shared').checked) ? 'Replace' : 'Save',
+  );
+  $('saved-error').textContent = saved.error;
+  $('local-box').hidden = !$('local').children.length;
   $('recent-none').hidden = $('recent').children.length > 0;
   $('recent-clear').hidden = !$('recent-none').hidden;
 }
 
-makeMenu($('queries'), $('queries-button'), showQueries);
-$('recent-clear').addEventListener('click', () => {
+makeMenu($('queries'), $('queries-button'), async () => {
+  doomed = null;
+  showQueries();
+  $('saved').ariaBusy = 'true';
+  await refreshSearches();
+  $('saved').ariaBusy = null;
+});
+$('recent-clear').onclick = () => {
   forgetRecentQueries();
   showQueries();
-});
-$('save-form').addEventListener('submit', event => {
+};
+$('upload').onclick = async () => {
+  $('upload').disabled = true;
+  await refreshSearches(uploadQueries);
+  $('upload').disabled = false;
+};
+$('save-form').addEventListener('input', showQueries);
+$('save-form').addEventListener('submit', async event => {
   event.preventDefault();
-  const name = $('save-name').value.trim() || state.query || state.streams;
-  const others = queriesOf('saved').filter(query => query.name !== name);
-  if (others.length >= kSavedMax)
-    return showToast(`${kSavedMax} queries are saved. Remove one first.`);
-  storeQueries('saved', [{name, address: addressOf(state)}, ...others]);
-  if (queriesOf('saved')[0]?.name !== name)
-    showToast('Cannot save the query: browser storage is unavailable');
-  $('save-form').reset();
+  const shown = {
+    ...state,
+    ...(state.at && {since: chart.from, until: chart.to, at: null}),
+    columns: shownFields(),
+  };
+  const save = () => saveSearch($('save-name').value.trim(), $('save-shared').checked, shown);
+  if (await refreshSearches(save)) $('save-form').reset();
   showQueries();
 });
+watch(['searches'], showQueries);

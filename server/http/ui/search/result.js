@@ -1,21 +1,22 @@
 // The tabs Result and Patterns.
 
-import {$, canHover, icon, iconButton, make, updateChildren} from '../lib/dom.js';
+import {$, canHover, icon, iconButton, make, makeSvg, updateChildren} from '../lib/dom.js';
 import {formatNumber, plural, second, stripAnsi} from '../lib/format.js';
 import {clock} from '../lib/time.js';
 import {addTerm, chooseTab, removeTerm} from '../model/actions.js';
 import {fieldsText, listedMessage} from '../model/columns.js';
 import {
-  canFilterBy, hasTerm, patternOf, splitPipeline, splitQuery, stagesOf, termsOf,
+  canFilterBy, hasTerm, kEditingStages, patternOf, splitPipeline, splitQuery, stagesOf, termsOf,
 } from '../model/query.js';
 import {isTailing} from '../model/reading.js';
 import {groupOf, partsOf, timeOf, valuesOf} from '../model/records.js';
-import {kResultPage, refreshResult, results} from '../model/results.js';
+import {kResultPage, refreshResult, results, trendStep} from '../model/results.js';
 import {choose, isDetailOpen} from '../model/rows.js';
 import {
   activeTab, denied, filterTerms, hasResult, isLive, queryError, state, timeText, watch,
 } from '../model/state.js';
 import {chosenStreams, streams} from '../model/streams.js';
+import {newPatterns, trendOf} from '../model/trends.js';
 
 const kCellMax = 500; // characters shown of a cell
 
@@ -26,10 +27,14 @@ const patternParts = pattern =>
     .split(/(<\*>)/)
     .map((part, i) => (i % 2 ? make('span', {class: 'wildcard'}, part) : part));
 
-// Lists the patterns that the filter shows or hides, with buttons that undo this.
+// Lists the patterns that the filter shows or hides, or the source of a record's context, with
+// buttons that remove them.
 function showPatternTerms() {
   const terms = filterTerms();
-  const found = splitQuery(terms).filter(term => patternOf(term) !== null && hasTerm(terms, term));
+  const found = splitQuery(terms).filter(
+    term => (state.at || patternOf(term) !== null) && hasTerm(terms, term),
+  );
+  const label = term => patternOf(term) ?? term.replace(/^"([^"]*)"/, '$1');
   updateChildren(
     $('pattern-terms'),
     found.map(term =>
@@ -37,12 +42,12 @@ function showPatternTerms() {
         'button',
         {
           class: 'framed',
-          title: `Remove from the filter: ${patternOf(term)}`,
+          title: `Remove from the filter: ${label(term)}`,
           'data-key': term,
           onclick: () => removeTerm(term),
         },
         make('b', {}, term.startsWith('-') ? 'Hidden' : 'Only'),
-        make('code', {class: 'cut'}, patternOf(term)),
+        make('code', {class: 'cut'}, label(term)),
         icon('close'),
       ),
     ),
@@ -72,18 +77,66 @@ function cellText({type}, value, {step}) {
   return clock(timeOf({event_time: value}), {millis: !step || step % second > 0});
 }
 
+function trendBars(row, table) {
+  const [kWidth, kHeight] = [120, 18];
+  const points = trendOf(row);
+  const most = Math.max(...points.map(([, count]) => count));
+  const xOf = time =>
+    kWidth * Math.min(1, Math.max(0, (time - table.from) / (table.to - table.from)));
+  const bars = points.map(([start, count]) => {
+    const width = Math.max(1, xOf(start + trendStep(table)) - xOf(start) - 1);
+    return `M${xOf(start)} ${kHeight}h${width}v-${Math.max(2, (kHeight * count) / most)}h-${width}z`;
+  });
+  const [first, last] = [row.first, row.last].map(time => clock(timeOf({event_time: time})));
+  return makeSvg(
+    'svg',
+    {class: 'trend', role: 'img', width: kWidth, height: kHeight},
+    makeSvg('title', {}, `First at ${first}, last at ${last}`),
+    makeSvg('path', {
+      d: bars.join(''),
+      style: `fill: var(--bar-${row.level ? groupOf(row.level) : 'others'})`,
+    }),
+  );
+}
+
+// Returns the table of the tab Patterns: {heads, rowOf}.
+function patternsLayout(table) {
+  const types = {'': 'actions', count: 'number', level: 'name', trend: 'name', pattern: 'text'};
+  const most = Math.max(...table.rows.map(row => row.count));
+  const rowOf = row =>
+    make(
+      'tr',
+      {'data-group': groupOf(row.level)},
+      patternActions(row),
+      make(
+        'td',
+        {class: 'number', style: `--part: ${(100 * row.count) / most}%`},
+        formatNumber(row.count),
+      ),
+      make('td', {class: 'level'}, row.level),
+      make(
+        'td',
+        {},
+        trendBars(row, table),
+        newPatterns.has(row) &&
+          make('span', {class: 'tag', title: 'Not seen earlier in this time range'}, 'new'),
+      ),
+      make('td', {class: 'text'}, patternParts(cellText({type: 'text'}, row.pattern, table))),
+    );
+  return {heads: Object.entries(types).map(([name, type]) => ({name, type})), rowOf};
+}
+
 // Returns the table of a pipeline that has columns: {heads, rowOf}.
 function tableLayout(table) {
   const names = stagesOf(splitPipeline(state.query).rest).map(({name}) => name);
   const has = name => table.columns.some(column => column.name === name);
   // After these stages, a cell is no longer a value that the filter sees.
-  const isDerived = names.some(name => /^(extract|regexp|json|logfmt)$/.test(name));
+  const isDerived = names.some(name => name !== 'math' && kEditingStages.includes(name));
   const isPatterns =
-    activeTab() === 'patterns' ||
-    (!isDerived &&
-      names.filter(name => name === 'patterns').length === 1 &&
-      has('pattern') &&
-      has('query'));
+    !isDerived &&
+    names.filter(name => name === 'patterns').length === 1 &&
+    has('pattern') &&
+    has('query');
   const columns = table.columns.filter(({name}) => !isPatterns || name !== 'query');
   const measure = columns.find(({type}) => type === 'number');
   const most = measure && Math.max(...table.rows.map(row => row[measure.name]));
@@ -99,7 +152,7 @@ function tableLayout(table) {
       !isDerived &&
       !names.includes('patterns') &&
       !isPatterns &&
-      (column.name === 'level' || (canFilterBy(column.name) && column.name !== '_stream'));
+      (column.name === 'level' || canFilterBy(column.name));
     const terms = isField && termsOf(column.name, value, {isStrict: true});
     if (!terms) return cell;
     cell.append(
@@ -158,7 +211,8 @@ function recordsLayout({rows}) {
 }
 
 function showTable({table, shown}) {
-  const {heads, rowOf} = table.columns.length ? tableLayout(table) : recordsLayout(table);
+  const layout = table.columns.length ? tableLayout : recordsLayout;
+  const {heads, rowOf} = (activeTab() === 'patterns' ? patternsLayout : layout)(table);
   $('result-table').classList.toggle('patterns', heads[0].type === 'actions');
   $('result-table').replaceChildren(
     make(

@@ -6,7 +6,7 @@ import {second} from '../lib/format.js';
 import {chooseTab, go, showAddress, toggleLive} from '../model/actions.js';
 import {chart, setChartRange} from '../model/counts.js';
 import {followIfVisible, stopReading} from '../model/reading.js';
-import {choose, pause, resume, selected} from '../model/rows.js';
+import {choose, isDetailOpen, pause, resume, selected} from '../model/rows.js';
 import {
   activeTab, addressOf, changed, isLive, live, readAddress, showSide, state,
 } from '../model/state.js';
@@ -56,10 +56,14 @@ const keys = {
     },
   ],
   'l': ['back to live', () => (isLive() ? resume() : go(live))],
+  '[': ['earlier time range', () => $('earlier').click()],
+  ']': ['later time range', () => $('later').click()],
+  '-': ['zoom out', () => $('zoom-out').click()],
+  'f': ['show the record full screen', () => isDetailOpen && $('detail-full').click()],
   'w': ['wrap long lines', () => $('wrap').click()],
   'p': ['patterns, and back', () => chooseTab(activeTab() === 'patterns' ? '' : 'patterns')],
   'v': ['choose columns', () => $('view-button').click()],
-  'q': ['saved and recent queries', () => $('queries-button').click()],
+  'q': ['saved and recent searches', () => $('queries-button').click()],
   'd': ['download', () => $('download-button').click()],
   'a': ['create an alert from this search', () => $('alert-link').click()],
   '?': ['this list', () => $('help').showModal()],
@@ -103,7 +107,7 @@ export async function mount(element, signal) {
   if (narrow.matches) showSide(false);
   signal.addEventListener('abort', stopReading);
   const listed = watchStreams(signal);
-  if (location.hash.length < 2) {
+  if (!new URLSearchParams(location.hash.slice(1)).has('streams')) {
     await listed;
     if (signal.aborted) return;
     const names = initialStreams();

@@ -6,7 +6,8 @@ import {rates, rateText, sparkline} from '../lib/rates.js';
 import {go} from '../model/actions.js';
 import {showSide, state, watch} from '../model/state.js';
 import {
-  chosenStreams, kPolledMax, matcherOf, refreshStreams, setNamesInView, streams,
+  chosenStreams, isAllStreams, isTopic, kAllLogs, kPolledMax, matcherOf, refreshStreams,
+  setNamesInView, streams, topics,
 } from '../model/streams.js';
 
 const kUnfoldedMax = 12; // longer lists are folded by prefix
@@ -88,9 +89,10 @@ function streamRow({name, prefix, parent, depth, count, isOpen}, isChosen) {
         'data-key': value,
         title,
         onclick: choose,
-        'aria-pressed': state.streams !== '*' && isChosen(name ?? prefix + '\n'),
+        'aria-pressed': !isAllStreams() && isChosen(name ?? prefix + '\n'),
       },
       make('span', {class: 'cut'}, value.slice(parent.length) || value),
+      isTopic(name) && make('span', {class: 'tag'}, 'topic'),
       name
         ? [sparkline(name), make('span', {class: 'count'}, rateText(name))]
         : make('span', {class: 'count total'}, formatCount(count)),
@@ -118,6 +120,9 @@ function drawStreams() {
   const rate =
     streams?.length <= kPolledMax ? sum(streams.map(name => rates.get(name)?.rate || 0)) : 0;
   $('all-streams').setAttribute('aria-pressed', state.streams === '*');
+  $('all-logs').setAttribute('aria-pressed', state.streams === kAllLogs);
+  $('all-logs-row').hidden = !topics.size && state.streams !== kAllLogs;
+  updateChildren($('all-text'), topics.size ? 'All logs and topics' : 'All streams');
   $('all-rate').textContent = rate ? formatCompact(rate) + '/s' : '';
 }
 
@@ -131,13 +136,17 @@ function showChosenStreams() {
   if (document.activeElement !== $('names')) showNames();
   const longest = chosenStreams().reduce((most, name) => Math.max(most, name.length), 6);
   $('list-box').style.setProperty('--stream-width', Math.min(24, longest) + 'ch');
-  $('side-text').textContent = state.streams === '*' ? 'All streams' : state.streams;
+  $('side-text').textContent = isAllStreams()
+    ? state.streams === kAllLogs
+      ? 'All logs'
+      : 'All streams'
+    : state.streams;
   listStreams();
 }
 
 function chooseStreams(name, isAdded = false) {
   let names = [name];
-  if (isAdded && state.streams !== '*') {
+  if (isAdded && !isAllStreams()) {
     const before = state.streams.split(',');
     names = before.includes(name) ? before.filter(other => other !== name) : [...before, name];
   }
@@ -158,7 +167,7 @@ function namesOf(typed) {
 // matches can be clicked one after the other.
 let typedNames = '';
 function showNames() {
-  if (!typedNames) $('names').value = state.streams === '*' ? '' : state.streams;
+  if (!typedNames) $('names').value = isAllStreams() ? '' : state.streams;
 }
 
 $('names').addEventListener('input', () => {
@@ -177,10 +186,12 @@ $('names-form').addEventListener('submit', event => {
   if (narrow.matches) showSide(false);
   go({streams: names, at: null});
 });
-$('all-streams').onclick = () => {
-  typedNames = '';
-  chooseStreams('*');
-};
+for (const [id, names] of Object.entries({'all-streams': '*', 'all-logs': kAllLogs})) {
+  $(id).onclick = () => {
+    typedNames = '';
+    chooseStreams(names);
+  };
+}
 $('streams').addEventListener(
   'scroll',
   () => {

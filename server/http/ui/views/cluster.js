@@ -44,6 +44,24 @@ function diskUsage({disk_bytes: used, disk_free_bytes: free, disk_limit: limit})
   return usage('Disk', `${bytes(used)} used, ${bytes(free)} free`, used / (used + free));
 }
 
+// Returns {room, node, isLimit}: the bytes of records that fit until the first node reaches its
+// disk limit or fills its disk, and that node. Each node stores a copy of the records of its Raft
+// groups, so the free space of replicas does not add up.
+export function roomForRecords(nodes, groupCount) {
+  const roomOn = ({node, group_count: held, disk_free_bytes: free, disk_limit: limit}) => {
+    const allowed = limit ? Math.max(0, limit.limit_bytes - limit.used_bytes) : Infinity;
+    return {room: (Math.min(free, allowed) * groupCount) / held, node, isLimit: allowed < free};
+  };
+  const rooms = nodes.filter(node => node.group_count).map(roomOn);
+  return rooms.sort((a, b) => a.room - b.room)[0] ?? {};
+}
+
+function roomTile(nodes, groups) {
+  const {room, node, isLimit} = roomForRecords(nodes, groups.length);
+  const end = isLimit ? 'reaches its disk limit' : 'is full';
+  return ['Room for records', node ? bytes(room) : '…', node && `until node ${node} ${end}`];
+}
+
 function diskAccounts(accounts) {
   return facts(
     ['Live', bytes(accounts.live_bytes)],
@@ -183,7 +201,6 @@ export function mount(element, signal) {
       const up = nodes.filter(node => node.reachable);
       const loads = up.map(({node}) => reports.get(node).load).filter(Boolean);
       const [tone, health] = clusterHealth(status);
-      const total = name => sum(up.map(node => node[name]));
       const tolerance = spare > 0 ? `can lose ${plural(spare, 'node')}` : 'cannot lose a node';
       return [
         tiles(
@@ -199,7 +216,7 @@ export function mount(element, signal) {
             loads.length ? `${formatCompact(sum(loads.map(load => load.records)))}/s` : '…',
             loads.length > 0 && `${bytes(sum(loads.map(load => load.bytes)))}/s`,
           ],
-          ['On disk', bytes(total('disk_bytes')), `${bytes(total('disk_free_bytes'))} free`],
+          roomTile(up, groups),
         ),
         // The card of a node that does not respond has the reason.
         warnings

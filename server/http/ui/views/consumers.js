@@ -118,6 +118,19 @@ function askToDeleteConsumers({name}) {
   });
 }
 
+export const consumerTable = groups =>
+  table(
+    [
+      ['Consumer group', group => group.name],
+      ['State', consumerBadge],
+      ['Members', group => group.member_count, 'number minor'],
+      ...lagColumns(groups),
+      ['Streams', group => chips(firstOf(group.streams.map(code), 3)), 'wide'],
+    ],
+    groups,
+    {addressOf: ({name}) => viewAddress('consumers', name)},
+  );
+
 function showConsumerList(element, signal) {
   element.append(
     heading({
@@ -141,18 +154,7 @@ function showConsumerList(element, signal) {
         above: warnings.map(text => notice(sentence(text))),
       };
     },
-    render: rows =>
-      table(
-        [
-          ['Consumer group', group => group.name],
-          ['State', consumerBadge],
-          ['Members', group => group.member_count, 'number minor'],
-          ...lagColumns(rows),
-          ['Streams', group => chips(firstOf(group.streams.map(code), 3)), 'wide'],
-        ],
-        rows,
-        {addressOf: ({name}) => viewAddress('consumers', name)},
-      ),
+    render: consumerTable,
   });
 }
 

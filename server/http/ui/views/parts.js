@@ -1,6 +1,6 @@
 // The parts from which the views of the console are built.
 
-import {errorMessageOf, poll, queryOf} from '../lib/api.js';
+import {errorMessageOf, getDocuments, poll, queryOf} from '../lib/api.js';
 import {copy, icon, iconButton, make, showToast, updateChildren} from '../lib/dom.js';
 import {formatCount, plural, second} from '../lib/format.js';
 import {ago, clock, fullTime, now} from '../lib/time.js';
@@ -23,6 +23,23 @@ export const notice = (text, tone = 'warn') =>
   make('p', {class: 'notice', 'data-tone': tone}, text);
 export const timeAgo = time =>
   make('span', {title: fullTime(Date.parse(time))}, ago(Date.parse(time)));
+
+// Returns the set of `logctl apply` that manages an object of a list such as 'streams', if any.
+// Markers rarely change, so the polls of all views share one listing.
+const markers = {at: -Infinity, all: []};
+export async function managingSet(list, id, signal) {
+  if (performance.now() - markers.at > 30 * second) {
+    try {
+      Object.assign(markers, {all: await getDocuments('markers', signal), at: performance.now()});
+    } catch {
+      // The object is still worth showing without its notice.
+    }
+  }
+  return markers.all.find(({name}) => name === `${list}/${id}`)?.set;
+}
+
+export const managedNotice = set =>
+  set && notice(`Managed by the set ${set}. The next logctl apply may undo changes made here.`, '');
 
 // Returns the first `max` items, and says how many there are besides.
 export const firstOf = (items, max) => [

@@ -1,16 +1,17 @@
 // The list of streams, and the view of one stream.
 
-import {call, getJson, pathTo, queryOf} from '../lib/api.js';
+import {call, errorMessageOf, getJson, pathTo, poll, queryOf} from '../lib/api.js';
 import {make, makeSwitch, showToast} from '../lib/dom.js';
 import {bytes, exactBytes, exactDuration, formatCount, plural, second, sum} from '../lib/format.js';
 import {rateText, sparkline, updateRates} from '../lib/rates.js';
 import {may, refusal} from '../lib/session.js';
 import {localSetting} from '../lib/storage.js';
 import {fullTime} from '../lib/time.js';
+import {consumerTable} from './consumers.js';
 import {ask, askToDelete, changedMembers, fieldRow, textField} from './dialogs.js';
 import {
-  action, badge, card, emptyState, facts, heading, kPageRows, meter, notice, pager, searchAddress,
-  soft, table, tiles, timeAgo, viewAddress, watch, watchList,
+  action, badge, card, emptyState, facts, heading, kPageRows, managedNotice, managingSet, meter,
+  notice, pager, searchAddress, sentence, soft, table, tiles, timeAgo, viewAddress, watch, watchList,
 } from './parts.js';
 
 const kAllStreams = ['#/streams', 'Streams'];
@@ -167,7 +168,7 @@ function showStreamList(element, signal) {
           : [bytes(stream.bytes), meter(stream.bytes / most)];
       return table(
         [
-          ['Stream', stream => stream.name],
+          ['Stream', stream => [stream.name, stream.topic && [' ', badge('topic')]]],
           ['Size', size, 'number metered'],
           [
             'Appended',
@@ -224,7 +225,19 @@ function shardTable({name}, shards) {
   );
 }
 
+// `found` is the reply of /v1/consumers. A stream that is not a topic rarely has consumer groups.
+function consumersCard({name, topic}, found) {
+  const groups = found.consumers.filter(group => group.streams.includes(name));
+  if (!groups.length && !topic) return null;
+  const none = may('admin') ? 'No consumer groups' : 'No consumer groups that you may see';
+  return card('Consumer groups', [
+    found.warnings.map(text => notice(sentence(text))),
+    groups.length ? consumerTable(groups) : !found.warnings.length && emptyState(none),
+  ]);
+}
+
 function showStream(element, signal, name) {
+  let consumers = null;
   const place = {offset: 0};
   const refresh = watch(
     element,
@@ -261,6 +274,7 @@ function showStream(element, signal, name) {
         heading({
           title: name,
           parent: kAllStreams,
+          badges: stream.topic && badge('topic'),
           actions: [
             action(
               'Delete',
@@ -274,6 +288,7 @@ function showStream(element, signal, name) {
             action('Search records', searchAddress({streams: name}), {kind: 'primary', ...read}),
           ],
         }),
+        managedNotice(await managingSet('streams', name, request)),
         missing && notice(`Shard ${missing.shard} is unavailable: ${missing.unavailable}`, 'bad'),
         tiles(
           [
@@ -315,10 +330,22 @@ function showStream(element, signal, name) {
           ],
           action('Go to offset', () => askForOffset(stream), read),
         ),
+        consumers && consumersCard(stream, consumers),
       ];
     },
     {ms: 3 * second, fallback: heading({title: name, parent: kAllStreams})},
   );
+  // This asks every coordinator, so it must not hold up the rest of the view.
+  poll(signal, 10 * second, async request => {
+    const isFirst = !consumers;
+    try {
+      consumers = await getJson('v1/consumers', request);
+    } catch (error) {
+      if (request.aborted) return;
+      consumers = {consumers: [], warnings: [errorMessageOf(error)]};
+    }
+    if (isFirst) refresh();
+  });
 }
 
 export function mount(element, signal, {name}) {

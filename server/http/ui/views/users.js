@@ -10,8 +10,8 @@ import {
   ask, askToDelete, changedMembers, fieldRow, labeled, openDialog, selectField, textField,
 } from './dialogs.js';
 import {
-  action, badge, card, chips, code, copyable, emptyState, facts, firstOf, heading, notice, pageOf,
-  soft, table, timeAgo, viewAddress, watch, watchList,
+  action, badge, card, chips, code, copyable, emptyState, facts, firstOf, heading, managedNotice,
+  managingSet, notice, pageOf, soft, table, timeAgo, viewAddress, watch, watchList,
 } from './parts.js';
 import {askForPermissions, permissionChips, quotaFacts} from './permissions.js';
 
@@ -219,6 +219,7 @@ function showUser(element, signal, name) {
             action('Remove', () => remove(user), {kind: 'danger', refused}),
           ],
         }),
+        managedNotice(await managingSet('users', name, request)),
         card(
           'Permissions',
           make(
@@ -245,11 +246,12 @@ function showUser(element, signal, name) {
 
 function showRoleList(element, signal, head) {
   const refused = refusal('admin');
-  const edit = (role = {permissions: [], matches: []}) =>
+  const edit = async (role = {permissions: [], matches: []}) =>
     askForPermissions(role, {
       title: role.name ? `The role ${role.name}` : 'Add a role',
       submit: role.name ? 'Save' : 'Add role',
       fields: [
+        role.name && managedNotice(await managingSet('roles', role.name, signal)),
         !role.name && textField('name', 'Name', {required: ''}),
         labeled(
           'Members',
