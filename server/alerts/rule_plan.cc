@@ -305,6 +305,8 @@ Result<void> RulePlan::parse_pipeline() {
   if (query_.streams().empty()) return invalid_rule("a rule needs streams, or a LogQL query");
   for (const std::string& name : query_.streams()) {
     if (!is_stream_pattern(name)) TRY(check_stream_name(name));
+    // A rule matches only names, so with this pattern it would never fire.
+    if (name == "*:logs") return invalid_rule("streams: a rule cannot use '*:logs'; use '*'");
   }
   const std::size_t bound = query::Pipeline::memory_bound(query_.text());
   if (bound > kParsedBytesMax) {
