@@ -56,6 +56,7 @@ export function spansOf(text) {
     .sort((a, b) => a[0] - b[0]);
 }
 
+// The words of the current filter, or null.
 export let words = null;
 export function findWords(query) {
   // Match quoted phrases and words, except negated ones. Text such as id=7 also counts as a word.

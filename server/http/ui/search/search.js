@@ -115,6 +115,8 @@ export async function mount(element, signal) {
   }
   document.addEventListener('keydown', handleKey, {signal});
   document.addEventListener('visibilitychange', followIfVisible, {signal});
+  // A page in the back/forward cache would keep its live tail, one of six connections to the host.
+  addEventListener('pagehide', () => isLive() && stopReading(), {signal});
   refreshEverySecond(signal);
   showAddress();
 }
