@@ -803,7 +803,7 @@ def check_link_has_absolute_times_and_columns(page):
 def check_queries_of_the_browser_are_uploaded(page):
     page.show("#streams=shop")
     old = [{"name": name, "address": "#streams=web&q=x&span=3600"} for name in ("my errors", "my errors!")]
-    page.run(f"storeQueries('saved', {json.dumps(old)})")
+    page.run(f"localStorage.saved = JSON.stringify({json.dumps(old)})")
     page.click("#queries-button")
     page.click("#upload")
     page.expect("[queriesOf('saved'), saved.searches.map(({name, since}) => `${name} ${since}`)]",
