@@ -305,6 +305,11 @@ int Mask::instructions_max() const {
 std::string Mask::text(std::string_view text) const { return replace(text, find(text)); }
 
 std::string Mask::field(std::string_view name, std::string_view value) const {
+  // A parsed JSON line keeps an array as one field. Its objects have named members, and its strings
+  // have escapes.
+  if (value.starts_with('[') && check_object(fmt::format(R"({{"":{}}})", value), {})) {
+    return member(name, JsonRewriter(*this, value).run(), {});
+  }
   return member(name, value, {});
 }
 

@@ -99,6 +99,11 @@ TEST(IngestRules, RunInTheOrderOfTheirNamesOnMatchingRecords) {
   EXPECT_FALSE(runner_for(rules).select("ap"));
 }
 
+TEST(IngestRules, MasksTheMembersOfAnArrayField) {
+  EXPECT_EQ(after_rules({kPasswordRule}, "m", {{"users", R"([{"password":"x"}])"}}),
+            R"(m; users=[{"password":"***"}])");
+}
+
 TEST(IngestRules, ParserKeepsTheKeyTheLevelAndAnAbsentTime) {
   Record record{
       .key = to_bytes("password=x"), .value = to_bytes("key=a level=odd"), .level = Level::kWarn};
