@@ -41,11 +41,11 @@ Result<json::object> put_marker(Session& session, const PlanStep& step, PutMode 
 
 // Returns "a, b, c and 7 more".
 std::string first_names(const std::vector<std::string>& names) {
-  constexpr std::size_t kShown = 10;
-  const std::span shown(names.data(), std::min(names.size(), kShown));
+  constexpr std::size_t kNamesShown = 10;
+  const std::span shown(names.data(), std::min(names.size(), kNamesShown));
   return fmt::format(
       "{}{}", fmt::join(shown, ", "),
-      names.size() > kShown ? fmt::format(" and {} more", names.size() - kShown) : "");
+      names.size() > kNamesShown ? fmt::format(" and {} more", names.size() - kNamesShown) : "");
 }
 
 // Returns the policy from which a new stream would get `member`: the one with the stream's name, or
