@@ -116,8 +116,10 @@ rejected.
 	stale one is removed at the next start.
 
 *--tls-cert-file* _FILE_ (*LOGD_TLS_CERT_FILE*, _tls.cert_file_), *--tls-key-file* _FILE_ (*LOGD_TLS_KEY_FILE*, _tls.key_file_)
-	Certificate chain and private key, in PEM format, for all HTTPS, Kafka and syslog
-	clients. Changed files are reloaded within seconds, and the node warns before the certificate
+	Certificate chain and private key, in PEM format, for HTTPS, Kafka and syslog
+	clients. If it lacks the advertised host and there is no *--tls-public-cert-file*, the node
+	keeps its cluster-signed certificate for its other names and addresses.
+	Changed files are reloaded within seconds, and the node warns before the certificate
 	expires. Default: a cluster-signed certificate; *logctl cluster certificate* prints the CA
 	certificate that clients must trust.
 

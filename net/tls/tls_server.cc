@@ -3,6 +3,7 @@
 #include <openssl/asn1.h>
 #include <openssl/bio.h>
 #include <openssl/err.h>
+#include <openssl/obj_mac.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
@@ -95,6 +96,22 @@ bool has_host_name(X509* certificate, std::string_view name) {
   return !name.empty() && X509_check_host(certificate, name.data(), name.size(), 0, nullptr) == 1;
 }
 
+bool has_any_ip_address(const X509* certificate) {
+  const std::shared_ptr<GENERAL_NAMES> names(
+      static_cast<GENERAL_NAMES*>(
+          X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)),
+      GENERAL_NAMES_free);
+  for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    if (sk_GENERAL_NAME_value(names.get(), i)->type == GEN_IPADD) return true;
+  }
+  return false;
+}
+
+// Some clients request an IP address as the server name, although RFC 6066 forbids it.
+bool has_name_or_address(X509* certificate, const std::string& host) {
+  return X509_check_ip_asc(certificate, host.c_str(), 0) == 1 || has_host_name(certificate, host);
+}
+
 }  // namespace
 
 ChainValidity validity_of(const std::string& chain) {
@@ -117,22 +134,23 @@ bool is_valid_for(const ClusterKeys::Certificate& certificate, const std::string
   const std::shared_ptr<X509> own(PEM_read_bio_X509(text.get(), nullptr, nullptr, nullptr),
                                   X509_free);
   CHECK(own != nullptr);
-  return X509_check_ip_asc(own.get(), host.c_str(), 0) == 1 || has_host_name(own.get(), host);
+  return has_name_or_address(own.get(), host);
 }
 
 struct TlsServer::Contexts {
   // Null without keys.
   std::shared_ptr<SSL_CTX> nodes;
   PeerKeys peer_keys;
-  // A connection begins with this one, except on the HTTP port.
+  // Has the main certificate.
   std::shared_ptr<SSL_CTX> first;
-  // Has the public certificate. Without one, it equals `first`.
+  // These have the public and the fallback certificate, or are null.
   std::shared_ptr<SSL_CTX> https;
+  std::shared_ptr<SSL_CTX> fallback;
   bool serves_foreign = false;
 
   [[nodiscard]] static Result<std::shared_ptr<const Contexts>> make(
-      const ClusterKeys* keys, const ClusterKeys::Certificate& certificate,
-      const ClusterKeys::Certificate& public_certificate) {
+      const ClusterKeys* keys, const Certificates& certificates) {
+    const auto& [certificate, public_certificate, fallback_certificate] = certificates;
     auto made = std::make_shared<Contexts>();
     made->first = make_tls_context();
     SSL_CTX_set_client_hello_cb(made->first.get(), on_hello, made.get());
@@ -140,7 +158,11 @@ struct TlsServer::Contexts {
       TRY(use_certificate(*made->first, certificate));
       made->serves_foreign = true;
     }
-    made->https = made->first;
+    if (made->serves_foreign && !fallback_certificate.chain.empty()) {
+      made->fallback = make_tls_context();
+      SSL_CTX_set_client_hello_cb(made->fallback.get(), on_hello, made.get());
+      TRY(use_certificate(*made->fallback, fallback_certificate));
+    }
     if (!public_certificate.chain.empty()) {
       made->https = make_tls_context();
       SSL_CTX_set_client_hello_cb(made->https.get(), on_https_hello, made.get());
@@ -153,6 +175,23 @@ struct TlsServer::Contexts {
       CHECK(SSL_CTX_use_PrivateKey(made->nodes.get(), &keys->node_key()) == 1);
     }
     return made;
+  }
+
+  // Returns the context for a third-party client that has used this name or address.
+  [[nodiscard]] SSL_CTX* for_host(const std::string& host) const {
+    const bool falls_back = fallback != nullptr &&
+                            !has_name_or_address(SSL_CTX_get0_certificate(first.get()), host) &&
+                            has_name_or_address(SSL_CTX_get0_certificate(fallback.get()), host);
+    return falls_back ? fallback.get() : first.get();
+  }
+
+  // Returns the context with which a connection begins, and which it keeps if the client requests
+  // no name. Address translation can hide the address that the client has used, so a main
+  // certificate with any IP address may be the one that it expects.
+  [[nodiscard]] SSL_CTX* for_address(const std::string& reached_at) const {
+    if (fallback == nullptr || has_any_ip_address(SSL_CTX_get0_certificate(first.get())))
+      return first.get();
+    return for_host(reached_at);
   }
 
   // Keeps the public certificate only if it has the requested name.
@@ -170,7 +209,8 @@ struct TlsServer::Contexts {
   // Chooses certificate and rules by the server name.
   static int on_hello(SSL* ssl, int* alert, void* contexts) {
     const auto& self = *static_cast<const Contexts*>(contexts);
-    const bool ours = requested_server_name(ssl) == kNodeServerName;
+    const std::string name(requested_server_name(ssl));
+    const bool ours = name == kNodeServerName;
     if (ours ? self.nodes == nullptr : !self.serves_foreign) {
       *alert = SSL_AD_UNRECOGNIZED_NAME;
       return SSL_CLIENT_HELLO_ERROR;
@@ -180,6 +220,8 @@ struct TlsServer::Contexts {
       CHECK(SSL_set_min_proto_version(ssl, TLS1_3_VERSION) == 1);
       // Request a client certificate only here, because browsers would show a dialog.
       SSL_set_verify(ssl, SSL_VERIFY_PEER, nullptr);
+    } else if (!name.empty()) {
+      CHECK(SSL_set_SSL_CTX(ssl, self.for_host(name)) != nullptr);
     }
     return SSL_CLIENT_HELLO_SUCCESS;
   }
@@ -190,23 +232,30 @@ TlsServer::TlsServer(std::shared_ptr<const ClusterKeys> keys) { set_keys(std::mo
 void TlsServer::set_keys(std::shared_ptr<const ClusterKeys> keys) {
   const MutexLock lock(mutex_);
   keys_ = std::move(keys);
-  auto made = Contexts::make(keys_.get(), certificate_, public_certificate_);
+  auto made = Contexts::make(keys_.get(), certificates_);
   CHECK(made.has_value());  // the certificate has been used before
   contexts_ = std::move(*made);
 }
 
 Result<void> TlsServer::set_certificate(const ClusterKeys::Certificate& certificate) {
-  const MutexLock lock(mutex_);
-  TRY_ASSIGN(made, Contexts::make(keys_.get(), certificate, public_certificate_));
-  certificate_ = certificate;
-  contexts_ = std::move(made);
-  return {};
+  return replace(&Certificates::main, certificate);
 }
 
 Result<void> TlsServer::set_public_certificate(const ClusterKeys::Certificate& certificate) {
+  return replace(&Certificates::for_browsers, certificate);
+}
+
+Result<void> TlsServer::set_fallback_certificate(const ClusterKeys::Certificate& certificate) {
+  return replace(&Certificates::fallback, certificate);
+}
+
+Result<void> TlsServer::replace(ClusterKeys::Certificate Certificates::* which,
+                                const ClusterKeys::Certificate& certificate) {
   const MutexLock lock(mutex_);
-  TRY_ASSIGN(made, Contexts::make(keys_.get(), certificate_, certificate));
-  public_certificate_ = certificate;
+  Certificates changed = certificates_;
+  changed.*which = certificate;
+  TRY_ASSIGN(made, Contexts::make(keys_.get(), changed));
+  certificates_ = std::move(changed);
   contexts_ = std::move(made);
   return {};
 }
@@ -216,15 +265,16 @@ std::shared_ptr<const TlsServer::Contexts> TlsServer::contexts() const {
   return contexts_;
 }
 
-std::unique_ptr<TlsEngine> TlsServer::accept() const {
+std::unique_ptr<TlsEngine> TlsServer::accept(const std::string& reached_at) const {
   const std::shared_ptr<const Contexts> now = contexts();
   // The aliasing pointer keeps all contexts alive for the engine.
-  return std::make_unique<TlsEngine>(std::shared_ptr<SSL_CTX>(now, now->first.get()),
+  return std::make_unique<TlsEngine>(std::shared_ptr<SSL_CTX>(now, now->for_address(reached_at)),
                                      TlsEngine::Role::kServer, now->peer_keys);
 }
 
-std::unique_ptr<TlsEngine> TlsServer::accept_https() const {
+std::unique_ptr<TlsEngine> TlsServer::accept_https(const std::string& reached_at) const {
   const std::shared_ptr<const Contexts> now = contexts();
+  if (now->https == nullptr) return accept(reached_at);
   return std::make_unique<TlsEngine>(std::shared_ptr<SSL_CTX>(now, now->https.get()),
                                      TlsEngine::Role::kServer, now->peer_keys);
 }
@@ -232,17 +282,17 @@ std::unique_ptr<TlsEngine> TlsServer::accept_https() const {
 SessionFactory TlsServer::sessions(SessionFactory inner) const {
   return [this, shared = std::make_shared<const SessionFactory>(std::move(inner))](
              const ConnectionInfo& about, std::move_only_function<void()> to_wake) {
-    return std::make_unique<ProtocolDetector>(
-        [this, inner = shared, info = about,
-         wake = std::move(to_wake)](Bytes first) mutable -> std::unique_ptr<Session> {
-          if (first.front() != kTlsHandshake) return (*inner)(info, std::move(wake));
-          return std::make_unique<TlsSession>(
-              accept(), [inner, info, wake = std::move(wake)](bool has_token) mutable {
-                info.encrypted = true;
-                info.has_token = has_token;
-                return (*inner)(info, std::move(wake));
-              });
-        });
+    return std::make_unique<ProtocolDetector>([this, inner = shared, info = about,
+                                               wake = std::move(to_wake)](
+                                                  Bytes first) mutable -> std::unique_ptr<Session> {
+      if (first.front() != kTlsHandshake) return (*inner)(info, std::move(wake));
+      return std::make_unique<TlsSession>(
+          accept(info.reached_at), [inner, info, wake = std::move(wake)](bool has_token) mutable {
+            info.encrypted = true;
+            info.has_token = has_token;
+            return (*inner)(info, std::move(wake));
+          });
+    });
   };
 }
 

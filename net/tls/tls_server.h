@@ -34,7 +34,7 @@ struct ChainValidity {
 // Lignum's own programs request the server name `lignum`. They get TLS 1.3 with the cluster key,
 // which every node derives from the cluster's shared secret (cluster_keys.h), and may present a
 // client certificate with that key. Third-party clients get TLS 1.2 or 1.3 with the certificate
-// from set_certificate(), or on the HTTP port possibly that from set_public_certificate().
+// from set_certificate(), unless the public or the fallback certificate applies.
 //
 // Shared by the servers of a node. Thread-safe; changes apply to new connections.
 class TlsServer {
@@ -50,12 +50,18 @@ class TlsServer {
   // Sets the certificate for HTTPS clients that request one of its host names (SNI). Errors as
   // above.
   Result<void> set_public_certificate(const ClusterKeys::Certificate& certificate) EXCLUDES(mutex_);
+  // Sets the certificate for clients that use a host which it covers, and that of set_certificate()
+  // does not. An empty chain removes it. Do not combine it with a public certificate. Errors as
+  // above.
+  Result<void> set_fallback_certificate(const ClusterKeys::Certificate& certificate)
+      EXCLUDES(mutex_);
 
-  // Returns the engine of a new connection.
-  [[nodiscard]] std::unique_ptr<TlsEngine> accept() const;
+  // Returns the engine of a new connection. A client that requests no name is assumed to have used
+  // the local IP address `reached_at`. If that is empty, it never gets the fallback certificate.
+  [[nodiscard]] std::unique_ptr<TlsEngine> accept(const std::string& reached_at = {}) const;
   // Like accept(), but also offers the public certificate. Other protocols never get that, because
   // a wildcard in it may cover the names by which Kafka clients reach the nodes.
-  [[nodiscard]] std::unique_ptr<TlsEngine> accept_https() const;
+  [[nodiscard]] std::unique_ptr<TlsEngine> accept_https(const std::string& reached_at) const;
 
   // Returns a factory that adds TLS to the sessions of `inner`. It calls `inner` with a
   // ConnectionInfo that says whether the connection is encrypted and whether the peer has the
@@ -64,16 +70,21 @@ class TlsServer {
 
  private:
   struct Contexts;
+  // An empty chain means none. Without `main`, third-party clients are refused.
+  struct Certificates {
+    ClusterKeys::Certificate main;
+    ClusterKeys::Certificate for_browsers;
+    ClusterKeys::Certificate fallback;
+  };
 
+  Result<void> replace(ClusterKeys::Certificate Certificates::* which,
+                       const ClusterKeys::Certificate& certificate) EXCLUDES(mutex_);
   [[nodiscard]] std::shared_ptr<const Contexts> contexts() const EXCLUDES(mutex_);
 
   mutable Mutex mutex_;
   std::shared_ptr<const ClusterKeys> keys_ GUARDED_BY(mutex_);
-  // Empty: third-party clients are refused.
-  ClusterKeys::Certificate certificate_ GUARDED_BY(mutex_);
+  Certificates certificates_ GUARDED_BY(mutex_);
   std::shared_ptr<const Contexts> contexts_ GUARDED_BY(mutex_);
-  // Empty: there is none.
-  ClusterKeys::Certificate public_certificate_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::net

@@ -10,6 +10,9 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/address.hpp>
+#include <boost/asio/ip/address_v4.hpp>
+#include <boost/asio/ip/address_v6.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -137,6 +140,14 @@ Caller caller_of(const tcp::socket& socket) {
                    peer.address() == socket.local_endpoint(error).address()};
 }
 
+// Returns the IP address to which the client has connected.
+std::string reached_address(const tcp::socket& socket) {
+  boost::system::error_code ignored;
+  const asio::ip::address own = socket.local_endpoint(ignored).address();
+  if (!own.is_v6() || !own.to_v6().is_v4_mapped()) return own.to_string();
+  return asio::ip::make_address_v4(asio::ip::v4_mapped, own.to_v6()).to_string();
+}
+
 // Passes `input` to the parser, and erases what it has consumed.
 Result<void> parse(Parser& parser, std::string& input) {
   if (input.empty()) return {};
@@ -203,8 +214,12 @@ struct ServerState {
 // Serves the requests of one connection, one after the other, on the I/O thread.
 class HttpSession {
  public:
-  HttpSession(ServerState& server, std::shared_ptr<Connection> connection, Caller caller)
-      : server_(server), connection_(std::move(connection)), caller_(std::move(caller)) {
+  HttpSession(ServerState& server, std::shared_ptr<Connection> connection, Caller caller,
+              std::string reached_at)
+      : server_(server),
+        connection_(std::move(connection)),
+        caller_(std::move(caller)),
+        reached_at_(std::move(reached_at)) {
     ++server_.connections;
   }
   ~HttpSession() { --server_.connections; }
@@ -249,7 +264,7 @@ class HttpSession {
     const std::optional<char> first = co_await connection_->peek(Clock::now() + kFirstRequestMax);
     if (!first) co_return false;
     caller_.encrypted = *first == kTlsHandshake;
-    if (caller_.encrypted) connection_->start_tls(options.tls->accept_https());
+    if (caller_.encrypted) connection_->start_tls(options.tls->accept_https(reached_at_));
     if (caller_.encrypted || options.plain_text) co_return true;
     co_return fail(Errc::kInvalidArgument,
                    "this node accepts only encrypted requests; use https://");
@@ -529,6 +544,7 @@ class HttpSession {
   ServerState& server_;
   const std::shared_ptr<Connection> connection_;
   Caller caller_;
+  const std::string reached_at_;
   // State of the current request. The exchange holds the grant for the body, so it is destroyed
   // last.
   std::unique_ptr<Exchange> exchange_;
@@ -610,10 +626,12 @@ class HttpServer::Impl {
 
   void serve(tcp::socket socket) {
     Caller caller = caller_of(socket);
+    std::string reached_at = reached_address(socket);
     if (caller.address.empty()) return;
     auto connection =
         std::make_shared<Connection>(std::move(socket), server_.budgets, server_.tasks);
-    auto session = std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller));
+    auto session = std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller),
+                                                 std::move(reached_at));
     asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
   }
 

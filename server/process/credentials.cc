@@ -253,7 +253,15 @@ Result<void> CertificateManager::start(const net::ClusterKeys* keys, TimeMs now)
 }
 
 Result<void> CertificateManager::refresh(Slot& slot, const net::ClusterKeys* keys, TimeMs now) {
-  return slot.certificate_file.empty() ? sign(slot, keys, now) : read_files(slot);
+  if (slot.certificate_file.empty()) return sign(slot, keys, now);
+  Result<void> read = read_files(slot);
+  if (!needs_fallback_) return read;
+  if (const Result<void> made = sign(slot, keys, now); !made) {
+    // Version 1.0 ignored an invalid tls.names beside tls.cert_file, so the node must still start.
+    report_(made.error().message() + "; all clients get the certificate in tls.cert_file");
+    needs_fallback_ = false;
+  }
+  return read;
 }
 
 void CertificateManager::on_tick(const net::ClusterKeys* keys, TimeMs now) {
@@ -340,13 +348,25 @@ Result<void> CertificateManager::read_files(Slot& slot) {
 }
 
 void CertificateManager::check_names(const Slot& slot) {
+  const auto is_covered = [&slot](const std::string& host) {
+    return net::is_valid_for(slot.used, host);
+  };
+  // The node cannot see which CA a client trusts, and some clients send or check no name. They all
+  // keep tls.cert_file if it is evidently not just for browsers: if it was issued for this node,
+  // or if browsers have their own.
+  const bool is_for_node = !advertised_.empty() && std::ranges::all_of(advertised_, is_covered);
+  needs_fallback_ = !is_for_node && !slots_.back().is_public;
+  signed_at_ = 0;
+  if (!needs_fallback_) CHECK(server_.set_fallback_certificate({}).has_value());
   for (const std::string& host : advertised_) {
-    if (net::is_valid_for(slot.used, host)) continue;
+    if (is_covered(host)) continue;
     report_(fmt::format(
-        "the certificate in tls.cert_file '{}' is not valid for the advertised host {}, so Kafka "
-        "and other clients that connect there reject it. If it is meant for browsers, set "
-        "tls.public_cert_file and tls.public_key_file instead",
-        slot.certificate_file, host));
+        "the certificate in tls.cert_file '{}' is not valid for the advertised host {}, so {}",
+        slot.certificate_file, host,
+        needs_fallback_
+            ? "clients that connect there may get the cluster-signed one. If it is only for "
+              "browsers, set tls.public_cert_file instead; if it is for all clients, set both"
+            : "Kafka and other clients that check that host reject it; add the host to it"));
   }
 }
 
@@ -355,9 +375,13 @@ Result<void> CertificateManager::sign(Slot& slot, const net::ClusterKeys* keys, 
   const bool fresh = signed_at_ != 0 && now >= signed_at_ && now - signed_at_ < kSignEvery;
   if (keys == nullptr || fresh) return {};
   TRY_ASSIGN(certificate, keys->sign_certificate(names_, now));
-  TRY(server_.set_certificate(certificate));
+  if (needs_fallback_) {
+    TRY(server_.set_fallback_certificate(certificate));
+  } else {
+    TRY(server_.set_certificate(certificate));
+    slot.validity = net::validity_of(certificate.chain);
+  }
   signed_at_ = now;
-  slot.validity = net::validity_of(certificate.chain);
   return {};
 }
 

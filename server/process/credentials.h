@@ -169,7 +169,8 @@ class CertificateManager {
   void check_validity(Slot& slot, TimeMs now);
   void set_status(TimeMs now) EXCLUDES(mutex_);
   [[nodiscard]] Result<void> read_files(Slot& slot);
-  // Warns about each of `advertised_` that the certificate lacks.
+  // Warns about each of `advertised_` that the certificate lacks, and decides whether the node
+  // needs a cluster-signed certificate beside it.
   void check_names(const Slot& slot);
   [[nodiscard]] Result<void> sign(Slot& slot, const net::ClusterKeys* keys, TimeMs now);
 
@@ -181,6 +182,8 @@ class CertificateManager {
   net::TlsServer& server_;
   const std::function<void(const std::string&)> report_;
   TimeMs signed_at_ = 0;
+  // True if the cluster-signed certificate serves the hosts that tls.cert_file lacks.
+  bool needs_fallback_ = false;
   mutable Mutex mutex_;
   std::optional<wire::CertificateStatus> status_ GUARDED_BY(mutex_);
   std::optional<WallTime> expiration_ GUARDED_BY(mutex_);

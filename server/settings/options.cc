@@ -398,7 +398,7 @@ std::vector<Setting> section_settings() {
        value_or("forever", &Options::audit_retention, parse_audit_retention, exact_period),
        "age at which audit events are deleted (at least 90d, or forever)"},
       {"tls.cert_file", text(&Options::tls_cert_file),
-       "certificate for all HTTPS, Kafka and syslog clients (PEM; default: signed by the cluster)"},
+       "certificate for HTTPS, Kafka and syslog clients (PEM; default: signed by the cluster)"},
       {"tls.key_file", text(&Options::tls_key_file),
        "private key for tls.cert_file (PEM, unencrypted)"},
       {"tls.public_cert_file", text(&Options::tls_public_cert_file),

@@ -201,6 +201,7 @@ class SyslogService::Impl {
           sender, plain ? "this port expects TLS; send plaintext to syslog.tcp" : error.message());
     };
     return std::make_unique<net::TlsSession>(
+        // Senders such as syslog-ng check a name without requesting it, so the address is no guide.
         deps_.tls.accept(),
         [inner = std::move(session)](bool /*has_token*/) mutable -> std::unique_ptr<net::Session> {
           return std::move(inner);

@@ -1,4 +1,4 @@
-"""Tests the public certificate and the external Kafka port.
+"""Tests the choice of a certificate, and the external Kafka port.
 
 The class Cluster needs root, kcat, curl, openssl and ip, and is skipped without them.
 """
@@ -71,6 +71,70 @@ class SingleNode(NodeCase):
         self.assertIn(b"kafka.example.com" + (9094).to_bytes(4, "big"), reply)
         self.assertIn(b"log-in-with-SASL_SSL", reply)
         self.assertNotIn(b"private", reply)
+
+
+@unittest.skipUnless(shutil.which("openssl"), "openssl is not installed")
+class OwnCertificate(NodeCase):
+    """Which clients get tls.cert_file. Python sends no server name for an IP address."""
+
+    HOSTS = ("logs.example.com", "other.example.com", "localhost", "127.0.0.1")
+
+    @classmethod
+    def setUpClass(cls):
+        pass
+
+    def issue(self, more_names):
+        run("openssl", "req", "-x509", "-key", self.root / "key", "-days", "60", "-subj", "/CN=own",
+            "-addext", "subjectAltName=DNS:logs.example.com" + more_names, "-out", self.root / "new")
+        (self.root / "new").rename(self.root / "cert")
+
+    def start(self, *flags, more_names=""):
+        self.root = type(self).directory = pathlib.Path(self.enterClassContext(tempfile.TemporaryDirectory()))
+        run("openssl", "genrsa", "-out", self.root / "key")
+        self.issue(more_names)
+        type(self).node = self.start_node(self.root, [
+            flag.format(self.root) for flag in ("--tls-cert-file={}/cert", "--tls-key-file={}/key", *flags)])
+        self.ports = self.node.port(), int(self.node.endpoint.rpartition(":")[2])
+
+    def others(self, port):
+        """Returns the hosts whose clients do not get tls.cert_file."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+
+        def presented(host):
+            with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 30), server_hostname=host) as tls:
+                return tls.getpeercert(binary_form=True)
+        own = ssl.PEM_cert_to_DER_cert((self.root / "cert").read_text())
+        return [host for host in self.HOSTS if presented(host) != own]
+
+    def test_cluster_ca_works_until_the_certificate_covers_the_advertised_host(self):
+        self.start("--tls-names=logs.example.com")
+        context = ssl.create_default_context(cadata=self.logctl("cluster", "certificate"))
+        for port in self.ports:
+            self.assertEqual(self.others(port), ["localhost", "127.0.0.1"])
+            for context.maximum_version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
+                for host in "localhost", "127.0.0.1":
+                    context.wrap_socket(socket.create_connection(("127.0.0.1", port), 30), server_hostname=host).close()
+        self.issue(",IP:127.0.0.1")
+        self.wait_until(lambda: not self.others(self.ports[0]), "all clients get the new certificate")
+
+    def test_syslog_sender_without_a_name_keeps_it(self):
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = free.getsockname()[1]
+        self.start(f"--syslog-tls=127.0.0.1:{port}")
+        self.assertEqual(self.others(port), ["localhost"])
+
+    def test_client_of_a_translated_address_keeps_it(self):
+        self.start(more_names=",IP:198.51.100.7")
+        self.assertEqual(list(map(self.others, self.ports)), [["localhost"]] * 2)
+
+    def test_all_clients_keep_it_beside_a_public_certificate(self):
+        self.start("--tls-public-cert-file={}/cert", "--tls-public-key-file={}/key")
+        self.assertEqual(list(map(self.others, self.ports)), [[], []])
+
+    def test_all_clients_keep_it_if_the_cluster_cannot_sign(self):
+        self.start("--tls-names=two words")
+        self.assertEqual(list(map(self.others, self.ports)), [[], []])
 
 
 class Cluster(NodeCase):
