@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <filesystem>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -87,6 +88,29 @@ std::vector<std::string> find_files(const std::string& pattern) {
     for (std::string& path : find_files(in + rest)) paths.push_back(std::move(path));
   }
   return paths;
+}
+
+bool would_find(const std::string& pattern, const std::string& path) {
+  if (::fnmatch(pattern.c_str(), path.c_str(), FNM_PATHNAME | FNM_PERIOD) == 0) return true;
+  // fnmatch() knows neither {a,b} nor **, so try each of their expansions.
+  const std::size_t close = pattern.find('}');
+  const std::size_t open = pattern.rfind('{', close);
+  if (close != std::string::npos && open != std::string::npos) {
+    const std::string choices = pattern.substr(open + 1, close - open - 1);
+    return std::ranges::any_of(choices | std::views::split(','), [&](const auto& choice) {
+      return would_find(std::string(pattern).replace(open, close + 1 - open,
+                                                     std::string(choice.begin(), choice.end())),
+                        path);
+    });
+  }
+  const std::size_t at = find_any_directories(pattern);
+  if (at == std::string::npos) return false;
+  std::string expanded = std::string(pattern).erase(at, kAnyDirectories.size());
+  for (auto depth = std::ranges::count(path, '/'); depth >= 0; --depth) {
+    if (would_find(expanded, path)) return true;
+    expanded.insert(at, "/*");
+  }
+  return false;
 }
 
 bool is_excluded(const std::string& path, const std::string& pattern) {

@@ -22,6 +22,9 @@ namespace lignum::cli {
 // /srv/a.log and /srv/x/y/b.log. A leading dot in a name must be matched explicitly.
 [[nodiscard]] std::vector<std::string> find_files(const std::string& pattern);
 
+// Returns true if find_files() would list `path`, provided that it exists.
+[[nodiscard]] bool would_find(const std::string& pattern, const std::string& path);
+
 // Returns true if the pattern matches the file name, or the full path if the pattern contains a
 // slash. * also matches slashes.
 [[nodiscard]] bool is_excluded(const std::string& path, const std::string& pattern);

@@ -1,6 +1,7 @@
 #include "cli/agent/followed_file_set.h"
 
 #include <fmt/format.h>
+#include <linux/limits.h>
 
 #include <algorithm>
 #include <chrono>
@@ -362,6 +363,18 @@ std::vector<TrackedFile> FileSet::tracked_files(const PositionOf& position_of) c
 }
 
 void FileSet::recall(std::vector<TrackedFile> tracked_files) {
+  // The stream also names the files of other inputs, which have other masks, and any writer can
+  // forge a record that names a secret file. A file of ours may be absent during its rotation.
+  std::erase_if(tracked_files, [this](const TrackedFile& tracked) {
+    const std::string& path = tracked.path;
+    const auto finds = [&](const std::string& pattern) {
+      return pattern == path || would_find(pattern, path);
+    };
+    const auto excludes = [&](const std::string& pattern) { return is_excluded(path, pattern); };
+    return path.size() >= PATH_MAX || path.contains('\0') ||
+           std::ranges::none_of(options_.patterns, finds) ||
+           std::ranges::any_of(options_.excluded, excludes);
+  });
   open_.clear();
   closed_.clear();
   truncated_.clear();

@@ -114,7 +114,7 @@ class FileSet {
   [[nodiscard]] std::vector<TrackedFile> tracked_files(const PositionOf& position_of) const;
   // Replaces the state that the constructor received with `tracked_files`, and scans again. Used
   // when the stored state was lost and has been reconstructed from the stream. Must precede the
-  // first read().
+  // first read(). Ignores the files that the patterns do not select.
   void recall(std::vector<TrackedFile> tracked_files);
   // Resumes after the records that an earlier run has sent. The positions are keyed by
   // TrackedFile::name. Must precede the first read().

@@ -75,6 +75,26 @@ class Config(NodeCase):
             self.assertEqual(self.text("json", "env=a"), "pin ***, ***\n")
             self.assertEqual(self.text("k8s-unknown"), "7\n")
 
+    def test_recovery_of_a_corrupt_state_file_adopts_no_file_of_another_input(self):
+        (self.root / "d/x/y").mkdir(parents=True)
+        own, other = ["d/a.log", "d/x/y/b.err"], ["secret.log", "d/skip.log"]
+        config = ("[[input]]\nname = 'open'\nfiles = ['d/**/*.{log,err}']\nexclude = 'skip*'\nstream = 'both'\n"
+                  f"[[input]]\nname = 'masked'\nfiles = {other}\nmask = 'pin'\nstream = 'both'\n")
+        self.logctl("streams", "create", "both")
+        expected = []
+        for turn in range(2):
+            for name in own + other:
+                with (self.root / name).open("a") as file:
+                    file.write(f"{name} {turn} pin\n")
+                expected.append(f"{name} {turn} {'pin' if name in own else '***'}")
+            if turn == 1:
+                (self.root / "follow-open.json").write_text("{")
+                (self.root / "d/a.log").rename(self.root / "d/a.log.1")
+                # The other input is behind.
+                self.assertEqual(self.start(config.rpartition("[[input]]")[0], "--once").wait(60), 0, self.errors())
+            self.assertEqual(self.start(config, "--once").wait(60), 0, self.errors())
+        self.assertCountEqual(self.text("both").splitlines(), expected)
+
     def test_refused_input_waits_alone_and_a_rejected_login_ends_the_agent(self):
         self.logctl("users", "add", "root", "--admin")
         (self.root / "login").write_text(self.logctl("users", "add", "agent", "--write", "late,early"))
