@@ -47,6 +47,7 @@ lignum_library(lignum_cli FRONT_END
     input/loki_rules.cc
     input/multiline.cc
     input/multiline_assembler.cc
+    input/yaml_documents.cc
     output/exit_code.cc
     output/record_printer.cc
     commands/search_progress.cc

@@ -4,8 +4,6 @@
 #include <fmt/ranges.h>
 #include <yaml-cpp/yaml.h>
 
-#include <yaml-cpp/anchor.h>
-#include <yaml-cpp/eventhandler.h>
 #include <algorithm>
 #include <array>
 #include <boost/json/array.hpp>
@@ -22,7 +20,6 @@
 #include <optional>
 #include <set>
 #include <span>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -32,6 +29,7 @@
 #include "cli/config/flag_value.h"
 #include "cli/config/text_file.h"
 #include "cli/input/loki_rules.h"
+#include "cli/input/yaml_documents.h"
 #include "raft/base/error.h"
 #include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
@@ -167,35 +165,6 @@ class DefinitionReader {
   std::size_t bytes_ = 0;
 };
 
-struct IgnoredYamlEvents final : YAML::EventHandler {
-  // NOLINTBEGIN(readability-named-parameter): none is used
-  void OnDocumentStart(const YAML::Mark&) override {}
-  void OnDocumentEnd() override {}
-  void OnNull(const YAML::Mark&, YAML::anchor_t) override {}
-  void OnAlias(const YAML::Mark&, YAML::anchor_t) override {}
-  void OnScalar(const YAML::Mark&, const std::string&, YAML::anchor_t,
-                const std::string&) override {}
-  void OnSequenceStart(const YAML::Mark&, const std::string&, YAML::anchor_t,
-                       YAML::EmitterStyle::value) override {}
-  void OnSequenceEnd() override {}
-  void OnMapStart(const YAML::Mark&, const std::string&, YAML::anchor_t,
-                  YAML::EmitterStyle::value) override {}
-  void OnMapEnd() override {}
-  // NOLINTEND(readability-named-parameter)
-};
-
-// yaml-cpp takes a comma outside brackets for an endless series of empty documents, so that
-// YAML::LoadAll() would exhaust the memory.
-bool has_endless_documents(const std::string& text) {
-  std::istringstream input(text);
-  YAML::Parser parser(input);
-  IgnoredYamlEvents handler;
-  for (auto lines = std::ranges::count(text, '\n') + 2; lines > 0; --lines) {
-    if (!parser.HandleNextDocument(handler)) return false;
-  }
-  return true;
-}
-
 Result<std::vector<Definition>> loki_definitions(const std::string& file, const std::string& text) {
   TRY_ASSIGN(rules, flag_value(file, parse_loki_rules(text)));
   std::vector<Definition> out;
@@ -265,12 +234,9 @@ std::string Definition::position(std::string_view message) const {
 Result<std::vector<Definition>> parse_definitions(const std::string& file,
                                                   const std::string& text) {
   try {
-    if (has_endless_documents(text)) {
-      return fail(Errc::kInvalidArgument, file + ": invalid YAML; remove the stray ','");
-    }
     std::vector<Definition> definitions;
     DefinitionReader reader(file);
-    for (const YAML::Node& document : YAML::LoadAll(text)) {
+    for (const YAML::Node& document : load_yaml_documents(text)) {
       const auto has = [&document](std::string_view key) {
         return document.IsMap() && document[std::string(key)];
       };

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/input/yaml_documents.h"
 #include "raft/base/error.h"
 #include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
@@ -83,7 +84,7 @@ std::string unique_rule_name(const YAML::Node& rule, std::set<std::string>& take
 Result<std::vector<LokiRule>> read_rule_documents(const std::string& text) {
   std::vector<LokiRule> rules;
   std::set<std::string> names;
-  for (const YAML::Node& document : YAML::LoadAll(text)) {
+  for (const YAML::Node& document : load_yaml_documents(text)) {
     if (document.IsNull()) continue;
     if (!document.IsMap() || !document["groups"] || !document["groups"].IsSequence()) {
       return fail(Errc::kInvalidArgument, "expected 'groups:' with a list of rule groups");

@@ -207,6 +207,15 @@ class Apply(NodeCase):
         self.logctl("streams", "describe", "one")
         self.changes_nothing("streams: [{name: one, shard_count: 2}]", "--set", "two", status=6)
 
+    def test_open_quote_does_not_swallow_the_rest_of_the_file(self):
+        text = "searches:\n- name: q\n  owner: ada\n  streams: [a]\n  description: %s\nusers: [{name: quoted}]\n"
+        self.apply(text % "text", "--set", "quote")
+        for value in "'text", '"text':
+            output = self.changes_nothing(text % value, "--set", "quote", "--prune", "--yes", status=2)
+            self.assertIn("all.yaml:5: invalid YAML (the quote is never closed)", output)
+        for rules, why in ("groups: []\nnamespace: 'a\n", "never closed"), ("{groups: []},", "stray ','"):
+            self.assertIn(why, self.run_logctl("alerts", "import", self.files(rules) / "all.yaml").stderr)
+
     def test_all_problems_are_reported_before_any_change(self):
         output = self.changes_nothing("""policies: [{name: valid, retention: 1d}]
 streams: [{name: 'a b'}]
