@@ -60,6 +60,21 @@ const ObjectsByName::value_type* deciding_policy(const ObjectsByName& policies,
   return nullptr;
 }
 
+// Records arrive during a run, and a run can stop anywhere, so the states in between matter.
+// Within a phase, the steps keep the order of their kinds.
+int phase_of_step(const PlanStep& step) {
+  const std::string_view list = step.kind->list;
+  // A new stream would keep the limits of a policy that is pruned after its creation.
+  if (list == "policies") return 0;
+  // Other deletions come last, so that a renamed mask or alert is never missing.
+  if (!step.after) return 5;
+  if (list != "ingest_rules") return 4;
+  // A drop rule may rely on another rule that marks the records to keep.
+  if (step.after->contains("drop")) return 3;
+  // A new mask may take over streams from an existing one.
+  return step.before ? 2 : 1;
+}
+
 class Planner {
  public:
   Planner(Session& session, const PlanOptions& options, Inventory stored)
@@ -74,12 +89,17 @@ class Planner {
         if (definition.list == kind.list) TRY(plan_definition(kind, definition));
       }
     }
-    // Deletions come last, so that a renamed mask or alert is never missing in between.
     if (!options_.set.empty()) plan_removals();
     // An object that was refused would make these report errors that are only its consequences.
     if (!plan_.problems.empty()) return std::move(plan_);
     TRY(plan_existing_streams());
     for (const PlanStep& step : plan_.steps) check_references(step);
+    std::multimap<int, PlanStep> phases;
+    for (PlanStep& step : std::exchange(plan_.steps, {})) {
+      const int phase = phase_of_step(step);
+      phases.emplace(phase, std::move(step));
+    }
+    for (auto& [phase, step] : phases) plan_.steps.push_back(std::move(step));
     return std::move(plan_);
   }
 

@@ -216,6 +216,20 @@ class Apply(NodeCase):
         for rules, why in ("groups: []\nnamespace: 'a\n", "never closed"), ("{groups: []},", "stray ','"):
             self.assertIn(why, self.run_logctl("alerts", "import", self.files(rules) / "all.yaml").stderr)
 
+    def test_new_stream_does_not_follow_a_pruned_policy(self):
+        self.apply("policies: [{name: 'ol*', retention: 90d}, {name: 'old*', retention: 1h}]", "--set", "old")
+        self.apply("policies: [{name: 'ol*', retention: 90d}]\nstreams: [{name: old}]",
+                   "--set", "old", "--prune", *FORCE)
+        self.assertEqual(self.days("old"), [90])
+
+    def test_new_masks_come_first_and_drop_rules_last(self):
+        mask = {"name": "narrowed", "streams": ["m1", "m2"], "query": '| mask "secret"'}
+        self.apply({"ingest_rules": [mask]})
+        output = self.apply({"ingest_rules": [
+            {"name": "probes", "streams": ["m1"], "query": "x", "drop": True},
+            {**mask, "streams": ["m1"]}, {**mask, "name": "new", "streams": ["m2"]}]}, *FORCE)
+        self.assertEqual(re.findall(r"ingest rule (\w+)", output), ["new", "narrowed", "probes"])
+
     def test_all_problems_are_reported_before_any_change(self):
         output = self.changes_nothing("""policies: [{name: valid, retention: 1d}]
 streams: [{name: 'a b'}]
