@@ -115,7 +115,11 @@ Result<void> read_topic_settings(const json::value& value, StreamOptions& settin
 }
 
 Result<StreamOptions> requested_stream(const PlanStep& step) {
-  const json::object stored = step.before.value_or(json::object());
+  json::object stored = step.before.value_or(json::object());
+  // A size limit from a Kafka client grows with the shards, unless it is set again.
+  if (step.before && step.request.contains("shard_count") &&
+      step.request.at("shard_count") != stored["shard_count"])
+    stored.erase("retention_bytes");
   StreamOptions settings;
   for (const auto& [key, value] : step.request) {
     const std::string name(key);

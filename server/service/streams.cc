@@ -459,7 +459,8 @@ Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table,
   TRY(known == nullptr ? check_shard_count(*settings.shards)
                        : check_growth(stream, *settings.shards));
   stream.shards.resize(*settings.shards);
-  return stream;
+  // Kafka's retention.bytes is a limit for each shard.
+  return update_stream(std::move(stream), {});
 }
 
 void preview_stream_change(const Router& router, const Call& call, Respond respond) {

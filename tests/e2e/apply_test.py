@@ -230,6 +230,11 @@ class Apply(NodeCase):
             {**mask, "streams": ["m1"]}, {**mask, "name": "new", "streams": ["m2"]}]}, *FORCE)
         self.assertEqual(re.findall(r"ingest rule (\w+)", output), ["new", "narrowed", "probes"])
 
+    def test_added_shards_and_the_size_limit_of_a_topic(self):
+        self.logctl("streams", "create", "sized", "--shards", "1", "--config", f"retention.bytes={1 << 30}")
+        self.assertIn("1GiB -> 2GiB", self.apply("streams: [{name: sized, shard_count: 2}]"))
+        self.apply("streams: [{name: sized, shard_count: 4, retention_bytes: 2GiB}]")
+
     def test_all_problems_are_reported_before_any_change(self):
         output = self.changes_nothing("""policies: [{name: valid, retention: 1d}]
 streams: [{name: 'a b'}]
