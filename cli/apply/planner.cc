@@ -93,7 +93,7 @@ class Planner {
     // An object that was refused would make these report errors that are only its consequences.
     if (!plan_.problems.empty()) return std::move(plan_);
     TRY(plan_existing_streams());
-    for (const PlanStep& step : plan_.steps) check_references(step);
+    for (PlanStep& step : plan_.steps) check_references(step);
     std::multimap<int, PlanStep> phases;
     for (PlanStep& step : std::exchange(plan_.steps, {})) {
       const int phase = phase_of_step(step);
@@ -234,27 +234,50 @@ class Planner {
     return {};
   }
 
-  void check_references(const PlanStep& step) {
+  void check_references(PlanStep& step) {
     const std::string_view list = step.kind->list;
     if (!step.after) {
+      if (list == "users") plan_private_searches(step);
       // Deleting a user would also delete its searches, which may belong to another set.
       if (list == "users" || list == "roles") check_unused(step, "owner");
       if (list == "receivers") check_unused(step, "notify");
       return;
     }
     // Other callers cannot list the users.
-    if (!plan_.stored.is_admin || !changes_object(step)) return;
+    if (!plan_.stored.is_admin) return;
     for (const char* member : {"owner", "viewers", "allow"}) {
-      for (const json::value& each : elements_of(*step.after, member)) {
-        const std::string name = unquoted_json(each).value_or("");
-        if (name.empty() || plan_.stored.principals.contains(name) ||
-            result_["users"].contains(name) || result_["roles"].contains(name)) {
-          continue;
-        }
-        refuse(step, Errc::kInvalidArgument,
-               fmt::format("{}: there is no user or role '{}'", member, name));
-      }
+      for (const json::value& each : elements_of(*step.after, member))
+        check_principal_exists(step, member, unquoted_json(each).value_or(""));
     }
+  }
+
+  void check_principal_exists(const PlanStep& step, std::string_view member,
+                              const std::string& name) {
+    const auto is_in = [&name](const auto& lists) {
+      return lists.at("users").contains(name) || lists.at("roles").contains(name);
+    };
+    if (name.empty() || is_in(result_)) return;
+    // Whoever got the name later would inherit the access. check_unused() reports an owner.
+    if (is_in(plan_.stored.objects) && member != "owner") {
+      refuse(step, Errc::kConflict,
+             fmt::format("{}: '{}' would be pruned; remove it here too", member, name));
+    }
+    if (plan_.stored.principals.contains(name) || !changes_object(step)) return;
+    refuse(step, Errc::kInvalidArgument,
+           fmt::format("{}: there is no user or role '{}'", member, name));
+  }
+
+  // Anyone who uses the console may have private searches. They are deleted with their user, and
+  // must not prevent the removal of someone who has left.
+  void plan_private_searches(PlanStep& user) {
+    const std::size_t count = std::erase_if(result_["searches"], [&](const auto& search) {
+      const std::string marker = "searches/" + search.first;
+      return text_member(search.second, "owner") == user.name &&
+             search.second.contains("private") && !plan_.stored.sets.contains(marker) &&
+             !defined_.contains(marker);
+    });
+    if (count > 0)
+      user.remark = fmt::format("also deletes the user's private searches ({})", count);
   }
 
   void check_unused(const PlanStep& step, const char* member) {

@@ -235,6 +235,14 @@ class Apply(NodeCase):
         self.assertIn("1GiB -> 2GiB", self.apply("streams: [{name: sized, shard_count: 2}]"))
         self.apply("streams: [{name: sized, shard_count: 4, retention_bytes: 2GiB}]")
 
+    def test_pruned_user_takes_its_private_searches_but_leaves_no_references(self):
+        text = "alerts: [{name: watched, owner: ada, streams: [a], viewers: [leaver]}]"
+        flags = ("--set", "staff", "--prune", "--yes")
+        self.apply(text + "\nusers: [{name: leaver}]", *flags)
+        self.logctl("searches", "add", "mine", "a", "--private", "--owner", "leaver")
+        self.assertIn("viewers: 'leaver' would be pruned", self.changes_nothing(text, *flags, status=6))
+        self.assertIn("private searches (1)", self.apply(text.replace("leaver", ""), *flags))
+
     def test_all_problems_are_reported_before_any_change(self):
         output = self.changes_nothing("""policies: [{name: valid, retention: 1d}]
 streams: [{name: 'a b'}]
