@@ -105,6 +105,12 @@ class DefinitionReader {
     out.members.stable_erase("name");
     for (const auto& pair : node)
       out.member_lines[pair.first.Scalar()] = pair.first.Mark().line + 1;
+    // The nodes ignore these, so that a client can send a reply back.
+    for (const char* state : {"id", "changed", "set", "editable", "status"}) {
+      if (!out.members.contains(state)) continue;
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("{}: '{}' is not a setting; remove it", out.position(state), state));
+    }
     const std::string owner = text_member(out.members, "owner");
     if (list == "searches" && !owner.empty() && !out.name.contains('/')) {
       out.name = owner + "/" + out.name;

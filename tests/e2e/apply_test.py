@@ -252,6 +252,7 @@ receivers: [{name: r, kind: slack, url_env: UNSET_URL}]
 alerts: [{name: a, streams: [a]}]
 metrics: [{name: m, owner: ada, streams: [a], query: '('}]""", status=2)
         self.assertEqual(re.findall(r"all.yaml:(\d)", output), list("234567"))
+        self.changes_nothing("alerts: [{name: a, owner: ada, streams: [a], status: 500}]", status=2)
         self.assertIn("already defined", self.apply("users: [{name: u}, {name: u}]", status=2))
         self.changes_nothing("users: [{name: u}]\nsearches: [{name: s, owner: nobody, streams: [a]}]", status=2)
 
