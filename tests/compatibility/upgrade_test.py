@@ -198,6 +198,18 @@ class Upgrade(unittest.TestCase):
         self.cluster.logctl("erase", "requests", "client_ip=203.0.113.7", "--yes", programs=self.new)
         self.assertEqual(self.cluster.logctl("read", "requests"), "")
 
+    def check_dry_runs(self):
+        """Version 1.0 does not know dry runs, and must refuse them instead of making the change."""
+        before = self.cluster.logctl("export", programs=self.new)
+        files = ("streams: [{name: wide, retention: 1d}]\n"
+                 "users: [{name: ada, permissions: [{permission: admin}], max_shards: 999}]\n"
+                 "receivers: [{name: hook, kind: slack, url: 'https://example.com'}]\n"
+                 "alerts: [{name: dry, owner: ada, streams: [wide]}]")
+        for node, command in itertools.product(self.cluster.nodes, ("apply -f -", "streams set w* --retention 1d")):
+            done = self.cluster.run(*command.split(), "--dry-run", stdin=files, programs=self.new, node=node)
+            self.assertRegex(done.stderr, "not done: --dry-run|upgrade the cluster")
+        self.assertEqual(self.cluster.logctl("export", programs=self.new), before)
+
     def erase_and_purge(self, text):
         """Returns the names of each node's column files afterwards."""
         def groups_of(node):
@@ -247,7 +259,9 @@ class Upgrade(unittest.TestCase):
         self.assertEqual([pair for pair in itertools.zip_longest(actual, expected) if pair[0] != pair[1]][:3], [])
 
     def test_01_upgrade_of_two_nodes(self):
+        self.check_dry_runs()
         self.replace(self.cluster.nodes[:2], self.new)
+        self.check_dry_runs()
         self.assertEqual(self.levels(self.cluster),
                          [(self.old_level, self.new_level)] * 2 + [(self.old_level, self.old_level)])
 
