@@ -143,12 +143,15 @@ class Apply(NodeCase):
         with subprocess.Popen([self.programs / "logctl", "-q", "--token-file", self.directory / "data/token",
                                "-e", self.node.endpoint, *words], stdout=subprocess.DEVNULL) as process:
             self.proxy.victim, self.proxy.replies_left = process, count
-        self.proxy.replies_left = -1
+        self.replies, self.proxy.replies_left = count - self.proxy.replies_left, -1
         return process.returncode < 0
 
     def test_run_continues_after_a_kill_at_any_request(self):
         results, remainders = set(), set()
-        for count in itertools.count(1):
+        # The requests of a dry run come first. They change nothing, so most of them are skipped.
+        self.run_until_reply(-1, "apply", "-f", self.files(random_configuration(random.Random(2), "kill")),
+                             "--set", "kill", "--dry-run")
+        for count in itertools.count(self.replies - 2):
             name = f"kill{count:03}"
             configuration = random_configuration(random.Random(2), name)
             configuration["receivers"][0]["allow"] = [f"{name}_role"]
