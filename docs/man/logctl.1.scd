@@ -303,8 +303,8 @@ In *read* and *tail*, one query may end with stages, each after a |, that proces
 *math* _EXPRESSION_ *as* _NAME_
 	Compute a number with + - \* / %, parentheses, abs(), round(), duration() and bytes(). Operators
 	need spaces around them.
-*set* _NAME_=_VALUE_, ... [*if* (_QUERY_)]
-	Assign texts, in all rows or in those that match.
+*set* _NAME_=_VALUE_ [*if* (_QUERY_)]
+	Assign a text, in all rows or in those that match.
 *rename* _NAME_ *as* _NAME_, ...
 	Rename fields or columns.
 *mask* "_PATTERN_"

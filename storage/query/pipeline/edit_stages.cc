@@ -59,131 +59,176 @@ std::optional<WallTime> assigned_time(std::string_view text, TimeMs event_time) 
   return storage::to_timestamp(*written, clamped_time(event_time));
 }
 
-// A stage that computes a value for each of its targets. It does so for a whole block in advance,
-// so that it reads only the columns that it names, and the report covers every row.
-class AssigningMap : public RecordMap {
+// Runs `set`, `rename` or `math`. It computes the values of a whole block in advance, so that it
+// reads only the columns that it names, and the report covers every row.
+class AssigningMap final : public RecordMap {
  public:
-  Result<SelectedRows> apply(RowBlock& block, Selection rows) final {
+  // `target` is part of `stage`.
+  AssigningMap(const StageSpec& stage, std::vector<std::string> needed, const std::string& target)
+      : RecordMap(stage, std::move(needed)),
+        set_(std::get_if<SetSpec>(&stage.operation)),
+        rename_(std::get_if<RenameSpec>(&stage.operation)),
+        math_(std::get_if<MathSpec>(&stage.operation)),
+        target_(target) {
+    if (math_ != nullptr) total_.ignored.resize(math_->operands.size());
+  }
+
+  Result<SelectedRows> apply(RowBlock& block, Selection rows) override {
     rows_ = rows;
-    pending_unparsed_ = 0;
-    TRY_ASSIGN(values, compute(block, rows));
-    values_ = std::move(values);
-    for (std::size_t target = 0; target < targets_.size(); ++target) {
-      if (is_parsed(targets_[target])) TRY(parse_attribute(block, target));
-    }
+    pending_ = {};
+    TRY_ASSIGN(values, compute(block));
+    TRY_ASSIGN(valid, is_parsed() ? parse_attribute(block, values) : values);
+    values_ = valid;
     return RecordMap::apply(block, rows);
   }
 
-  Result<void> change(Row row, ReadRecord& record, Arena& arena) final {
-    TRY(check_work(targets_.size() * record.fields.size_bytes()));
+  Result<void> change(Row row, ReadRecord& record, Arena& arena) override {
+    const RowText text = value(row);
     std::vector<FieldView> assigned;
-    std::vector<std::string_view> removed;
-    for (std::size_t target = 0; target < targets_.size(); ++target) {
-      const std::string& name = targets_[target];
-      const RowText text = value(target, row);
-      // The old cell may not have the type of the column that replaces it.
-      if (is_table() && !std::holds_alternative<SetSpec>(stage().operation))
-        removed.push_back(name);
-      if (!sources_.empty() && (text || is_table())) removed.push_back(sources_[target]);
-      if (!text) continue;
-      if (name == kTimeName) set_time(*text, record);
-      if (name != kTimeName || is_table()) add_assigned(target, *text, record, assigned);
-    }
-    TRY(remove(removed, record, arena));
+    if (text && target_ == kTimeName) set_time(*text, record);
+    if (text && (target_ != kTimeName || is_table())) assigned = new_fields(*text, record);
+    // The old cell may not have the type of the column that replaces it.
+    if (is_table() && set_ == nullptr) TRY(remove(target_, record, arena));
+    if (rename_ != nullptr && (text || is_table())) TRY(remove(rename_->source, record, arena));
     return assign(assigned, record, arena);
   }
 
-  [[nodiscard]] bool affects(std::string_view name) const final {
+  [[nodiscard]] bool affects(std::string_view name) const override {
     const auto covers = [name](std::string_view changed) {
       return is_inside(name, changed) || names_message(changed);
     };
-    return name.starts_with(kLabelPrefix) || std::ranges::any_of(targets_, covers) ||
-           std::ranges::any_of(sources_, covers);
+    return name.starts_with(kLabelPrefix) || covers(target_) ||
+           (rename_ != nullptr && covers(rename_->source));
   }
-  [[nodiscard]] bool sets_time() const final { return std::ranges::count(targets_, kTimeName) > 0; }
+  [[nodiscard]] bool sets_time() const override { return target_ == kTimeName; }
 
-  void commit() override { unparsed_ += pending_unparsed_; }
+  void commit() override {
+    total_.unparsed += pending_.unparsed;
+    total_.undefined += pending_.undefined;
+    total_.has_rounded |= pending_.has_rounded;
+    for (std::size_t i = 0; i < pending_.ignored.size(); ++i)
+      total_.ignored[i].merge(pending_.ignored[i]);
+  }
   void write_state(StateWriter& out) const override {
     RecordMap::write_state(out);
-    out.count(unparsed_);
+    out.count(total_.unparsed);
+    out.count(total_.undefined);
+    out.flag(total_.has_rounded);
+    for (const IgnoredValues& each : total_.ignored) each.write_state(out);
   }
   void merge_state(StateReader& in) override {
     RecordMap::merge_state(in);
-    unparsed_ += in.count();
+    total_.unparsed += in.count();
+    total_.undefined += in.count();
+    total_.has_rounded |= in.flag();
+    for (IgnoredValues& each : total_.ignored) each.merge_state(in);
   }
   void add_to_report(PipelineReport& report) const override {
+    const std::size_t missing = report.missing_fields.size();
     RecordMap::add_to_report(report);
-    if (unparsed_ == 0) return;
+    // A hint would displace the caller's better one about a misspelled name.
+    if (report.missing_fields.size() > missing) return;
+    if (total_.unparsed > 0) {
+      report.hints.push_back(
+          fmt::format("'{}' ignored the values that are not a level or a time ({})", stage().name,
+                      grouped(total_.unparsed)));
+    }
+    for (std::size_t i = 0; i < total_.ignored.size(); ++i) {
+      if (auto hint = total_.ignored[i].hint(math_->operands[i])) report.add_hint(*std::move(hint));
+    }
+    if (total_.has_rounded) report.add_hint("'math' rounds numbers with more than 15 digits");
+    if (total_.undefined == 0) return;
     report.hints.push_back(
-        fmt::format("'{}' ignored the values that are not a level or a time ({})", stage().name,
-                    grouped(unparsed_)));
+        fmt::format("'math' has no result for the rows that lack a number or divide by zero ({})",
+                    grouped(total_.undefined)));
   }
 
- protected:
-  using Names = std::span<const std::string>;
-
-  // `sources` is empty, or has the field that each target replaces. Both are part of the spec.
-  AssigningMap(const StageSpec& stage, std::vector<std::string> needed, Names targets,
-               Names sources = {})
-      : RecordMap(stage, std::move(needed)), targets_(targets), sources_(sources) {}
-
  private:
-  // Returns the values of a target without rebuilding records.
+  struct Tally {
+    // The values that were not a level or a time.
+    std::uint64_t unparsed = 0;
+    // The rest is for `math`: the rows without a result, and what each operand has ignored.
+    std::uint64_t undefined = 0;
+    std::vector<IgnoredValues> ignored;
+    bool has_rounded = false;
+  };
+
+  // Returns the values of the target without rebuilding records.
   class AssignedRows final : public MappedRows {
    public:
     AssignedRows(RowBlock& block, AssigningMap& map) : MappedRows(block, map), owner_(map) {}
 
    private:
     Result<Vector> changed_text(std::string_view name, Selection rows) override {
-      const Names names = owner_.targets_;
-      const auto target = static_cast<std::size_t>(std::ranges::find(names, name) - names.begin());
       // A name with a dot may also lead into the JSON of an earlier field.
-      if (target == names.size() || name.contains('.') || names_message(name) ||
-          owner_.is_parsed(name))
+      if (name != owner_.target_ || name.contains('.') || names_message(name) || owner_.is_parsed())
         return MappedRows::changed_text(name, rows);
       TRY_ASSIGN(values, make_vector(arena(), rows.size(),
-                                     [&](std::size_t i) { return owner_.value(target, rows[i]); }));
+                                     [&](std::size_t i) { return owner_.value(rows[i]); }));
       VectorUnion all(rows);
       all.insert(rows, values);
-      // A row without a value is unchanged, unless there is another target.
-      TRY(all.add(all.absent(), [&](Selection part) {
-        return names.size() == 1 ? input().text(name, part) : MappedRows::changed_text(name, part);
-      }));
+      TRY(all.add(all.absent(), [&](Selection part) { return input().text(name, part); }));
       return all.finish(arena());
     }
 
     const AssigningMap& owner_;
   };
 
-  // Returns one vector for each target. A row without a value is not assigned.
-  [[nodiscard]] virtual Result<std::vector<Vector>> compute(RowBlock& block, Selection rows) = 0;
-
-  Result<std::unique_ptr<RowBlock>> wrap(RowBlock& block, Selection /*rows*/) final {
+  Result<std::unique_ptr<RowBlock>> wrap(RowBlock& block, Selection /*rows*/) override {
     return std::make_unique<AssignedRows>(block, *this);
   }
 
   [[nodiscard]] bool is_table() const { return !stage().input.empty(); }
-  [[nodiscard]] bool is_parsed(std::string_view name) const {
-    return name == kTimeName || (name == kLevelName && !is_table());
+  [[nodiscard]] bool is_parsed() const {
+    return target_ == kTimeName || (target_ == kLevelName && !is_table());
   }
-  [[nodiscard]] RowText value(std::size_t target, Row row) const {
-    return values_[target]
-                  [static_cast<std::size_t>(std::ranges::lower_bound(rows_, row) - rows_.begin())];
+  [[nodiscard]] RowText value(Row row) const {
+    return values_[static_cast<std::size_t>(std::ranges::lower_bound(rows_, row) - rows_.begin())];
   }
 
-  Result<void> parse_attribute(RowBlock& block, std::size_t target) {
-    TRY_ASSIGN(times, block.times(rows_));
-    const auto parse = [&](std::size_t i) -> Result<RowText> {
-      const RowText text = values_[target][i];
-      if (!text) return std::nullopt;
-      if (const auto parsed = attribute_text(targets_[target], *text, times[i]))
-        return block.arena().copy(*parsed);
-      ++pending_unparsed_;
+  // A row without a value is not assigned.
+  Result<Vector> compute(RowBlock& block) {
+    if (rename_ != nullptr) return reader().text(block, 0, rows_);
+    if (math_ != nullptr) return calculate(block);
+    const auto& condition = set_->condition;
+    TRY_ASSIGN(chosen, condition ? reader().filter(block, *condition, rows_) : rows_);
+    const std::vector<bool> is_chosen = row_flags(rows_, chosen);
+    return make_vector(block.arena(), rows_.size(), [&](std::size_t i) {
+      return is_chosen[i] ? RowText(set_->value) : std::nullopt;
+    });
+  }
+
+  Result<Vector> calculate(RowBlock& block) {
+    const auto is_long = [](double number) { return std::abs(number) >= kWholeMax; };
+    std::vector<NumberVector> operands;
+    for (std::size_t i = 0; i < math_->operands.size(); ++i) {
+      TRY_ASSIGN(numbers, reader().numbers(block, i, rows_, math_->operands[i]));
+      TRY_ASSIGN(ignored, IgnoredValues::find(reader(), block, i, rows_, numbers));
+      operands.push_back(numbers);
+      pending_.ignored.push_back(ignored);
+      pending_.has_rounded |= std::ranges::any_of(numbers.values, is_long);
+    }
+    TRY(check_work(rows_.size() * math_->steps.size() * sizeof(double)));
+    return make_vector(block.arena(), rows_.size(), [&](std::size_t i) -> Result<RowText> {
+      if (const std::optional<double> result = evaluate_math(*math_, operands, i)) {
+        pending_.has_rounded |= is_long(*result);
+        return block.arena().copy(statistic_json(printed_result(*result)));
+      }
+      ++pending_.undefined;
       return std::nullopt;
-    };
-    TRY_ASSIGN(parsed, make_vector(block.arena(), rows_.size(), parse));
-    values_[target] = parsed;
-    return {};
+    });
+  }
+
+  Result<Vector> parse_attribute(RowBlock& block, const Vector& values) {
+    TRY_ASSIGN(times, block.times(rows_));
+    return make_vector(block.arena(), rows_.size(), [&](std::size_t i) -> Result<RowText> {
+      const RowText text = values[i];
+      if (!text) return std::nullopt;
+      if (const auto parsed = attribute_text(target_, *text, times[i]))
+        return block.arena().copy(*parsed);
+      ++pending_.unparsed;
+      return std::nullopt;
+    });
   }
 
   static void set_time(std::string_view text, ReadRecord& record) {
@@ -197,163 +242,39 @@ class AssigningMap : public RecordMap {
 
   // `text` is only the first value of a name. A renamed field keeps all, or an ingest rule would
   // lose the others, such as the elements of an array after `json`.
-  void add_assigned(std::size_t target, std::string_view text, const ReadRecord& record,
-                    std::vector<FieldView>& assigned) const {
-    const std::string& name = targets_[target];
-    const bool moves = !sources_.empty() && !is_parsed(name);
-    const RowText stored = moves ? cell_of(sources_[target], record) : std::nullopt;
-    // The message and the key come before the fields of the same name.
-    if (stored != text) assigned.push_back({.name = name, .value = text});
+  [[nodiscard]] std::vector<FieldView> new_fields(std::string_view text,
+                                                  const ReadRecord& record) const {
+    std::vector<FieldView> fields;
     for (const FieldView& field : record.fields) {
-      if (stored && field.name == sources_[target])
-        assigned.push_back({.name = name, .value = field.value, .null_value = field.null_value});
+      if (rename_ != nullptr && field.name == rename_->source && !is_parsed())
+        fields.push_back({.name = target_, .value = field.value, .null_value = field.null_value});
     }
+    // The message and the key come before the fields of the same name.
+    if (fields.empty() || fields.front().value != text)
+      fields.insert(fields.begin(), {.name = target_, .value = text});
+    return fields;
   }
 
-  static Result<void> remove(std::span<const std::string_view> names, ReadRecord& record,
-                             Arena& arena) {
-    if (names.empty()) return {};
-    const auto has = [names](std::string_view name) { return std::ranges::count(names, name) > 0; };
+  static Result<void> remove(std::string_view name, ReadRecord& record, Arena& arena) {
     TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size()));
     record.fields = {
         fields.begin(),
-        std::ranges::remove_copy_if(record.fields, fields.begin(), has, &FieldView::name).out};
-    if (std::ranges::any_of(names, names_message)) record.value = {};
-    if (has("key")) record.key.reset();
-    if (has(kLevelName)) record.level.reset();
-    return {};
+        std::ranges::remove_copy(record.fields, fields.begin(), name, &FieldView::name).out};
+    if (names_message(name)) record.value = {};
+    if (name == "key") record.key.reset();
+    if (name == kLevelName) record.level.reset();
+    return check_work(fields.size_bytes());
   }
 
-  const Names targets_;
-  const Names sources_;
+  // Exactly one of these is not null.
+  const SetSpec* const set_;
+  const RenameSpec* const rename_;
+  const MathSpec* const math_;
+  const std::string& target_;
+  Tally total_;
   // These describe the last apply().
   Selection rows_;
-  std::vector<Vector> values_;
-  std::uint64_t pending_unparsed_ = 0;
-  std::uint64_t unparsed_ = 0;
-};
-
-class SetMap final : public AssigningMap {
- public:
-  SetMap(const StageSpec& stage, const SetSpec& spec)
-      : AssigningMap(stage, queried_names(spec.condition), spec.targets), spec_(spec) {}
-
- private:
-  Result<std::vector<Vector>> compute(RowBlock& block, Selection rows) override {
-    TRY_ASSIGN(chosen, spec_.condition ? reader().filter(block, *spec_.condition, rows) : rows);
-    const std::vector<bool> is_chosen = row_flags(rows, chosen);
-    std::vector<Vector> all;
-    for (const std::string& text : spec_.values) {
-      TRY_ASSIGN(values, make_vector(block.arena(), rows.size(), [&](std::size_t i) {
-                   return is_chosen[i] ? RowText(text) : std::nullopt;
-                 }));
-      all.push_back(values);
-    }
-    return all;
-  }
-
-  const SetSpec& spec_;
-};
-
-class RenameMap final : public AssigningMap {
- public:
-  RenameMap(const StageSpec& stage, const RenameSpec& spec)
-      : AssigningMap(stage, spec.sources, spec.targets, spec.sources) {}
-
- private:
-  Result<std::vector<Vector>> compute(RowBlock& block, Selection rows) override {
-    std::vector<Vector> all;
-    for (std::size_t i = 0; i < reader().names().size(); ++i) {
-      TRY_ASSIGN(values, reader().text(block, i, rows));
-      all.push_back(values);
-    }
-    return all;
-  }
-};
-
-class MathMap final : public AssigningMap {
- public:
-  MathMap(const StageSpec& stage, const MathSpec& spec)
-      : AssigningMap(stage, names_in(spec), {&spec.target, 1}), spec_(spec) {
-    total_.ignored.resize(spec.operands.size());
-  }
-
-  void commit() override {
-    AssigningMap::commit();
-    total_.undefined += pending_.undefined;
-    total_.has_rounded = total_.has_rounded || pending_.has_rounded;
-    for (std::size_t i = 0; i < pending_.ignored.size(); ++i)
-      total_.ignored[i].merge(pending_.ignored[i]);
-  }
-  void write_state(StateWriter& out) const override {
-    AssigningMap::write_state(out);
-    out.count(total_.undefined);
-    out.flag(total_.has_rounded);
-    for (const IgnoredValues& each : total_.ignored) each.write_state(out);
-  }
-  void merge_state(StateReader& in) override {
-    AssigningMap::merge_state(in);
-    total_.undefined += in.count();
-    if (in.flag()) total_.has_rounded = true;
-    for (IgnoredValues& each : total_.ignored) each.merge_state(in);
-  }
-  void add_to_report(PipelineReport& report) const override {
-    const std::size_t missing = report.missing_fields.size();
-    AssigningMap::add_to_report(report);
-    // A hint would displace the caller's better one about a misspelled name.
-    if (report.missing_fields.size() > missing) return;
-    for (std::size_t i = 0; i < total_.ignored.size(); ++i) {
-      if (auto hint = total_.ignored[i].hint(spec_.operands[i])) report.add_hint(*std::move(hint));
-    }
-    if (total_.has_rounded) report.add_hint("'math' rounds numbers with more than 15 digits");
-    if (total_.undefined == 0) return;
-    report.hints.push_back(
-        fmt::format("'math' has no result for the rows that lack a number or divide by zero ({})",
-                    grouped(total_.undefined)));
-  }
-
- private:
-  struct Tally {
-    // The rows without a result.
-    std::uint64_t undefined = 0;
-    bool has_rounded = false;
-    // By operand.
-    std::vector<IgnoredValues> ignored;
-  };
-
-  static std::vector<std::string> names_in(const MathSpec& spec) {
-    std::vector<std::string> names(spec.operands.size());
-    std::ranges::transform(spec.operands, names.begin(), &Operand::field);
-    return names;
-  }
-
-  Result<std::vector<Vector>> compute(RowBlock& block, Selection rows) override {
-    const auto is_long = [](double number) { return std::abs(number) >= kWholeMax; };
-    pending_ = {};
-    std::vector<NumberVector> operands;
-    for (std::size_t i = 0; i < spec_.operands.size(); ++i) {
-      TRY_ASSIGN(numbers, reader().numbers(block, i, rows, spec_.operands[i]));
-      TRY_ASSIGN(ignored, IgnoredValues::find(reader(), block, i, rows, numbers));
-      operands.push_back(numbers);
-      pending_.ignored.push_back(ignored);
-      pending_.has_rounded |= std::ranges::any_of(numbers.values, is_long);
-    }
-    TRY(check_work(rows.size() * spec_.steps.size() * sizeof(double)));
-    const auto result_of = [&](std::size_t i) -> Result<RowText> {
-      if (const std::optional<double> result = evaluate_math(spec_, operands, i)) {
-        pending_.has_rounded |= is_long(*result);
-        return block.arena().copy(statistic_json(printed_result(*result)));
-      }
-      ++pending_.undefined;
-      return std::nullopt;
-    };
-    TRY_ASSIGN(results, make_vector(block.arena(), rows.size(), result_of));
-    return std::vector{results};
-  }
-
-  const MathSpec& spec_;
-  Tally total_;
-  // Describes the last apply().
+  Vector values_;
   Tally pending_;
 };
 
@@ -434,11 +355,14 @@ std::optional<std::string> attribute_text(std::string_view target, std::string_v
 std::unique_ptr<RowOperator> make_edit_stage(const StageSpec& stage) {
   const StageSpec::Operation& operation = stage.operation;
   if (const auto* set = std::get_if<SetSpec>(&operation))
-    return std::make_unique<SetMap>(stage, *set);
+    return std::make_unique<AssigningMap>(stage, queried_names(set->condition), set->target);
   if (const auto* rename = std::get_if<RenameSpec>(&operation))
-    return std::make_unique<RenameMap>(stage, *rename);
-  if (const auto* math = std::get_if<MathSpec>(&operation))
-    return std::make_unique<MathMap>(stage, *math);
+    return std::make_unique<AssigningMap>(stage, std::vector{rename->source}, rename->target);
+  if (const auto* math = std::get_if<MathSpec>(&operation)) {
+    std::vector<std::string> names(math->operands.size());
+    std::ranges::transform(math->operands, names.begin(), &Operand::field);
+    return std::make_unique<AssigningMap>(stage, std::move(names), math->target);
+  }
   return std::make_unique<MaskMap>(stage, std::get<MaskSpec>(operation));
 }
 

@@ -149,11 +149,8 @@ class StageParser {
   }
 
   Result<std::vector<StageSpec>> run() {
-    for (std::size_t written = 1; !in_.at_end(); ++written) {
-      if (written > Pipeline::kStagesMax) {
-        return in_.refuse(in_.position(), fmt::format("a pipeline may have at most {} stages",
-                                                      Pipeline::kStagesMax));
-      }
+    while (!in_.at_end()) {
+      TRY(count_stage());
       const std::size_t pipe = in_.position();
       const std::size_t first = stages_.size();
       TRY(stage_name());
@@ -359,42 +356,29 @@ class StageParser {
   }
 
   Result<void> rename() {
-    RenameSpec spec;
-    TRY(list([&]() -> Result<void> {
+    const std::size_t first = stages_.size();
+    return list([&]() -> Result<void> {
+      if (stages_.size() > first) TRY(count_stage());
       TRY_ASSIGN(from, field_name());
       TRY(column_of(from));
       if (!take_keyword("as")) return expected("'as' and the new name");
       TRY_ASSIGN(to, field_name());
       TRY(check_target(to));
-      TRY(add_once(from, spec.sources));
-      return add_once(to, spec.targets);
-    }));
-    // A column keeps its place, and displaces the one that had its new name.
-    Columns output;
-    for (const Column& column : columns_) {
-      const auto from = std::ranges::find(spec.sources, column.name);
-      if (from != spec.sources.end()) {
-        output.push_back(named(column, spec.targets.begin()[from - spec.sources.begin()]));
-      } else if (std::ranges::count(spec.targets, column.name) == 0) {
-        output.push_back(column);
+      // A column keeps its place, and displaces the one that had its new name.
+      Columns output;
+      for (const Column& column : columns_) {
+        if (column.name == from.characters) {
+          output.push_back(named(column, to.characters));
+        } else if (column.name != to.characters) {
+          output.push_back(column);
+        }
       }
-    }
-    add(std::move(spec), std::move(output));
-    return {};
+      add(RenameSpec{.source = from.characters, .target = to.characters}, std::move(output));
+      return {};
+    });
   }
 
   Result<void> set() {
-    SetSpec spec;
-    Columns output = columns_;
-    TRY(list([&] { return assignment(spec, output); }));
-    TRY_ASSIGN(query, condition());
-    spec.condition = std::move(query);
-    add(std::move(spec), std::move(output));
-    return {};
-  }
-
-  // Consumes NAME=VALUE.
-  Result<void> assignment(SetSpec& spec, Columns& output) {
     TRY_ASSIGN(name, in_.stage_argument("="));
     if (name.characters.empty() || !take_sign('=')) return expected_at(name.begin, "NAME=VALUE");
     TRY_ASSIGN(value, in_.stage_argument());
@@ -404,13 +388,16 @@ class StageParser {
     if ((is_level || name.characters == kTimeName) && !attribute_text(name.characters, text, 0)) {
       return expected_at(value.begin, is_level ? "a level" : "a time such as 2026-11-23T10:00:00Z");
     }
-    TRY(add_once(name, spec.targets));
-    spec.values.push_back(text);
+    TRY_ASSIGN(query, condition());
     // A column of numbers remains one, so that `set ratio=0 if (-ratio:*)` can fill its gaps.
     const auto old = std::ranges::find(columns_, name.characters, &Column::name);
     const bool stays_number = old != columns_.end() && old->type == Column::Type::kNumber &&
                               number_in(text).transform(statistic_json) == text;
-    return add_target(name, stays_number ? *old : Column(), output);
+    Columns output = columns_;
+    TRY(add_target(name, stays_number ? *old : Column(), output));
+    add(SetSpec{.target = name.characters, .value = text, .condition = std::move(query)},
+        std::move(output));
+    return {};
   }
 
   Result<void> mask() {
@@ -773,10 +760,10 @@ class StageParser {
     return in_.refuse(name.begin, fmt::format("'{}' cannot be set; choose another name", text));
   }
 
-  Result<void> add_once(const Text& name, std::vector<std::string>& names) const {
-    names.push_back(name.characters);
-    if (std::ranges::count(names, name.characters) == 1) return {};
-    return in_.refuse(name.begin, "this name occurs twice; remove one, or use two stages");
+  Result<void> count_stage() {
+    if (++written_ <= Pipeline::kStagesMax) return {};
+    return in_.refuse(in_.position(),
+                      fmt::format("a pipeline may have at most {} stages", Pipeline::kStagesMax));
   }
 
   // Whatever is assigned to _time is parsed as a time.
@@ -817,6 +804,8 @@ class StageParser {
 
   QueryLexer& in_;
   std::vector<StageSpec> stages_;
+  // The stages in the text, where each pair of a `rename` counts as one.
+  std::size_t written_ = 0;
   // The output of the last stage in stages_.
   Columns columns_;
   // The stage that is being parsed, the position of its name, and the level that its syntax needs.

@@ -74,17 +74,17 @@ struct Operand {
   friend bool operator==(const Operand&, const Operand&) = default;
 };
 
-// `set a=1, b=2 if (QUERY)`. There is one value for each target.
+// `set a=1 if (QUERY)`.
 struct SetSpec {
-  std::vector<std::string> targets;
-  std::vector<std::string> values;
+  std::string target;
+  std::string value;
   std::optional<Query> condition = std::nullopt;
 };
 
-// `rename a as b, c as d`. There is one source for each target, and all are read first.
+// `rename a as b`. A list becomes one stage for each pair.
 struct RenameSpec {
-  std::vector<std::string> sources;
-  std::vector<std::string> targets;
+  std::string source;
+  std::string target;
 };
 
 // `math 100 * bad / all as percent`.

@@ -218,19 +218,17 @@ class ReferencePipeline {
                     std::exchange(unparsed_, 0)));
   }
 
-  // This and the next support only one target.
   void apply(const SetSpec& spec) {
     need_fields_of(spec.condition);
     for (ReadRecord& row : rows_) {
       if (!passes(spec.condition, row)) continue;
-      if (const auto fields = assignment(spec.targets[0], spec.values[0], row))
-        assign(*fields, row);
+      if (const auto fields = assignment(spec.target, spec.value, row)) assign(*fields, row);
     }
   }
 
   void apply(const RenameSpec& spec) {
-    const std::string& from = spec.sources[0];
-    const std::string& to = spec.targets[0];
+    const std::string& from = spec.source;
+    const std::string& to = spec.target;
     need(from);
     for (ReadRecord& row : rows_) {
       auto fields = assignment(to, value(from, row), row);

@@ -156,7 +156,6 @@ TEST(StageParser, RefusesInvalidStages) {
       {.text = "| set a", .error = "NAME=VALUE"},
       {.text = "| set level=loud", .error = "expected a level"},
       {.text = "| set _stream=a", .error = "cannot be set"},
-      {.text = "| rename a as c, b as c", .error = "occurs twice"},
       {.text = "| stats count() if a=1", .error = "needs parentheses"},
       {.text = "| uniq a | stats count() if (b=1)", .error = "no column 'b'"},
       {.text = "| mask 'a*'", .error = "matches the empty string"},
@@ -179,6 +178,9 @@ TEST(StageParser, RefusesPipelineAboveLimits) {
   EXPECT_TRUE(Pipeline::parse(stages));
   EXPECT_THAT(outline(stages + "| json"), HasSubstr("at most 32 stages"));
   EXPECT_THAT(outline("| math " + std::string(10'000, '(')), HasSubstr("at most 64 terms"));
+  EXPECT_THAT(
+      outline(fmt::format("| rename {}", fmt::join(std::vector<std::string>(33, "a as b"), ","))),
+      HasSubstr("at most 32 stages"));
   std::string names = "| fields a";
   for (std::size_t i = 0; i < Pipeline::kColumnsMax; ++i) names += fmt::format(", a{}", i);
   EXPECT_THAT(outline(names), HasSubstr("at most 64"));
