@@ -77,6 +77,11 @@ class MathParser {
     const std::string name = ascii_lowercase(word.characters);
     if (ahead.next_is('(') && (name == "abs" || name == "round")) return call(name);
     const std::optional<Quantity> quantity = quantity_in(word.characters);
+    // In `_time - 5m` it would have to mean milliseconds, and in `duration(took) - 5m` seconds.
+    if (quantity && quantity->unit == MeasureUnit::kSeconds) {
+      return in_.refuse(word.begin,
+                        "write a plain number: milliseconds for a time, or seconds for duration()");
+    }
     if (const auto number = quantity ? quantity->value : number_in(word.characters)) {
       spec_.steps.push_back({.kind = Kind::kConstant, .number = *number});
       TRY(in_.stage_argument());

@@ -150,6 +150,7 @@ TEST(StageParser, RefusesInvalidStages) {
       {.text = "| limit -1", .error = "a number of rows"},
       {.text = "| math a*2 as b", .error = "need spaces"},
       {.text = "| uniq a | math a/2 as b", .error = "spaces around each operator"},
+      {.text = "| math _time - 5m as _time", .error = "plain number"},
       {.text = "| math a + 1", .error = "'as' and a name"},
       {.text = "| math log(a) as b", .error = "unknown function"},
       {.text = "| math round(a, 0.1) as b", .error = "decimal places"},
