@@ -302,11 +302,14 @@ LineTemplate line_template(std::string_view line) {
   }
   const std::size_t length = formatted ? formatted->header_bytes : storage::header_bytes(line);
   const std::string_view header = strip_right(line.substr(0, length), kRegexSpace);
-  if (header.empty() || strip(line.substr(length), kRegexSpace).empty())
-    return {.encoded = message_template(line)};
-  return {
-      .encoded = message_template(line.substr(length)),
-      .header = is_punctuation(header.back()) ? LineHeader::kEndsInPunctuation : LineHeader::kAny};
+  // A query recognizes the end of a header by its punctuation or its level in capitals. Otherwise,
+  // hiding the pattern "connected" would also hide "not connected".
+  const bool has_header =
+      !header.empty() && header.size() < length &&
+      (is_punctuation(header.back()) || (header.back() >= 'A' && header.back() <= 'Z')) &&
+      !strip(line.substr(length), kRegexSpace).empty();
+  return {.encoded = message_template(line.substr(has_header ? length : 0)),
+          .has_header = has_header};
 }
 
 bool is_template(std::string_view encoded) {
@@ -358,7 +361,7 @@ std::string PatternClusterer::text(std::size_t pattern) const {
   return status.empty() ? text : fmt::format("{} {}", text, status);
 }
 
-std::string PatternClusterer::regex(std::size_t pattern, LineHeader header) const {
+std::string PatternClusterer::regex(std::size_t pattern, bool has_header) const {
   std::string_view encoded = patterns_.at(pattern);
   const std::string_view status = take_status(encoded);
   const bool continues = encoded.contains(kRest);
@@ -367,9 +370,7 @@ std::string PatternClusterer::regex(std::size_t pattern, LineHeader header) cons
     return fmt::format(R"((?-i)^.*\] +\x22\s*{}{}.*\x22 *{} )", regex_of_tokens(encoded),
                        continues ? "" : R"([?\s])", regex_of_tokens(status));
   }
-  std::string_view before;
-  if (header == LineHeader::kEndsInPunctuation) before = R"((?:.*[^\w\s])?)";
-  if (header == LineHeader::kAny) before = ".*";
+  const std::string_view before = has_header ? R"((?:.*[^a-z\d\s]\s)?)" : "";
   return fmt::format(R"((?-i)^{}\s*{}{})", before, regex_of_tokens(encoded),
                      continues ? "" : R"(\s*$)");
 }

@@ -11,7 +11,6 @@
 // names and values of logfmt and JSON are separate tokens.
 
 #include <cstddef>
-#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -29,11 +28,10 @@ inline constexpr std::size_t kTemplateBytesMax = 1024;
 // Returns the template of any bytes, in an encoding that only PatternClusterer reads. Pure.
 [[nodiscard]] std::string message_template(std::string_view message);
 
-// What precedes the text that a template describes. Each value includes the earlier ones.
-enum class LineHeader : std::uint8_t { kNone, kEndsInPunctuation, kAny };
 struct LineTemplate {
   std::string encoded;
-  LineHeader header = LineHeader::kNone;
+  // The template leaves out the beginning of the line.
+  bool has_header = false;
   // The template has the status of an access log, so it may differ for lines that have the same
   // message_template().
   bool is_request = false;
@@ -64,7 +62,7 @@ class PatternClusterer {
   [[nodiscard]] std::string text(std::size_t pattern) const;
   // Returns an anchored RE2 expression that matches every message of the pattern. It can be put
   // between double quotes in a query without further escaping, and contains no single quote.
-  [[nodiscard]] std::string regex(std::size_t pattern, LineHeader header) const;
+  [[nodiscard]] std::string regex(std::size_t pattern, bool has_header) const;
 
  private:
   // Encoded like templates.

@@ -53,13 +53,13 @@ struct Occurrences {
   TimeMs first = std::numeric_limits<TimeMs>::max();
   TimeMs last = std::numeric_limits<TimeMs>::min();
   bool has_colors = false;
-  LineHeader header = LineHeader::kNone;
+  bool has_header = false;
 
   void merge(const Occurrences& other) {
     first = std::min(first, other.first);
     last = std::max(last, other.last);
     has_colors = has_colors || other.has_colors;
-    header = std::max(header, other.header);
+    has_header = has_header || other.has_header;
   }
 };
 
@@ -84,7 +84,7 @@ Result<MaskedMessages> mask_messages(Arena& arena, const Vector& messages, Selec
         has_colors ? line_template(storage::without_colors(text)) : line_template(text);
     TRY_ASSIGN(masked, arena.copy(line.encoded));
     templates[i] = masked;
-    traits[i] = {.has_colors = has_colors, .header = line.header};
+    traits[i] = {.has_colors = has_colors, .has_header = line.has_header};
     is_request[i] = line.is_request;
   }
   MaskedMessages all{.templates = {.codes = messages.codes, .entries = templates},
@@ -145,7 +145,7 @@ class PatternsStage final : public Collector {
       out.integer(each.first);
       out.integer(each.last);
       out.flag(each.has_colors);
-      out.count(std::to_underlying(each.header));
+      out.flag(each.has_header);
     }
   }
 
@@ -157,11 +157,10 @@ class PatternsStage final : public Collector {
     occurrences_.resize(templates_.size());
     for (const Group group : groups) {
       in.require(is_template(template_of(group)));
-      occurrences_[group].merge(
-          {.first = in.integer(),
-           .last = in.integer(),
-           .has_colors = in.flag(),
-           .header = std::min(static_cast<LineHeader>(in.count()), LineHeader::kAny)});
+      occurrences_[group].merge({.first = in.integer(),
+                                 .last = in.integer(),
+                                 .has_colors = in.flag(),
+                                 .has_header = in.flag()});
     }
     enforce_budget();
     return in.check();
@@ -306,7 +305,7 @@ class PatternsStage final : public Collector {
   }
 
   [[nodiscard]] std::string text_query_for(const Pattern& pattern) const {
-    const std::string regex = clusterer_.regex(pattern.number, pattern.occurrences.header);
+    const std::string regex = clusterer_.regex(pattern.number, pattern.occurrences.has_header);
     // Only an expression without a field name ignores color codes, but it also searches all fields.
     if (pattern.occurrences.has_colors) return fmt::format(R"(~"{}")", regex);
     const bool is_message = stage_.input.empty() && (source_ == "msg" || source_ == "message");

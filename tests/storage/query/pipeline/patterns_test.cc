@@ -115,6 +115,12 @@ TEST(PatternsStage, HeaderDoesNotMakeMessagesSimilar) {
   }
 }
 
+TEST(PatternsStage, QueryDoesNotTakeTheStartOfAMessageForAHeader) {
+  expect_exact_queries(
+      with_messages({"10:00:01 INFO connected", "10:00:02 INFO disconnected",
+                     "10:00:03 INFO not connected", "10:00:04 INFO re-connected"}));
+}
+
 TEST(PatternsStage, ReducesRequestToMethodPathAndStatus) {
   std::vector<std::string> lines;
   for (const char* request : {R"(/users/1 HTTP/1.1" 200)", R"(/users/2?a=b HTTP/2.0" 200)",
