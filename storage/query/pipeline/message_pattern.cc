@@ -150,26 +150,37 @@ struct TokenRange {
   }
 };
 
-// Finds the member `msg` of JSON or logfmt, or else the text after the sshd[7]: of syslog or the
-// main.go:7] of klog. The rest of such a line is so uniform that it would hide any difference.
+// True for a word of a sentence, unlike a time, a level, or the name of a thread or a class.
+bool is_prose(std::string_view token) {
+  token = strip_right(token, ":,.");
+  const auto is_small = [](char c) { return (c >= 'a' && c <= 'z') || (c & 0xC0) == 0x80; };
+  return std::ranges::any_of(token, is_small) && !token.contains(kVariable) &&
+         std::ranges::none_of(token, is_punctuation) && !level_from_name(token);
+}
+
+// Finds the member `msg` of JSON or logfmt, or else the text from the first word of prose on. The
+// rest of a line is so uniform that it would hide any difference. This covers the many headers that
+// storage::header_bytes() does not know; a wrong guess only keeps more patterns apart.
 TokenRange embedded_message(std::string_view encoded) {
   constexpr auto kNames =
       std::to_array<std::string_view>({"msg=", "message=", "\"msg\":", "\"message\":"});
-  TokenRange after_tag;
+  TokenRange prose;
+  bool has_host = false;
   for (std::size_t next = 1; !encoded.empty(); ++next) {
     const std::string_view token = strip(take_encoded_token(encoded), "{ \n");
-    if (after_tag.first > 0) {
-      ++after_tag.count;
-    } else if (token.ends_with("[\xff]:") || token.ends_with(":\xff]")) {
-      after_tag.first = next;
-    }
+    // In syslog, the word before sshd[7]: is the host.
+    if (prose.first > 0 && prose.count == 1 && token.ends_with(':') &&
+        !std::exchange(has_host, true))
+      prose = {.first = next - 1};
+    const bool is_name = token.ends_with('=') || token.ends_with("\":");
+    ++(prose.count > 0 || is_name || is_prose(token) ? prose.count : prose.first);
     if (encoded.empty() || std::ranges::count(kNames, token) == 0) continue;
     const std::size_t end = encoded.starts_with('"') ? encoded.find('"', 1) : 0;
     const auto ends = std::ranges::count_if(encoded.substr(0, std::min(end, encoded.size() - 1)),
                                             [](char c) { return c == kSpaced || c == kAdjacent; });
     return {.first = next, .count = static_cast<std::size_t>(ends) + 1};
   }
-  return after_tag;
+  return prose;
 }
 
 struct Shape {

@@ -101,7 +101,12 @@ TEST(PatternsStage, HeaderDoesNotMakeMessagesSimilar) {
         "2026-11-23 10:00:01.123 [pool-{}] INFO  c.e.Orders - {}",
         "2026-11-23 10:00:01,12{} - shop.orders - INFO - {}",
         "2026-11-23 10:00:01.123 UTC [{}] ada@shop LOG:  {}", "Nov 23 10:00:01 web shop[{}]: {}",
-        "I1123 10:00:01.123456 {} orders.go:12] {}",
+        "Nov 23 10:00:0{} web kernel: {}", "2026/11/23 10:00:0{} {}",
+        "INFO  [main] 2026-11-23 10:00:01,123 Orders.java:{} - {}",
+        "I, [2026-11-23T10:00:01.123 #{}]  INFO -- : {}",
+        "2026-11-23T10:00:01.123Z\tinfo\tshop/orders.go:{}\t{}",
+        "[2026-11-23 10:00:0{}] production.INFO: {}", "1:M 23 Nov 2026 10:00:0{}.123 * {}",
+        "2026/11/23 10:00:01 [error] 7#7: *{} {}", "I1123 10:00:01.123456 {} orders.go:12] {}",
         R"(ts={} level=info app=shop msg="{}" env=prod)",
         R"({{"ts":{},"level":"info","app":"shop","msg":"{}"}})"}) {
     std::vector<std::string> lines;
