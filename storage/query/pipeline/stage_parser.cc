@@ -457,6 +457,12 @@ class StageParser {
           fmt::format("this function needs a field, as in {}(duration_ms)", name.characters));
     }
     if (call.function == kFirst || call.function == kLast) {
+      // In Splunk this selects by the order of the sort.
+      if (!stages_.empty() && stages_.back().name == "sort") {
+        return in_.refuse(name.begin,
+                          "first() and last() go by event time, and would ignore the 'sort'; "
+                          "remove it, or use '| limit 1' instead");
+      }
       feature_level_ = kComputedFieldsLevel;
       if (call.operand->unit != MeasureUnit::kNone) return numbers;
       TRY_ASSIGN(column, column_of(implicit(call.operand->field)));

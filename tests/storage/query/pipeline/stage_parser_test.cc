@@ -151,6 +151,7 @@ TEST(StageParser, RefusesInvalidStages) {
       {.text = "| math a*2 as b", .error = "need spaces"},
       {.text = "| uniq a | math a/2 as b", .error = "spaces around each operator"},
       {.text = "| math _time - 5m as _time", .error = "plain number"},
+      {.text = "| sort -ms | stats first(path)", .error = "go by event time"},
       {.text = "| math a + 1", .error = "'as' and a name"},
       {.text = "| math log(a) as b", .error = "unknown function"},
       {.text = "| math round(a, 0.1) as b", .error = "decimal places"},
