@@ -4,6 +4,7 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <iterator>
 #include <optional>
 #include <span>
@@ -271,13 +272,13 @@ class BlockStages::Pass {
   Result<void> run(const query::RowLayout& layout) {
     if (!layout.is_known) return run_records(layout.rows);
     add_record_inputs(layout);
-    TRY_ASSIGN(has_all_inputs, add_member_inputs(layout));
-    if (!has_all_inputs) return run_records(layout.rows);
+    TRY(add_member_inputs(layout));
     std::vector<query::Row> rows(layout.rows.begin(), layout.rows.end());
     for (; next_ < plan_.stages_.size() && !rows.empty(); ++next_) {
       const LokiStage& stage = plan_.stages_[next_];
       TRY(check_names(stage.labels.size() + stage.paths.size(), layout));
       if (stage.filters()) {
+        if (std::ranges::any_of(stage.labels, std::bind_front(&Pass::is_in_object, this))) break;
         TRY(stage.reads_number ? filter_numbers(stage, rows) : filter(stage, rows));
         continue;
       }
@@ -344,9 +345,9 @@ class BlockStages::Pass {
     return names;
   }
 
-  // Adds the members of fields that contain objects. Returns false if the query needs all of them,
-  // because their names differ from row to row.
-  Result<bool> add_member_inputs(const query::RowLayout& layout) {
+  // Adds the members of fields that contain objects. If the query needs all of them, they cannot
+  // be inputs, because their names differ from row to row. The field is then added to objects_.
+  Result<void> add_member_inputs(const query::RowLayout& layout) {
     const auto is_object = [](std::string_view text) { return text.starts_with('{'); };
     for (std::size_t i = 0; i < layout.slots.size() && layout.slots[i].kind < Slot::Kind::kString;
          ++i) {
@@ -355,11 +356,22 @@ class BlockStages::Pass {
       TRY(check_names(names.size(), layout));
       TRY_ASSIGN(outlines, block_.slot_outlines(i, layout.rows));
       if (std::ranges::none_of(outlines.entries, is_object)) continue;
-      if (needs_all_labels()) return false;
+      if (needs_all_labels()) {
+        objects_.push_back(label_name(layout.slots[i].name));
+        continue;
+      }
       for (std::string& name : names)
         add_input({.kind = Input::Kind::kNamedField, .name = std::move(name)});
     }
-    return true;
+    return {};
+  }
+
+  // True if the label may be one of objects_, or a member of one.
+  [[nodiscard]] bool is_in_object(std::string_view label) const {
+    return std::ranges::any_of(objects_, [label](const std::string& object) {
+      return label.starts_with(object) &&
+             (label.size() == object.size() || label[object.size()] == '_');
+    });
   }
 
   // These return false if the stage has to run on the lines.
@@ -482,7 +494,8 @@ class BlockStages::Pass {
       }
     }
     record.fields = fields_;
-    LokiRow row = row_of(record, LokiLabels::Members::kOmit);
+    LokiRow row =
+        row_of(record, objects_.empty() ? LokiLabels::Members::kOmit : LokiLabels::Members::kAdd);
     for (const Input& input : inputs) add_member(input, position, row.labels);
     return row;
   }
@@ -577,7 +590,7 @@ class BlockStages::Pass {
   [[nodiscard]] bool is_left_out(const Input& input) const {
     return plan_.output_.without && next_ == plan_.stages_.size() && !is_error_label(input.name) &&
            std::ranges::count(plan_.output_.labels, input.name) > 0 &&
-           only_input(input.name) != nullptr;
+           only_input(input.name) != nullptr && !is_in_object(input.name);
   }
 
   Result<void> finish(query::Selection rows) {
@@ -588,7 +601,8 @@ class BlockStages::Pass {
     });
     TRY(load(inputs, block_, rows));
     const bool sets_number = plan_.output_.measures_bytes || next_ < plan_.unwrap_until_;
-    const bool are_labels = next_ == plan_.stages_.size() && !may_collide(inputs);
+    const bool are_labels =
+        next_ == plan_.stages_.size() && objects_.empty() && !may_collide(inputs);
     const auto compute = [&](std::size_t position) {
       return are_labels ? visit(inputs, position) : finish(row_of(inputs, position));
     };
@@ -654,6 +668,8 @@ class BlockStages::Pass {
   // The position of the next stage, and the inputs that replace the stages before it.
   std::size_t next_ = 0;
   std::vector<Input> inputs_;
+  // The labels of the fields that row_of() expands into all their members.
+  std::vector<std::string> objects_;
   // Buffers for one row.
   std::vector<FieldView> fields_;
   std::vector<std::string_view> values_;

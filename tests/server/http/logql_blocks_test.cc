@@ -321,6 +321,18 @@ TEST(LogqlBlocks, JsonReadsOnlyNamedMembers) {
   EXPECT_LT(5 * named_bytes, file.search.stats().decompressed_bytes);
 }
 
+TEST(LogqlBlocks, KeepingAllMembersOfAFieldRebuildsNoRecord) {
+  std::vector<fixture::TestRecord> records = access_log();
+  for (fixture::TestRecord& record : records)
+    record.headers = {{.key = "k8s", .value = R"({"pod":"a","node":"b"})"}};
+  StoredLines file(records, 0);
+  const auto found = must(file.search.select(file.runs));
+  const LokiQuery metric = must(read_logql(
+      "sum without (k8s, stream, detected_level) (count_over_time({} | k8s_pod=`a` [10s]))"));
+  EXPECT_EQ(by_blocks(metric, *found.block, found.rows), "k8s_node=b k8s_pod=a 1000@10000 \n");
+  EXPECT_EQ(file.search.stats().records_rebuilt, 0U);
+}
+
 TEST(LogqlBlocks, UniformBlockNeedsNoTimesOrShapes) {
   std::vector<fixture::TestRecord> records = access_log();
   records.front().headers.push_back({.key = "level", .value = "17"});
