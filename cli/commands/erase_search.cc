@@ -24,7 +24,6 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/format/feature_level.h"
 #include "storage/query/condition.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/matching.h"
@@ -277,12 +276,6 @@ Result<void> search_split_records(Session& session, const EraseSearch& search,
 Result<void> search_to_erase(Session& session, const EraseSearch& search) {
   TailOptions what = search.where;
   apply_query(search.wanted, what);
-  if (!search.wanted.queried_fields().empty()) {
-    // A node of version 1.0 finds no client_ip in an access log. It would skip those records, and
-    // the user would believe them erased. While such a node may exist, only the client filters.
-    TRY_ASSIGN(node, session.client.stat());
-    if (node.feature_level < kDerivedFieldsLevel) what.query.clear();
-  }
   if (search.text) {
     // No query covers the names of fields, so the nodes cannot skip records for the text.
     what.filter = [text = *search.text, others = what.filter](const ReadRecord& record) {

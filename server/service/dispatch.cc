@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/query_marker.h"
 #include "net/wire/request_account.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/search_request_detection.h"
@@ -231,7 +232,7 @@ Result<void> charge_query(const ServiceContext& context, const Call& call) {
   if (!call.memory || !text.contains('~')) return {};
   const net::Identity identity = identify(context.router, context.access, call.caller);
   if (identity.kind == net::Identity::Kind::kInternal) return {};
-  return call.memory->grow(query::Query::memory_bound(text));
+  return call.memory->grow(query::Query::memory_bound(net::unmarked_query(text)));
 }
 
 void serve_safely(const ServiceContext& context, Call&& call,

@@ -16,6 +16,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/counts.pb.h"
 #include "net/wire/memory_meter.h"
+#include "net/wire/query_marker.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/search_request_detection.h"
 #include "net/wire/session_resources.h"
@@ -136,12 +137,13 @@ Result<void> Search::check() const {
 std::optional<query::Query> Search::query() {
   const MutexLock lock(mutex_);
   if (std::exchange(parsed_, true)) return query_;
-  if (!query_is_charged_ && read_.query().contains('~')) {
+  const std::string_view text = net::unmarked_query(read_.query());
+  if (!query_is_charged_ && text.contains('~')) {
     auto memory = working_memory(*this);
-    if (!memory || !memory->grow(query::Query::memory_bound(read_.query()))) return std::nullopt;
+    if (!memory || !memory->grow(query::Query::memory_bound(text))) return std::nullopt;
     query_memory_ = *std::move(memory);
   }
-  if (auto parsed = query::Query::parse(read_.query())) query_ = *std::move(parsed);
+  if (auto parsed = query::Query::parse(text)) query_ = *std::move(parsed);
   return query_;
 }
 

@@ -25,8 +25,6 @@ inline constexpr FeatureLevel kFirstFeatureLevel{1};
 inline constexpr FeatureLevel kDeleteByIdLevel{2};
 // Since version 1.1, a stream stores whether a Kafka client has created it.
 inline constexpr FeatureLevel kStreamOriginLevel{2};
-// Since version 1.1, filters and counts see _stream, and the fields of known line formats.
-inline constexpr FeatureLevel kDerivedFieldsLevel{2};
 // Since version 1.1, a node can validate the settings of a stream or a user without storing them.
 inline constexpr FeatureLevel kDryRunLevel{2};
 // Since version 1.1, a snapshot may send column files without expanding them.

@@ -193,8 +193,11 @@ class Upgrade(unittest.TestCase):
         """Version 1.0 knows neither _stream nor the fields of an access log, and would find nothing."""
         line = '203.0.113.7 - - [23/Nov/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 5\n'
         self.cluster.logctl("append", "requests", "--create", stdin=line)
-        for stream, words in itertools.product(("requests", "wide"), (["_stream=wide"], ["--by", "_stream"])):
-            self.assert_fails(self.cluster.run("count", stream, *words, programs=self.new), "feature level 2")
+        for streams, (name, value) in itertools.product((["requests"], ["requests", "wide"]),
+                                                        (("_stream", "requests"), ("client_ip", "203.0.113.7"))):
+            for terms in [], [f"{name}={value}"]:
+                rows = self.cluster.logctl("count", *streams, *terms, "--by", name, "-o", "json", programs=self.new)
+                self.assertEqual([row["records"] for row in json_lines(rows) if row["value"] == value], [1])
         self.cluster.logctl("erase", "requests", "client_ip=203.0.113.7", "--yes", programs=self.new)
         self.assertEqual(self.cluster.logctl("read", "requests"), "")
 

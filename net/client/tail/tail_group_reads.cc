@@ -198,10 +198,7 @@ void TailGroups::send_fetch(Group& group, MonotonicTime now, std::vector<TailReq
   while (group.fetching.size() < kBulkShardsMax) {
     TailShard* const shard = first_pending(group);
     if (shard == nullptr) break;
-    if (group.fetching.empty()) {
-      shard->describe_read(*body.mutable_read());
-      request.request.set_min_feature_level(shard->min_feature_level());
-    }
+    if (group.fetching.empty()) shard->describe_read(*body.mutable_read());
     shard->begin_bulk_read(request.token, now, *body.add_shards());
     group.fetching.push_back(shard->index());
   }

@@ -59,7 +59,6 @@ TailRequest TailScan::next_request(GroupId id, Group& group, MonotonicTime now) 
                       .shard = std::nullopt,
                       .retry = Retry::kIdempotent,
                       .deadline = now + options_.request_timeout};
-  request.request.set_min_feature_level(options_.min_feature_level);
   wire::BulkRequest& body = *request.request.mutable_bulk();
   body.set_group(id.value());
   *body.mutable_read() = options_.read;

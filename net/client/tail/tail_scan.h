@@ -39,8 +39,6 @@ class TailScan {
     wire::ReadRequest read;
     std::size_t buffer_bytes_max = 0;
     Duration request_timeout{};
-    // As in Request.
-    std::uint32_t min_feature_level = 0;
   };
 
   // A covered shard that a reply has named. The others have nothing left to read.

@@ -166,7 +166,6 @@ TailRequest TailShard::read(const TailPosition& from, MonotonicTime now, std::ui
   body.set_wait_ms(wait_ms);
   body.set_known_shards(known_shards_);
   describe_read(body);
-  request.request.set_min_feature_level(min_feature_level());
   return request;
 }
 

@@ -89,8 +89,6 @@ class TailShard {
     // As in ReadRequest.
     bool with_stats = false;
     std::string filter_stages = {};
-    // As in Request.
-    std::uint32_t min_feature_level = 0;
 
     // Sets the parts of a read that all shards of the tail share. A count ends before `end`.
     void describe_read(wire::ReadRequest& request, std::optional<Offset> end = {}) const;
@@ -175,7 +173,6 @@ class TailShard {
   [[nodiscard]] std::optional<MonotonicTime> pause_end() const { return poll_at_; }
   // Sets the parts of a read that all shards of the tail share.
   void describe_read(wire::ReadRequest& request) const { settings_.describe_read(request, end_); }
-  [[nodiscard]] std::uint32_t min_feature_level() const { return settings_.min_feature_level; }
   // Adds this shard to the bulk read with this token, which then counts as the shard's poll.
   // Precondition: wants_read().
   void begin_bulk_read(std::uint64_t token, MonotonicTime now, wire::BulkShard& request);

@@ -2,7 +2,6 @@
 // kind of TailStart.
 
 #include <algorithm>
-#include <cctype>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -10,7 +9,6 @@
 #include <optional>
 #include <span>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -27,11 +25,11 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
+#include "net/wire/query_marker.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/format/feature_level.h"
 
 namespace lignum::net {
 
@@ -47,22 +45,6 @@ constexpr std::uint64_t kResolveToken = 0xFFFFFFFFU;
 bool has_position_in(const TailPositions& positions, StreamId stream) {
   const auto first = positions.lower_bound({.stream = stream, .shard = ShardNumber(0)});
   return first != positions.end() && first->first.stream == stream;
-}
-
-// A node of version 1.0 takes _stream for a field that no record has, and would find nothing. This
-// library has no query parser, so the same word in a phrase also makes such a node refuse the read.
-bool uses_stream_name(const TailOptions& tail) {
-  constexpr std::string_view kName = "_stream";
-  if (tail.count && (tail.count->field == kName || tail.count->second_field == kName)) return true;
-  const std::string_view text = tail.query;
-  const auto continues_name = [text](std::size_t at) {
-    return at < text.size() && (std::isalnum(static_cast<unsigned char>(text[at])) != 0 ||
-                                text[at] == '_' || text[at] == '.');
-  };
-  for (std::size_t at = text.find(kName); at < text.size(); at = text.find(kName, at + 1)) {
-    if ((at == 0 || !continues_name(at - 1)) && !continues_name(at + kName.size())) return true;
-  }
-  return false;
 }
 
 }  // namespace
@@ -221,14 +203,13 @@ void TailReader::begin_streams(std::vector<TailStream> streams, MonotonicTime no
   }
   const TailOptions& tail = options_.tail;
   settings_ = {.level_mask = tail.level_mask,
-               .query = tail.query,
+               .query = marked_query(tail.query, tail.count),
                .count = tail.count,
                .follow = false,
                .until = tail.until,
                .backoff = options_.backoff,
                .with_stats = tail.on_search != nullptr,
-               .filter_stages = tail.filter_stages,
-               .min_feature_level = uses_stream_name(tail) ? kDerivedFieldsLevel.value() : 0};
+               .filter_stages = tail.filter_stages};
   if (tail.start.kind == TailStart::Kind::kTime) {
     settings_.since = tail.start.time;
     if (tail.start.by_event_time) event_since_ = tail.start.time;
@@ -257,8 +238,7 @@ void TailReader::begin_scan(std::vector<TailStream> streams, MonotonicTime now) 
   TailScan::Options scan{.range = {},
                          .read = {},
                          .buffer_bytes_max = options_.tail.buffer_bytes_max,
-                         .request_timeout = options_.request_timeout,
-                         .min_feature_level = settings_.min_feature_level};
+                         .request_timeout = options_.request_timeout};
   settings_.describe_read(scan.read);
   if (settings_.since) scan.range.set_at_us(to_micros(*settings_.since));
   if (event_since_) scan.range.set_event_lead_max_us(to_micros(kUsualEventLead));

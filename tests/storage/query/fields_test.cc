@@ -9,8 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "net/wire/query_marker.h"
 #include "storage/format/decoded_record.h"
 #include "storage/parse/line_format.h"
+#include "storage/query/count_types.h"
 #include "storage/query/matching.h"
 #include "storage/query/prefilter.h"
 #include "storage/query/query.h"
@@ -173,6 +175,23 @@ TEST(RecordFields, SourceHasTheFileOnlyWithoutAContainer) {
   EXPECT_EQ(
       source({file, {.name = "kubernetes", .value = R"({"pod_name":"a","container_name":"b"})"}}),
       "kubernetes.pod_name=a;kubernetes.container_name=b;");
+}
+
+TEST(QueryMarker, HidesOnlySearchesByFieldsFromTheFirstVersion) {
+  for (const std::string text : {"status>=500", "level:error -user:*", R"("_stream"="a")", "a !~ b",
+                                 R"("_label.k8s_pod"="a")", "log-level=x", "_exists_:src"}) {
+    const std::string sent = net::marked_query(text, std::nullopt);
+    EXPECT_FALSE(Query::parse(sent).has_value()) << text;
+    EXPECT_EQ(net::unmarked_query(sent), text);
+  }
+  for (const std::string text :
+       {"", "timeout -~re", "(_time:>=@5) AND (-level:info)", R"("_label.app"="a" _line:~"b")"}) {
+    EXPECT_EQ(net::marked_query(text, CountBy{.field = "_label.app"}), text);
+    for (const CountBy& by :
+         {CountBy{.field = "path"}, CountBy{.second_field = "_stream"}, CountBy{.of = "bytes"}}) {
+      EXPECT_TRUE(net::marked_query(text, by).starts_with(net::kQueryMarker));
+    }
+  }
 }
 
 }  // namespace
