@@ -142,13 +142,12 @@ class RandomRecords {
   // Each ^ becomes a token, and each ~ a text, so some lines do not quite have their format.
   std::string formatted_line() {
     std::string out;
-    for (
-        const char c : fill(pick(
-            {R"(10.0.0.# - ^ [2#/Nov/2026:10:00:0# +0000] "GET /^?^ HTTP/1.1" 50# 1# "-" "~" ~)",
-             R"(2001:db8::% - - [2#/Nov/2026:10:00:00 +0000] "^" ^ - "^" "-" # 0.# [^] [] ^, ^ # ~)",
-             R"(CEF:0|^|a\|b|1.#|#|~|#|id=~ cs#=^ user=^\\^\=^ ~)",
-             "2026-11-2#T10:00:00.###Z  INFO # --- [^] [^] c.e.App# : ~",
-             "2026-11-2# 10:00:00.### UTC [4#] ^@shop ERROR:  ~"}))) {
+    for (const char c : fill(pick(
+             {R"(10.0.0.# - ^ [2#/Nov/2026:10:00:0# +0000] "GET /^?^ HTTP/1.1" 50# 1# "-" "~" ~)",
+              R"(2001:db8::% - - [2#/Nov/2026:10:00] "^" ^ - "^" "-" # 0.# [^] [] ^, ^ # ~)",
+              R"(CEF:0|^|a\|b|1.#|#|~|#|id=~ cs#=^ user=^\\^\=^ ~)",
+              "2026-11-2#T10:00:00.###Z  INFO # --- [^] [^] c.e.App# : ~",
+              "2026-11-2# 10:00:00.### UTC [4#] ^@shop ERROR:  ~"}))) {
       if (c == '^') {
         out += token();
       } else {

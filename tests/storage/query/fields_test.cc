@@ -61,8 +61,8 @@ TEST(LineFormats, AccessLogsHaveTheFieldsOfTheirVariant) {
 }
 
 TEST(LineFormats, CefValuesEndAtTheNextKey) {
-  const std::string event =
-      R"(0|Ac\|me|Wall|1.0|100|Was blocked|7|src=::1 suser=CORP\\Ada Byron cs1=a\=b request=/?c=d )";
+  const std::string event = R"(0|Ac\|me|Wall|1.0|100|Was blocked|7|)"
+                            R"(src=::1 suser=CORP\\Ada Byron cs1=a\=b request=/?c=d )";
   const std::string fields =
       "device_vendor=Ac|me;device_product=Wall;device_version=1.0;event_class_id=100;"
       R"(name=Was blocked;severity=7;src=::1;suser=CORP\Ada Byron;cs1=a=b;request=/?c=d;)";
