@@ -5,6 +5,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -47,6 +48,7 @@
 #include "server/service/node_ingest_rules.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compression.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_fields.h"
@@ -96,6 +98,10 @@ Result<bool> apply_rules_to(Record& record, ingest::RuleRunner& runner, std::siz
 // The records count as they were received. Ingest rules only replace what is sent for each of them,
 // so a retry is recognized even if the rules have changed.
 //
+// A record above the size limit has batches of its own. The ID of the last one depends only on the
+// received record, but the other IDs and partial_id also depend on the rules' result. So exactly
+// one version of the record is completed, and it has no part of another.
+//
 // Used by one thread.
 class ContentAppend {
  public:
@@ -103,26 +109,26 @@ class ContentAppend {
     Deduplication deduplication = Deduplication::kById;
     // A value other than 0 makes the batches differ from equal ones of another request.
     std::uint64_t salt = 0;
-    // True if the caller will call apply_rules().
-    bool has_rules = false;
+    // Makes each part of a long record a line, as version 1.0 does, whose nodes may get the retry.
+    // apply_rules() must not be called then.
+    bool splits_first = false;
     // Not empty if a rule hides something. All nodes must have the same value.
     std::string secret;
   };
 
-  // `recent` and `memory` must outlive this object.
-  ContentAppend(const KnownStream& stream, RecentLines& recent, net::MemoryMeter& memory,
-                Options options)
-      : stream_(stream), recent_(recent), memory_(memory), options_(std::move(options)) {}
+  // `recent` must outlive this object.
+  ContentAppend(const KnownStream& stream, RecentLines& recent, Options options)
+      : stream_(stream), recent_(recent), options_(std::move(options)) {}
 
   // All records are added before the first batch is sent. Those over the size limit are stored in
   // parts.
-  [[nodiscard]] Result<void> add(PushRecord record);
+  void add(PushRecord record);
   // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
   // Adds those with an ID to `duplicates`.
   [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name,
                                         std::vector<std::uint32_t>& duplicates);
-  // Runs the selected rules, after skip_known(). Like add(), it fails only for lack of memory.
-  [[nodiscard]] Result<void> apply_rules(ingest::RuleRunner& runner);
+  // Runs the selected rules, after skip_known(). Fails only for lack of memory.
+  [[nodiscard]] Result<void> apply_rules(ingest::RuleRunner& runner, net::MemoryMeter& memory);
 
   // Sends the next batch; returns false if there is none. The previous batch must have completed.
   // Batches that consist only of skipped lines are not sent.
@@ -135,6 +141,8 @@ class ContentAppend {
  private:
   // The size at which a batch is closed. Its last record may make it twice as large.
   static constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
+  // Other batches can reach the same size.
+  static constexpr std::size_t kPartsPerBatch = 2;
 
   struct Line {
     Record record;
@@ -146,28 +154,28 @@ class ContentAppend {
     // The number of lines, ending with this one, that are skipped together.
     std::uint32_t parts = 1;
     bool skipped = false;
-    // True if the line is the last of a full batch.
+    // True if the line is the last of its batch, even if more follow.
     bool ends_batch = false;
+    // True if the record was above the size limit when it was received.
+    bool is_long = false;
     // Identifies the batch with the previous version of the document, or is 0 if none is known.
     std::uint64_t predecessor = 0;
   };
 
-  // A record that add() has split or rearranged. The rules must see it as it was received.
-  struct Oversized {
-    Record received;
-    std::size_t lines = 0;
-    // If the rules' result has more parts than there are lines, these precede the first line.
-    std::vector<Record> extra_parts{};
-  };
-
+  void add_line(Record&& record, std::uint64_t fingerprint, bool is_long);
   // Returns what readers may see of a hash of the received text. With the hash itself, they could
   // test their guesses at a masked secret.
   [[nodiscard]] std::uint64_t conceal(std::uint64_t hash) const;
   // Returns the end of the batch that begins with this line.
   [[nodiscard]] std::size_t batch_end(std::size_t begin) const;
-  // Replaces the lines of an oversized record, from `first` on, by the parts of the rules' result.
-  void replace_parts(std::size_t first, Oversized& oversized, bool is_kept);
-  [[nodiscard]] Result<void> encode(std::size_t line, BatchBuilder& batch) const;
+  // Moves the record of a line to parts_, and sets parts_hash_.
+  void split(std::size_t line);
+  // Moves up to `count` of parts_ to the batch.
+  [[nodiscard]] Result<void> encode_parts(std::size_t count, BatchBuilder& batch);
+  // Adds a line to the batch, or the first parts of a long one.
+  [[nodiscard]] Result<void> encode(std::size_t line, BatchBuilder& batch);
+  // Identifies the batch that is being sent.
+  [[nodiscard]] std::uint64_t batch_hash() const;
   // Returns the line's key in recent_, or nothing if it is not tracked.
   [[nodiscard]] std::optional<std::uint64_t> key_of(const Line& line) const {
     if (options_.deduplication == Deduplication::kByContent) return line.fingerprint;
@@ -180,13 +188,13 @@ class ContentAppend {
 
   const KnownStream stream_;
   RecentLines& recent_;
-  net::MemoryMeter& memory_;
   const Options options_;
   // Fetched for the first line that is found in recent_, and kept during skip_known().
   std::optional<StreamDescription> description_;
   std::vector<Line> lines_;
-  // By the index of their first line. Empty without rules.
-  std::map<std::size_t, Oversized> oversized_;
+  // The unsent parts of a record, and a hash of that record before and after the rules.
+  std::vector<Record> parts_;
+  std::uint64_t parts_hash_ = 0;
   // The size of the lines after the last full batch.
   std::size_t open_bytes_ = 0;
   // The batch that was sent last.
@@ -231,32 +239,41 @@ std::uint64_t ContentAppend::conceal(std::uint64_t hash) const {
   return load_be<std::uint64_t>(digest, 0);
 }
 
-Result<void> ContentAppend::add(PushRecord record) {
-  const std::size_t first = lines_.size();
-  Oversized* oversized = nullptr;
-  if (options_.has_rules &&
-      (!ingest::RecordSplitter::check(record.record) ||
-       ingest::RecordSplitter::stored_bytes(record.record) > kRecordBytesMax)) {
-    TRY(memory_.add(memory_of(record.record)));
-    oversized = &oversized_.emplace(first, Oversized{.received = record.record}).first->second;
-  }
-  reserve_capacity(record.record);
+bool needs_parts(const Record& record) {
+  return ingest::RecordSplitter::stored_bytes(record) > kRecordBytesMax;
+}
+
+void ContentAppend::add(PushRecord record) {
+  if (options_.splits_first) reserve_capacity(record.record);
   std::uint64_t fingerprint = fingerprint_of(stream_.id, record);
   if (lines_.empty())
     shard_ = ShardNumber(static_cast<std::uint32_t>(conceal(fingerprint) % stream_.shards));
-  ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint ^ options_.salt));
-  for (Record& part : parts.cut(std::move(record.record), {})) {
-    open_bytes_ += bytes_of(part);
-    const bool is_full = open_bytes_ >= kBatchBytes;
-    if (is_full) open_bytes_ = 0;
-    lines_.push_back(
-        {.record = std::move(part), .fingerprint = fingerprint++, .ends_batch = is_full});
+  const std::size_t first = lines_.size();
+  if (!needs_parts(record.record)) {
+    add_line(std::move(record.record), fingerprint, false);
+  } else if (options_.splits_first) {
+    ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint ^ options_.salt));
+    for (Record& part : parts.cut(std::move(record.record), {})) {
+      add_line(std::move(part), fingerprint++, false);
+    }
+  } else {
+    // recent_ may know the first part from before an upgrade, which must not count for the whole.
+    add_line(std::move(record.record), fingerprint - 1, true);
   }
-  if (oversized != nullptr) oversized->lines = lines_.size() - first;
-  if (!record.id) return {};
+  if (!record.id) return;
   lines_.back().id = record.id;
   lines_.back().parts = static_cast<std::uint32_t>(lines_.size() - first);
-  return {};
+}
+
+void ContentAppend::add_line(Record&& record, std::uint64_t fingerprint, bool is_long) {
+  if (is_long && !lines_.empty()) lines_.back().ends_batch = true;
+  open_bytes_ += bytes_of(record);
+  const bool ends_batch = is_long || open_bytes_ >= kBatchBytes;
+  if (ends_batch) open_bytes_ = 0;
+  lines_.push_back({.record = std::move(record),
+                    .fingerprint = fingerprint,
+                    .ends_batch = ends_batch,
+                    .is_long = is_long});
 }
 
 Result<std::optional<RecentLines::Position>> ContentAppend::find_stored(std::uint64_t key,
@@ -308,88 +325,81 @@ std::size_t ContentAppend::batch_end(std::size_t begin) const {
   return end;
 }
 
-Result<void> ContentAppend::apply_rules(ingest::RuleRunner& runner) {
-  // A batch that has grown cannot be divided: a retry under other rules would be taken for a
-  // duplicate of its first half. The margin is for the parts of the records at its two ends, which
-  // replace_parts() may move into it.
-  constexpr std::size_t kGrownBytesMax = kBatchRecordsBytesMax - 2 * kRecordBytesMax;
+Result<void> ContentAppend::apply_rules(ingest::RuleRunner& runner, net::MemoryMeter& memory) {
   const auto size_of = &ingest::RecordSplitter::stored_bytes;
-  std::size_t end = 0;
-  std::size_t spare = 0;
-  for (std::size_t i = 0; i < lines_.size();) {
-    while (end <= i) {
-      spare = kGrownBytesMax;
-      for (const std::size_t next = batch_end(end); end < next; ++end) {
-        spare -= std::min(spare, size_of(lines_[end].record));
-      }
+  for (std::size_t begin = 0; begin < lines_.size();) {
+    const std::span<Line> batch = std::span(lines_).first(batch_end(begin)).subspan(begin);
+    begin += batch.size();
+    // A batch that has grown cannot be divided: a retry under other rules would be taken for a
+    // duplicate of its first half.
+    std::size_t spare = kBatchRecordsBytesMax;
+    for (const Line& line : batch) {
+      if (!line.is_long) spare -= std::min(spare, size_of(line.record));
     }
-    auto oversized = oversized_.find(i);
-    const bool is_whole = oversized == oversized_.end();
-    const std::size_t first = std::exchange(i, i + (is_whole ? 1 : oversized->second.lines));
-    if (is_whole && lines_[first].skipped) continue;
-    Record& record = is_whole ? lines_[first].record : oversized->second.received;
-    const std::size_t before = size_of(record);
-    TRY_ASSIGN(is_kept, apply_rules_to(record, runner, spare, memory_));
-    const std::size_t after = size_of(record);
-    spare -= std::min(spare, std::max(after, before) - before);
-    if (is_whole && after <= kRecordBytesMax) {
-      lines_[first].skipped = !is_kept;
-      continue;
+    for (Line& line : batch) {
+      if (line.skipped) continue;
+      const std::size_t before = size_of(line.record);
+      TRY_ASSIGN(is_kept, apply_rules_to(line.record, runner, spare, memory));
+      line.skipped = !is_kept;
+      if (is_kept) spare -= std::min(spare, std::max(size_of(line.record), before) - before);
     }
-    if (is_whole) {
-      oversized =
-          oversized_.emplace(first, Oversized{.received = std::move(record), .lines = 1}).first;
-    }
-    replace_parts(first, oversized->second, is_kept);
   }
   return {};
 }
 
-void ContentAppend::replace_parts(std::size_t first, Oversized& oversized, bool is_kept) {
-  std::vector<Record>& parts = oversized.extra_parts;
-  if (is_kept) {
-    reserve_capacity(oversized.received);
-    const std::uint64_t id = conceal(lines_[first].fingerprint ^ options_.salt);
-    parts = ingest::RecordSplitter(fmt::format("{:x}", id)).cut(std::move(oversized.received), {});
-  }
-  // The last part takes the last line, which has the record's ID.
-  for (std::size_t i = first + oversized.lines; i-- > first;) {
-    if (parts.empty()) {
-      lines_[i].skipped = true;
-      continue;
-    }
-    lines_[i].record = std::move(parts.back());
-    parts.pop_back();
-  }
+void ContentAppend::split(std::size_t line) {
+  PushRecord result;
+  result.record = std::move(lines_[line].record);
+  const std::array<std::uint64_t, 3> identity = {line, lines_[line].fingerprint,
+                                                 fingerprint_of(stream_.id, result)};
+  parts_hash_ = XXH3_64bits_withSeed(identity.data(), sizeof(identity), options_.salt);
+  parts_ = ingest::RecordSplitter(fmt::format("{:x}", conceal(parts_hash_)))
+               .cut(std::move(result.record), {});
 }
 
-Result<void> ContentAppend::encode(std::size_t line, BatchBuilder& batch) const {
-  if (const auto oversized = oversized_.find(line); oversized != oversized_.end()) {
-    for (const Record& part : oversized->second.extra_parts) TRY(add_record(batch, part));
+Result<void> ContentAppend::encode_parts(std::size_t count, BatchBuilder& batch) {
+  for (; count > 0 && !parts_.empty(); --count) {
+    TRY(add_record(batch, parts_.front()));
+    parts_.erase(parts_.begin());
   }
-  return add_record(batch, lines_[line].record);
+  return {};
+}
+
+Result<void> ContentAppend::encode(std::size_t line, BatchBuilder& batch) {
+  Record& record = lines_[line].record;
+  if (options_.splits_first) return add_record(batch, record);
+  reserve_capacity(record);
+  if (!needs_parts(record)) return add_record(batch, record);
+  split(line);
+  // apply_rules() has left space for all parts of a record that a rule has made long.
+  return encode_parts(lines_[line].is_long ? kPartsPerBatch : parts_.size(), batch);
+}
+
+std::uint64_t ContentAppend::batch_hash() const {
+  std::vector<std::uint64_t> fingerprints;
+  // The same lines as in the first attempt, whatever is skipped.
+  for (const Line& line : std::span(lines_).subspan(begin_, end_ - begin_)) {
+    // An index action does not repeat a create action, which may have been skipped. Nor does a
+    // document that is changed back repeat the request that first stored it.
+    fingerprints.push_back(line.id && line.id->must_be_new ? ~line.fingerprint
+                                                           : line.fingerprint ^ line.predecessor);
+  }
+  if (!parts_.empty()) fingerprints.push_back(parts_hash_ + parts_.size());
+  return XXH3_64bits_withSeed(fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t),
+                              begin_ ^ options_.salt);
 }
 
 Result<bool> ContentAppend::send(net::AdminClient& client) {
   BatchBuilder builder;
-  std::vector<std::uint64_t> fingerprints;
+  TRY(encode_parts(kPartsPerBatch, builder));
   while (builder.empty() && end_ < lines_.size()) {
-    fingerprints.clear();
     begin_ = end_;
-    // The same lines as in the first attempt, whatever is skipped.
     for (const std::size_t end = batch_end(begin_); end_ < end; ++end_) {
-      const Line& line = lines_[end_];
-      if (!line.skipped) TRY(encode(end_, builder));
-      // An index action does not repeat a create action, which may have been skipped. Nor does a
-      // document that is changed back repeat the request that first stored it.
-      fingerprints.push_back(line.id && line.id->must_be_new ? ~line.fingerprint
-                                                             : line.fingerprint ^ line.predecessor);
+      if (!lines_[end_].skipped) TRY(encode(end_, builder));
     }
   }
   if (builder.empty()) return false;
-  const std::uint64_t hash = XXH3_64bits_withSeed(
-      fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t), begin_ ^ options_.salt);
-  const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(conceal(hash) >> 2U));
+  const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(conceal(batch_hash()) >> 2U));
   TRY_ASSIGN(batch, builder.build(ProducerInfo{.id = id}, Codec::kNone));
   const ShardKey shard{.stream = stream_.id, .shard = shard_};
   wire::Request request;
@@ -403,6 +413,7 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
 Result<void> ContentAppend::wait() {
   const net::CallResult reply = reply_.get();
   if (reply.error) return std::unexpected(*reply.error);
+  if (!parts_.empty()) return {};
   appended_ = end_;
   for (const Line& line : std::span(lines_).subspan(begin_, end_ - begin_)) {
     const std::optional<std::uint64_t> key = key_of(line);
@@ -501,22 +512,24 @@ Result<RequestAppender::Outcome> append_deduplicated(const HandlerContext& backe
                                                      std::uint64_t salt,
                                                      std::vector<std::uint32_t>& duplicates) {
   constexpr std::size_t kTogetherMax = 16;
+  const bool splits_first =
+      runner.rules().all().empty() && backend.node.router.feature_level() < kDocumentsLevel;
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
   for (const auto& [name, stream] : streams) {
     numbers.emplace(name, appends.size());
-    appends.emplace_back(stream, backend.recent_lines, backend.memory,
+    appends.emplace_back(stream, backend.recent_lines,
                          ContentAppend::Options{.deduplication = deduplication,
                                                 .salt = salt,
-                                                .has_rules = runner.rules().any_applies_to(name),
+                                                .splits_first = splits_first,
                                                 .secret = runner.rules().any_hides_in(name)
                                                               ? backend.node.router.cluster_token()
                                                               : ""});
   }
-  for (PushRecord& sent : batch.records) TRY(appends[numbers.at(sent.stream)].add(std::move(sent)));
+  for (PushRecord& sent : batch.records) appends[numbers.at(sent.stream)].add(std::move(sent));
   for (const auto& [name, number] : numbers) {
     TRY(appends[number].skip_known(backend.client, name, duplicates));
-    if (runner.select(name)) TRY(appends[number].apply_rules(runner));
+    if (runner.select(name)) TRY(appends[number].apply_rules(runner, backend.memory));
   }
   RequestAppender::Outcome outcome;
   for (std::size_t i = 0; i < appends.size() && !outcome.error; i += kTogetherMax) {
