@@ -107,6 +107,14 @@ void restore_protected(const Record& received, const RuleRunner::Options& option
   }
 }
 
+// Returns a mask with the same bound on its time as the stage. Check `memory` after using it.
+storage::Mask bounded_mask(const storage::Mask& mask, net::MemoryMeter& memory) {
+  return mask.with_check(
+      [&memory](const auto& /*pattern*/, std::size_t /*text_bytes*/, std::size_t bytes) {
+        return memory.scratch(bytes).has_value();
+      });
+}
+
 // In a query, a parser that finds a member "key" hides the record's key. A stored record must keep
 // it, because it determines the shard and the order.
 std::optional<std::vector<std::byte>> key_after(const IngestRules::Rule& rule, const Record& record,
@@ -114,7 +122,10 @@ std::optional<std::vector<std::byte>> key_after(const IngestRules::Rule& rule, c
   if (!record.key || options.fixed_key) return record.key;
   if (rule.removes("key")) return std::nullopt;
   std::string key(as_chars(*record.key));
-  for (const auto& mask : rule.masks) key = mask->field("key", mask->json(key));
+  for (const auto& mask : rule.masks) {
+    const storage::Mask bounded = bounded_mask(*mask, net::MemoryMeter::unlimited());
+    key = bounded.field("key", bounded.json(key));
+  }
   return to_bytes(key);
 }
 
@@ -229,6 +240,7 @@ Result<RuleRunner::Outcome> RuleRunner::apply(Record& record, const Options& opt
     if (state.omits_rest) record.value.clear();
     std::vector<std::string> unfinished;
     if (options.continues) unfinished = hold_back(record, state);
+    TRY(memory_->check());
     TRY_ASSIGN(result, run_selected(record, options));
     outcome = result;
     for (const std::string& name : unfinished) state.omits_rest |= state.matched.contains(name);
@@ -253,7 +265,7 @@ std::vector<std::string> RuleRunner::hold_back(Record& record, FragmentState& st
     const IngestRules::Rule& rule = rules_->all()[index];
     for (const auto& mask : rule.masks) {
       has_masks = true;
-      for (const storage::Mask::Range& range : mask->find(text)) {
+      for (const storage::Mask::Range& range : bounded_mask(*mask, *memory_).find(text)) {
         if (range.match_end > cut) matches.push_back({.range = range, .rule = &rule});
       }
     }

@@ -33,18 +33,52 @@ namespace {
 
 constexpr std::string_view kJsonSpace = " \t\r\n";
 
-bool repeats_capturing_group(const std::string& pattern) {
-  // Quoted text, an escape, a character class, a parenthesis, or any other character.
+// Splits a valid pattern into quoted texts, escapes, character classes, opening parentheses,
+// closing ones with their repetition, {N,} and other characters.
+std::vector<std::string> pattern_tokens(const std::string& pattern) {
   static const re2::RE2 kToken(R"((?s)(\\Q.*?(?:\\E|$)|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\])"
-                               R"(|\(\?P?<|\(\?|\)(?:[*+]|\{\d)|.))");
+                               R"(|\(\?P?<|\(\?|\)(?:[*+?]|\{\d+,?\d*\})|\{\d+,\}|.))");
+  std::vector<std::string> tokens;
+  re2::StringPiece rest(pattern);
+  for (std::string token; re2::RE2::Consume(&rest, kToken, &token);) tokens.push_back(token);
+  return tokens;
+}
+
+// False if finding all matches certainly takes linear time. It is quadratic if each search follows
+// a loop across many later matches, and then gives that attempt up, as in a.*b|a. This cannot
+// happen if every loop repeats one character and no match can bypass it: the attempt could then
+// leave the loop where a later match does, and would succeed.
+bool may_rescan(const std::string& pattern) {
+  struct Group {
+    bool has_loop = false;
+    bool has_choice = false;
+  };
+  std::vector<Group> open(1);
+  for (const std::string& token : pattern_tokens(pattern)) {
+    const bool closes = token.starts_with(')') && open.size() > 1;
+    const std::string_view repetition = std::string_view(token).substr(closes ? 1 : 0);
+    bool has_loop = repetition == "*" || repetition == "+" || repetition.ends_with(",}");
+    if (token.starts_with('(')) open.emplace_back();
+    if (closes) {
+      has_loop |= open.back().has_loop;
+      if (has_loop && !repetition.empty()) return true;
+      open.pop_back();
+    }
+    open.back().has_loop |= has_loop;
+    open.back().has_choice |= token == "|";
+    if (open.back().has_loop && open.back().has_choice) return true;
+  }
+  return false;
+}
+
+bool repeats_capturing_group(const std::string& pattern) {
   // For each open group: true if it captures or contains a group that does.
   std::vector<bool> captures = {false};
-  re2::StringPiece rest(pattern);
-  for (std::string token; re2::RE2::Consume(&rest, kToken, &token);) {
+  for (const std::string& token : pattern_tokens(pattern)) {
     if (token.starts_with('(')) captures.push_back(token != "(?");
     if (!token.starts_with(')') || captures.size() == 1) continue;
     const bool inner = captures.back();
-    if (inner && token.size() > 1) return true;
+    if (inner && token != ")" && token != ")?") return true;
     captures.pop_back();
     captures.back() = captures.back() || inner;
   }
@@ -248,11 +282,20 @@ void Mask::add_matches(const re2::RE2& pattern, std::string_view text,
   const auto offset = [&](const re2::StringPiece& group) {
     return static_cast<std::size_t>(group.data() - text.data());
   };
+  std::size_t matches = 0;
   for (std::size_t from = 0; from < text.size() && may_search(from);) {
     if (!pattern.Match(subject, from, text.size(), re2::RE2::UNANCHORED, groups.data(), count)) {
       return;
     }
     const std::size_t begin = offset(groups[0]);
+    if (matches++ == kRescansMax && check_ && may_rescan(pattern.pattern())) {
+      ranges.push_back({.begin = begin,
+                        .end = text.size(),
+                        .match_begin = begin,
+                        .match_end = text.size(),
+                        .is_rest = true});
+      return;
+    }
     const std::size_t end = begin + groups[0].size();
     const auto add = [&](const re2::StringPiece& group) {
       ranges.push_back({.begin = offset(group),
@@ -293,6 +336,8 @@ std::string Mask::replace(std::string_view text, std::vector<Range> ranges) {
     copied = std::max(copied, range.end);
   }
   masked += text.substr(copied);
+  if (std::ranges::any_of(ranges, &Range::is_rest))
+    masked += " [too many matches; the rest is masked]";
   return masked;
 }
 
@@ -325,7 +370,8 @@ std::string Mask::member(std::string_view name, std::string_view value, MemberSy
       const bool is_named = range.match_begin < name_end && range.begin >= name_end;
       if (is_named && range.begin <= begin && range.match_end < end) range.end = end;
       ranges.push_back({.begin = std::clamp(range.begin, begin, end) - begin,
-                        .end = std::clamp(range.end, begin, end) - begin});
+                        .end = std::clamp(range.end, begin, end) - begin,
+                        .is_rest = range.is_rest});
     }
   };
   add_in_context(fmt::format("{}=", name), "");

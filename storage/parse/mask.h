@@ -36,8 +36,10 @@ class Mask {
   // result is not completely masked and must be discarded.
   using Check =
       std::function<bool(const re2::RE2& pattern, std::size_t text_bytes, std::size_t memory)>;
-  // Returns a copy for a caller who is not trusted: a pattern such as a.*b|a takes quadratic time.
-  // The copy is as thread-safe as `check`.
+  static constexpr std::size_t kRescansMax = 1000;
+  // Returns a copy for patterns or texts that are not trusted. A pattern such as a.*b|a reads the
+  // rest of the text again for each match. After kRescansMax matches of a pattern that may do so,
+  // the copy masks all that remains, and appends a note. It is as thread-safe as `check`.
   [[nodiscard]] Mask with_check(Check check) const;
 
   [[nodiscard]] std::string text(std::string_view text) const;
@@ -54,6 +56,8 @@ class Mask {
     std::size_t end = 0;
     std::size_t match_begin = 0;
     std::size_t match_end = 0;
+    // The search has stopped here because of kRescansMax.
+    bool is_rest = false;
   };
   // Returns what text() would replace, in no particular order.
   [[nodiscard]] std::vector<Range> find(std::string_view text) const;

@@ -194,6 +194,31 @@ TEST(IngestRules, MasksASecretWhereverItsLineIsCut) {
   EXPECT_EQ(after_fragments(rules, {"password=" + endless, "xx", "xx"}), "password=***|next");
 }
 
+TEST(IngestRules, LimitsOnlyTheMasksThatMayTakeQuadraticTime) {
+  std::string line;
+  std::string masked;
+  for (std::size_t i = 0; i <= storage::Mask::kRescansMax; ++i) {
+    line += "a ";
+    masked += "*** ";
+  }
+  const auto rule = [](const char* pattern) {
+    return std::vector{fmt::format("| mask '{}'", pattern)};
+  };
+  const std::string cut = masked + "[too many matches; the rest is masked]";
+  for (const char* pattern :
+       {"a.*b|a", "a(?:.+b)?", "a(?:.{2,}b){0,1}", "(?:(?:a.*)b|a)", "a(?:(?:..)*b|)"}) {
+    EXPECT_TRUE(after_rules(rule(pattern), line + "z") == cut + ";") << pattern;
+    EXPECT_TRUE(after_rules(rule(pattern), line.substr(2) + "z") == masked.substr(4) + "z;")
+        << pattern;
+  }
+  for (const char* pattern : {"a", R"((?i)((?:a|b)\S*))", "a+(?:bc){0,3}", R"(a|[*]|\+)"}) {
+    EXPECT_TRUE(after_rules(rule(pattern), line + "z") == masked + "z;") << pattern;
+  }
+  EXPECT_TRUE(after_rules(rule("a.*b|a"), "", {{"f", line}}) == "; f=" + cut);
+  const std::string pad(storage::FragmentMasker::kOverlapBytes, ' ');
+  EXPECT_TRUE(after_fragments(rule("a.*b|a"), {line + pad, "z"}) == cut + "|next");
+}
+
 TEST(IngestRules, DropsAllFragmentsOfALineOrNone) {
   EXPECT_EQ(after_fragments({"probe"}, {"probe ", "a ", "b"}), "|next");
   EXPECT_EQ(after_fragments({"probe"}, {"a ", "probe ", "b"}), "a probe b|next");
