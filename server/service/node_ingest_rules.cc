@@ -20,11 +20,15 @@ namespace lignum::server {
 
 namespace {
 
-// The confirmation of the users covers all cluster metadata. A node also learns a new feature level
-// from the messages of its data groups, so below that level it cannot have missed a rule.
+// The confirmation of the users covers all cluster metadata.
 bool trusts_ingest_rules(const ServiceContext& node) {
-  return node.router.knows_users() &&
-         (node.router.feature_level() < kDocumentsLevel || trusts_users(node.router, node.access));
+  // A node also learns a new feature level from the messages of its data groups.
+  if (node.router.feature_level() < kDocumentsLevel) return true;
+  // The checkpoint from which the node has started may predate rules that it has already run.
+  if (!node.router.knows_users()) return false;
+  // As with the first user, a node that is cut off may miss the first rule. Otherwise a cluster
+  // that never has one would depend on group 0 for its writes.
+  return trusts_users(node.router, node.access) || node.router.documents()->ingest_rules->empty();
 }
 
 }  // namespace

@@ -25,7 +25,8 @@ class NodeIngestRules {
 
   // Returns all rules, possibly none. A record that is stored without a new mask cannot be taken
   // back. So this fails with kUnavailable if the metadata group has not confirmed the node's copy
-  // since its start or within access.max_staleness, and does not do so within `wait`.
+  // since its start or, if it has rules, within access.max_staleness, and does not do so within
+  // `wait`.
   [[nodiscard]] Result<std::shared_ptr<const ingest::IngestRules>> current(
       const ServiceContext& node, std::chrono::milliseconds wait = std::chrono::seconds(5))
       EXCLUDES(mutex_);

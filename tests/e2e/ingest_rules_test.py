@@ -207,6 +207,22 @@ class Cluster(RulesCase):
     def wait_for_rule(self, node, name):
         wait_until(lambda: f'rule="{name}"' in node.request("/metrics"), f"the rule {name}")
 
+    def isolate_last_node(self):
+        for node in self.nodes[:2]:
+            node.process.send_signal(signal.SIGSTOP)
+            self.addCleanup(node.process.send_signal, signal.SIGCONT)
+
+    def invalid_write(self):
+        """Fails just after the check of the rules, and so does not wait for the quorum of a data group."""
+        return self.call("/v1/streams/missed/records", "x", {"Content-Encoding": "gzip"}, port=self.nodes[2].port())
+
+    def test_0_cluster_without_rules_does_not_need_group_0(self):
+        wait_until(lambda: self.invalid_write().status == 400, "the first confirmation")
+        self.isolate_last_node()
+        # This exceeds access.max_staleness.
+        time.sleep(3.5)
+        self.assertEqual(self.invalid_write().status, 400)
+
     def test_1_retry_on_another_node_with_other_rules_stores_nothing_twice(self):
         # There are several batches, and the rules change their sizes and the first record.
         lines = [f"{word} {number} {'x' * 5000}" for number in range(150) for word in ("first", "second", "both")]
@@ -231,12 +247,8 @@ class Cluster(RulesCase):
         self.assertEqual(set(self.messages("missed")), {"password=***"})
 
     def test_3_isolated_node_refuses_writes(self):
-        for node in self.nodes[:2]:
-            node.process.send_signal(signal.SIGSTOP)
-            self.addCleanup(node.process.send_signal, signal.SIGCONT)
-        # The body is invalid, so that a request does not wait for a quorum while the rules are trusted.
-        wait_until(lambda: b"missed an ingest rule" in self.call("/v1/streams/missed/records", "x", {"Content-Encoding": "gzip"},
-                                                                 port=self.nodes[2].port()).body, "a refusal")
+        self.isolate_last_node()
+        wait_until(lambda: b"missed an ingest rule" in self.invalid_write().body, "a refusal")
 
 
 if __name__ == "__main__":
