@@ -4,6 +4,8 @@
     tests/e2e/ingest_rules_test.py build/dev/bin [Inputs ...]
 """
 
+import collections
+import http.client
 import itertools
 import json
 import os
@@ -37,7 +39,7 @@ class RulesCase(InputCase):
 
     @classmethod
     def flags(cls):
-        return ["--groups", "1", "--syslog-tcp", "127.0.0.1:0", "--syslog-stream", "{app}"]
+        return ["--groups", "1", "--syslog-tcp", "127.0.0.1:0", "--syslog-stream", "in-{app}"]
 
     @classmethod
     def rule(cls, name, streams, query):
@@ -92,7 +94,7 @@ class Inputs(RulesCase):
 
     def test_syslog_masks_and_drops_across_fragments(self):
         with socket.create_connection(("127.0.0.1", syslog_port(self.node, "tcp"))) as connection:
-            connection.sendall("".join(f"<14>1 - web1 in-syslog - - - {line}\n" for line in LINES).encode())
+            connection.sendall("".join(f"<14>1 - web1 syslog - - - {line}\n" for line in LINES).encode())
         wait_until(lambda: "end" in self.messages("in-syslog"), "the last message")
         self.expect_kept("in-syslog")
         wait_until(lambda: self.metric("syslog_queued_messages") == 0, "an empty queue")
@@ -123,6 +125,24 @@ class Inputs(RulesCase):
         state.write_text("corrupt")
         self.assertIn("the positions were found in the log", self.follow("in-agent", log).stderr)
         self.expect_kept("in-agent")
+
+    def test_each_namespace_and_input_has_the_rules_of_its_stream(self):
+        for namespace in "shop", "bank":
+            log = self.directory / f"var/log/pods/{namespace}_web_1/app/0.log"
+            log.parent.mkdir(parents=True)
+            log.write_text("".join(f"2026-01-01T00:00:00Z stdout {text}\n" for text in
+                                   ["P a pass", "F word=hunter2", "F probe", "F noise"]))
+        self.rule("30-noise", "in-pods-shop,in-config-shop", "noise")
+        config = self.directory / "agent.toml"
+        config.write_text("".join(f'[[input]]\nname = "{name}"\nstream = "in-config-{name}"\ncreate = true\n'
+                                  f'state_file = "{self.directory}/{name}.state"\n'
+                                  f'files = ["{self.directory}/var/log/pods/{name}*/*/*.log"]\n' for name in ("shop", "bank")))
+        for _ in range(2):
+            self.follow("in-pods-{namespace}", self.directory / "var/log/pods/*/*/*.log")
+            self.logctl("follow", "--config", config, "--once")
+        for mode in "pods", "config":
+            self.assertEqual(self.messages(f"in-{mode}-shop"), ["a password=***"])
+            self.assertEqual(self.messages(f"in-{mode}-bank"), ["a password=***", "noise"])
 
     def test_killed_agent_stores_each_kept_line_once(self):
         log = self.directory / "killed.log"
@@ -188,6 +208,85 @@ class Inputs(RulesCase):
         found = subprocess.run(["grep", "-rlF", "hunter2", self.directory / "data", self.directory / "log"],
                                capture_output=True, text=True, check=False)
         self.assertEqual(found.stdout, "")
+
+
+class Users(RulesCase):
+    has_users = True
+
+    @classmethod
+    def flags(cls):
+        return [*super().flags(), "--syslog-user", "relay"]
+
+    def test_redirected_syslog_message_passes_the_rules_of_both_streams(self):
+        self.add_user("relay", "--write", "in-unknown")
+        self.rule("fallback", "in-unknown", MASK)
+        self.rule("own", "in-forbidden", '| mask "pin"')
+        with socket.create_connection(("127.0.0.1", syslog_port(self.node, "tcp"))) as connection:
+            connection.sendall(b"<14>1 - web1 forbidden - - - pin password=hunter2\n")
+        self.assertEqual(wait_until(lambda: self.messages("in-unknown"), "the message"), ["*** password=***"])
+
+
+class Retries(RulesCase):
+    """Repeats requests that were stored only in part, under other rules."""
+
+    def whole_messages(self, stream):
+        """Joins the parts of each record that has a last part."""
+        parts = collections.defaultdict(list)
+        for record in self.records(stream):
+            fields = record["fields"]
+            if "partial_id" not in fields:
+                yield record["msg"]
+                continue
+            texts = parts[fields["partial_id"]]
+            texts.append(record["msg"])
+            self.assertEqual(int(fields["partial_ordinal"]), len(texts))
+            if fields["partial_last"] == "true":
+                yield "".join(texts)
+
+    def crash_during(self, stream, path, body, headers):
+        """Usually stores a part of the request. The tests also hold if all of it is stored."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.node.port(), timeout=60)
+        self.addCleanup(connection.close)
+        connection.request("POST", path, body, headers)
+        deadline = time.monotonic() + 60
+        while self.count(stream) < 2:
+            self.assertLess(time.monotonic(), deadline)
+        self.node.process.kill()
+        self.node.process.wait()
+        self.node.restart()
+
+    def test_first_batch_is_not_repeated_and_the_others_are_not_lost(self):
+        path, headers, encode = PUSH_FORMATS["otlp-protobuf"]
+        lines = timed("half", [f"{word} {number} {'x' * 400_000}" for number in range(2) for word in ("old", "new", "both")])
+        self.rule("half", "half", "old")
+        # These lines fill a batch, which has the same ID as in the whole request.
+        self.post(path, encode(lines[:3]), headers)
+        self.rule("half", "half", "new")
+        self.post(path, encode(lines), headers)
+        self.assertEqual([text.rstrip("x ") for text in self.messages("half")], ["new 0", "both 0", "old 1", "both 1"])
+
+    def test_long_record_is_complete_once_after_a_crash(self):
+        lines = ["before", "".join(f"{number:>1000}" for number in range(16_000)), "after"]
+        for stream in "loki-protobuf", "otlp-protobuf":
+            path, headers, encode = PUSH_FORMATS[stream]
+            body = encode(timed(stream, lines))
+            # The field moves every cut.
+            self.rule(stream, stream, "| set a=" + "b" * 2000)
+            self.crash_during(stream, path, body, headers)
+            self.logctl("ingest-rules", "rm", stream)
+            self.post(path, body, headers)
+            self.assertTrue(list(self.whole_messages(stream)) == lines, stream)
+
+    def test_long_record_that_was_dropped_at_first_is_complete(self):
+        path, headers, encode = PUSH_FORMATS["otlp-protobuf"]
+        long = "probe " + "x" * 4_500_000
+        body = encode(timed("dropped", ["before", long, "after"]))
+        self.rule("dropped", "dropped", "probe")
+        self.post(path, body, headers)
+        self.logctl("ingest-rules", "rm", "dropped")
+        for _ in range(2):
+            self.post(path, body, headers)
+        self.assertTrue(list(self.whole_messages("dropped")) == ["before", "after", long])
 
 
 class Cluster(RulesCase):

@@ -31,7 +31,8 @@ set_tests_properties(
   Verify.ReportsCorruptStateDatabase alerts_Permissions alerts_missed_records audit_Floods
   audit_Outages audit_coverage backup_s3
   client_install compaction disk_limit_load elasticsearch.PythonClient elasticsearch.Rsyslog
-  elasticsearch.JavaClient elasticsearch.NodeClients ingest_rules.Cluster syslog.Senders
+  elasticsearch.JavaClient elasticsearch.NodeClients ingest_rules.Cluster ingest_rules.Retries
+  syslog.Senders
   elasticsearch.SyslogNg follow_namespaces forwarding group_reader_KafkaClients
   group_reader_Resuming http_certificate_expiry http_console http_console_features http_counts
   http_isolation http_loki_limits_of_counts http_loki_limits_of_memory http_many_streams
