@@ -217,8 +217,9 @@ Result<void> MessageWriter::append(Messages& messages) {
       continue;
     }
     // The queue does not account for what the rules have added.
-    messages[i]->record = {};
-    if (!messages[i]->is_last_part) continue;
+    Message& message = *messages[i];
+    if (message.has_own_rules) message.record = {};
+    if (!message.is_last_part) continue;
     ++(outcome == Outcome::kStored ? deps_.counters.stored : deps_.counters.dropped_as_rejected);
     --deps_.counters.queued;
   }
@@ -238,6 +239,10 @@ Result<void> MessageWriter::append(Messages& messages) {
 Result<std::size_t> MessageWriter::apply_rules(Messages& messages,
                                                const Destinations& destinations) {
   TRY_ASSIGN(rules, deps_.node.ingest_rules->current(deps_.node, kRetryPause));
+  // The runner must see every fragment, because a rule may come or go within a message.
+  bool needs_runner = !rules->all().empty();
+  for (const Message* const message : messages) needs_runner |= message->fragments != nullptr;
+  if (!needs_runner) return messages.size();
   ingest::RuleRunner runner(rules);
   Messages kept;
   kept.reserve(messages.size());
@@ -245,10 +250,6 @@ Result<std::size_t> MessageWriter::apply_rules(Messages& messages,
   // A rule can enlarge a message a hundredfold, so a round is sent in portions.
   for (std::size_t bytes = 0; next != messages.end() && bytes < kBatchBytesMax; ++next) {
     Message& message = **next;
-    if (rules->all().empty() && !message.fragments) {
-      kept.push_back(&message);
-      continue;
-    }
     // A redirection must not bypass the masks of either stream. It may happen only in a later
     // attempt, in which no rule may run a second time.
     const std::string& destination = destinations.at(message.stream);
