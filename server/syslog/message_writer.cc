@@ -38,7 +38,7 @@
 #include "server/base/stream_validation.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
-#include "server/service/node_ingest_rules.h"
+#include "server/service/node_ingest_rules.h"  // IWYU pragma: keep
 #include "server/service/quota.h"
 #include "server/syslog/message_decoder.h"
 #include "server/syslog/message_queue.h"

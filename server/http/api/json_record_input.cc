@@ -39,7 +39,7 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
-#include "server/service/node_ingest_rules.h"
+#include "server/service/node_ingest_rules.h"  // IWYU pragma: keep
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"

@@ -45,7 +45,7 @@
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
 #include "server/service/dispatch.h"
-#include "server/service/node_ingest_rules.h"
+#include "server/service/node_ingest_rules.h"  // IWYU pragma: keep
 #include "storage/format/byte_order.h"
 #include "storage/format/compression.h"
 #include "storage/format/feature_level.h"
