@@ -26,8 +26,8 @@ namespace lignum::server::kafka {
 [[nodiscard]] Checked<net::ConfigChanges> changes_in(
     const IncrementalAlterConfigs::Resource& resource, const net::StreamRoute& stream);
 
-// Returns the update that applies `changes` to `stream`. A retention that is reset gets the node's
-// default. Fails with kInvalidConfig if the Raft group that stores the cluster metadata would
+// Returns the update that applies `changes` to `stream`. A retention that is reset comes from
+// `defaults`. Fails with kInvalidConfig if the Raft group that stores the cluster metadata would
 // reject the update.
 [[nodiscard]] Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
                                                           net::ConfigChanges changes,

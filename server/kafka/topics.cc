@@ -105,6 +105,21 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
   return *std::move(stream);
 }
 
+// Returns the retention that `stream` gets when its topic settings are reset. AlterConfigs resets
+// all that it does not list, so the node's defaults would delete the records that a policy keeps. A
+// stream that has the node's default may be older than the policy, and must not lose records
+// either.
+net::StreamDefaults topic_defaults(const Exchange& exchange, const net::StreamRoute& stream) {
+  net::StreamDefaults defaults = exchange.broker().defaults;
+  const net::StreamSettings policy =
+      with_policies({}, *exchange.router().documents()->policies, stream.name);
+  if (stream.retention_ms != defaults.retention_ms || stream.config.contains(kRetentionMs))
+    defaults.retention_ms = policy.retention_ms.value_or(defaults.retention_ms);
+  if (stream.retention_bytes != defaults.retention_bytes || stream.config.contains(kRetentionBytes))
+    defaults.retention_bytes = policy.retention_bytes.value_or(defaults.retention_bytes);
+  return defaults;
+}
+
 bool reports_settings(const Job<CreateTopics>& job) { return job.header().version >= 5; }
 
 void describe_new_topic(const Job<CreateTopics>& job, const net::StreamRoute& stream,
@@ -112,7 +127,7 @@ void describe_new_topic(const Job<CreateTopics>& job, const net::StreamRoute& st
   if (!reports_settings(job)) return;
   response.partitions = static_cast<std::int32_t>(stream.shards.size());
   response.replicas = replication_factor(job.table());
-  for (auto& entry : describe_config(stream, job.broker().defaults)) {
+  for (auto& entry : describe_config(stream, topic_defaults(job, stream))) {
     response.settings.push_back(
         {.name = std::move(entry.name), .value = std::move(entry.value), .source = entry.source});
   }
@@ -216,7 +231,8 @@ Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_
   }
   TRY_ASSIGN(stream, exchange.find_stream(response.name));
   TRY_ASSIGN(changes, changes_in(resource, *stream));
-  TRY_ASSIGN(update, checked_update(*stream, std::move(changes), exchange.broker().defaults));
+  TRY_ASSIGN(update,
+             checked_update(*stream, std::move(changes), topic_defaults(exchange, *stream)));
   if (validate_only || update.config.empty()) return {};
   net::Call call;
   wire::ChangeStreamRequest& params = *call.request.mutable_change_stream();
@@ -278,7 +294,7 @@ Checked<Entries> settings_of(const Job<DescribeConfigs>& job,
     entries = describe_broker_config(job.table(), job.broker().defaults);
   } else if (resource.type == kTopicResource) {
     TRY_ASSIGN(stream, job.find_stream(resource.name));
-    entries = describe_config(*stream, job.broker().defaults);
+    entries = describe_config(*stream, topic_defaults(job, *stream));
   } else {
     return kafka_error(Code::kInvalidRequest, "only topics and brokers have settings");
   }

@@ -36,6 +36,20 @@ class WithoutUsers(AlertsCase):
                   "table": (2, None), "topic": (2, DAY_MS), "kept": (1, None)}
         self.assertEqual({name: self.settings("k8s-" + name) for name in wanted}, wanted)
 
+    def test_kafka_resets_a_retention_to_that_of_the_policy(self):
+        kafka = Admin(self.node.endpoint)
+        kafka.create("brief-old", {})
+        self.logctl("policies", "add", "brief-*", "--retention", "1d", "--retention-bytes", "1GiB")
+        self.logctl("policies", "add", "year-*", "--retention", "365d")
+        kafka.create("brief-new", {})
+        kafka.create("year-new", {})
+        kafka.create("year-own", {"retention.ms": str(7 * DAY_MS)})
+        for topic, days in {"brief-old": 7, "brief-new": 1, "year-new": 365, "year-own": 365}.items():
+            self.assertEqual(kafka.replace(topic, {"max.message.bytes": "5000"})[0], 0)
+            self.assertEqual(self.settings(topic), (1, days * DAY_MS), topic)
+            # A tool that reconciles topics would delete every further setting.
+            self.assertEqual(kafka.own_settings(topic), {"max.message.bytes": "5000"}, topic)
+
     def test_documents_survive_a_restart_and_a_restore(self):
         self.logctl("policies", "add", "kept*", "--shards", "3")
         self.logctl("searches", "add", "kept", "*", "panic")
