@@ -587,6 +587,9 @@ void MetaState::rebuild_for_restore(const ClusterId& cluster, const net::NodeRou
   map_.begin({node}, data_groups_);
   // A test of the restore must not notify the receivers of the running cluster.
   rules_.pause_alerts();
+  // A restore without a key omits the external users.
+  documents_.forget_removed_users(
+      [this](std::string_view name) { return users_.table()->contains(name); });
   // The new groups have had no recovery.
   recovery_ = 0;
   audit_.note_restore();

@@ -197,6 +197,19 @@ TEST_F(DocumentsTest, InvalidDocumentsAreRefused) {
   EXPECT_FALSE(put(Ask::MARKER, "markers/users/ada", kInSet));
 }
 
+TEST_F(DocumentsTest, RestoreKeepsNoSearchOfAUserThatItOmits) {
+  ASSERT_TRUE(put(Ask::SEARCH, "owner/slow", kOnShop));
+  ASSERT_TRUE(put(Ask::SEARCH, "reader/slow", kOnShop));
+  MetaState restored;
+  for (const auto& [key, value] : checkpoint) {
+    ASSERT_TRUE(key == "uowner" || restored.restore(key, value));
+  }
+  restored.rebuild_for_restore(
+      {}, {.replica = {.node = NodeId(1), .incarnation = NodeIncarnation(3)}, .address = {}});
+  EXPECT_FALSE(restored.documents().contains(schema::Document::SEARCH, "owner/slow"));
+  EXPECT_TRUE(restored.documents().contains(schema::Document::SEARCH, "reader/slow"));
+}
+
 TEST_F(DocumentsTest, MarkersAndSearchesEndWithTheirObjectOrOwner) {
   ASSERT_TRUE(apply(encode_create_stream("app", {})));
   ASSERT_TRUE(put(Ask::SEARCH, "owner/slow", kOnShop));
