@@ -154,8 +154,9 @@ Outcome run_sso_remove(Session& session, const SsoRemoveOptions& options) {
     return fail(Errc::kNotFound,
                 fmt::format("there is no provider '{}'; 'logctl sso ls' lists them", options.name));
   }
-  const std::string what =
-      fmt::format("Removing provider {} removes its users and ends their sessions", options.name);
+  const std::string what = fmt::format(
+      "Removing provider {} removes its users with their saved searches, and ends their sessions",
+      options.name);
   if (!options.yes) TRY(confirm(session.terminal, what, options.name));
   if (const auto removed = net::remove_provider(session.client, options.name); !removed) {
     return explain(removed.error(), provider_change_of(options.name, "removed"));

@@ -370,9 +370,9 @@ Outcome run_users_list(Session& session, const UsersListOptions& options) {
 Outcome run_users_remove(Session& session, const UsersRemoveOptions& options) {
   TRY_ASSIGN(users, session.client.list_users());
   TRY_ASSIGN(user, find_user(users, options.user));
-  const std::string what =
-      fmt::format("Removing user {} permanently invalidates its {} key{}", user.name,
-                  user.keys.size(), user.keys.size() == 1 ? "" : "s");
+  const std::string what = fmt::format(
+      "Removing user {} permanently invalidates its {} key{}, and deletes its saved searches",
+      user.name, user.keys.size(), user.keys.size() == 1 ? "" : "s");
   if (!options.yes) TRY(confirm(session.terminal, what, user.name));
   if (const auto removed = session.client.remove_user(user.name); !removed) {
     return explain(removed.error(), change_of(user.name, "removed"));
@@ -492,8 +492,9 @@ Outcome run_roles_list(Session& session, const UsersListOptions& options) {
 Outcome run_roles_remove(Session& session, const UsersRemoveOptions& options) {
   TRY_ASSIGN(roles, net::list_roles(session.client));
   TRY_ASSIGN(role, find_user(roles, options.user, "role"));
-  const std::string what =
-      fmt::format("The members of role {} immediately lose its permissions", role.name);
+  const std::string what = fmt::format(
+      "The members of role {} immediately lose its permissions, and its saved searches are deleted",
+      role.name);
   if (!options.yes) TRY(confirm(session.terminal, what, role.name));
   if (const auto removed = net::remove_role(session.client, role.name); !removed) {
     return explain(removed.error(), role_change_of(role.name, "removed"));

@@ -151,8 +151,10 @@ TEST_F(Users, ListShowsOneRowPerKey) {
 
 TEST_F(Users, RemoveRequiresConfirmation) {
   add_ada();
-  EXPECT_THAT(refusal({"rm", "ada"}),
-              HasSubstr("Removing user ada permanently invalidates its 1 key"));
+  EXPECT_THAT(
+      refusal({"rm", "ada"}),
+      HasSubstr(
+          "Removing user ada permanently invalidates its 1 key, and deletes its saved searches"));
   EXPECT_EQ(client_.users.size(), 1U);
   ASSERT_TRUE(run({"rm", "ada", "--yes"}).outcome);
   EXPECT_THAT(client_.users, IsEmpty());
