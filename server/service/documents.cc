@@ -42,13 +42,15 @@ namespace {
 // Compiling regular expressions costs as much here as in a search, so it has the same budgets.
 Result<void> check_document_query(const ServiceContext& context, const std::string& account,
                                   const schema::Document& document) {
-  if (charge_search_cpu(context, account, Duration::zero()) > Duration::zero())
-    return fail(Errc::kOverloaded, "this user has used up its --search-cpu on this node");
   TRY_ASSIGN(memory, context.budgets.memory.try_acquire(
                          {.name = account, .direction = net::Account::Direction::kSearch}, 0));
   TRY(memory.grow(query::Pipeline::memory_bound(document.query())));
   if (document.kind() == schema::Document::INGEST_RULE)
     return ingest::check_ingest_rule(document.query(), document.drop());
+  // Every user can get here, and a pattern can take seconds to compile. The slot keeps one user
+  // from occupying all search threads. A thread must not wait for it, so the client retries
+  // instead.
+  TRY_ASSIGN(slot, context.budgets.searches.try_acquire({.name = account}, 1));
   const auto parsed = query::Pipeline::parse(document.query());
   if (parsed) return {};
   return fail(Errc::kInvalidArgument, "query: " + parsed.error().message());
@@ -66,6 +68,12 @@ Result<DocumentDecision> decide_documents(const ServiceContext& context, const C
                                      "storing policies, searches, ingest rules and sets"));
   }
   const std::string account = search_account(context, call);
+  // An agent cannot send records without the rules of its stream, and listing those is cheap.
+  const bool is_for_agent = request.action() == wire::DocumentsRequest::LIST &&
+                            request.kind() == wire::DocumentsRequest::INGEST_RULE &&
+                            !request.stream().empty();
+  if (!is_for_agent && charge_search_cpu(context, account, Duration::zero()) > Duration::zero())
+    return fail(Errc::kOverloaded, "this user has used up its --search-cpu on this node");
   const Duration cpu_before = context.thread_cpu_time();
   auto decision =
       decide_document_request({.request = request,

@@ -111,6 +111,14 @@ class WithUsers(SearchCase):
         super().setUpClass()
         cls.ben = cls.add_user("ben", "--read", "*")
 
+    def refusal(self, user, *words):
+        """Returns the error of a command of `user` that must not succeed."""
+        login = self.logctl("users", "keys", "add", user).stdout.strip()
+        done = subprocess.run([programs() / "logctl", "--timeout", "1s", *words],
+                              env={"LOGCTL_LOGIN": login}, capture_output=True, text=True, check=False)
+        self.assertNotEqual(done.returncode, 0)
+        return done.stderr
+
     def test_search_stops_when_its_http_client_leaves(self):
         for route in "counts", "records":
             self.assert_stops_after(self.begin(path_of(f"/v1/streams/slow/{route}", query=SLOW), self.ben).close)
@@ -178,11 +186,15 @@ class WithUsers(SearchCase):
         greedy = [self.begin(path_of("/v1/streams/slow/counts", query=SLOW), self.ben) for _ in range(size // 2 + 2)]
         pool = wait_until(lambda: (now := self.pool())["waiting"] >= 2 and now, "searches to wait")
         self.assertEqual((pool["used"], pool["largest"][0]["account"]), (size // 2, "ben"))
+        # Saving a search compiles its query.
+        self.refusal("ben", "searches", "add", "greeting", "app", "hello")
         self.assert_searches(self.admin)
         self.assertIn(b"hello", self.call("/v1/streams/app/records", key=self.ben).body)
         for connection in greedy:
             connection.close()
         wait_until(lambda: self.pool()["used"] == 0, "the searches to stop")
+        self.assertEqual(self.call("/v1/searches/ben/greeting", b'{"streams":["app"]}',
+                                   {"Content-Type": "application/json"}, self.ben, method="PUT").status, 200)
 
     def test_logql_stages_get_half_of_the_pool(self):
         size = self.pool()["capacity"]
@@ -229,10 +241,8 @@ class WithUsers(SearchCase):
         wait_until(lambda: self.cpu() > started + 0.5, "the search to take CPU time")
         connection.close()
         wait_until(lambda: self.pool()["used"] == 0, "the search to stop")
-        login = self.logctl("users", "keys", "add", "cy").stdout.strip()
-        refused = subprocess.run([programs() / "logctl", "--timeout", "1s", "count", "app", "--query", "hello"],
-                                 env={"LOGCTL_LOGIN": login}, capture_output=True, text=True, check=False)
-        self.assertIn("--search-cpu", refused.stderr)
+        self.assertIn("--search-cpu", self.refusal("cy", "count", "app", "--query", "hello"))
+        self.assertIn("--search-cpu", self.refusal("cy", "searches", "ls"))
         self.assertIn(b"hello", self.call("/v1/streams/app/records", key=key).body)
         self.logctl("users", "set", "cy", "--search-cpu", "unlimited")
         self.assert_searches(key)
