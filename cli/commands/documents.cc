@@ -119,16 +119,21 @@ struct DocumentOptions {
   bool confirmed = false;
 };
 
-// The owner of a search may be omitted if that is unambiguous.
+// The owner of a search may be omitted if that is unambiguous. Any user can share a search with any
+// name, so those that the caller may change take precedence.
 Result<json::object> find_document(Client& client, DocumentKind kind, const std::string& id) {
   Result<json::object> exact = get_document(client, kind, id);
   if (exact || exact.error().code() != Errc::kNotFound || kind != DocumentKind::kSearch)
     return exact;
   TRY_ASSIGN(searches, list_documents(client, kind));
   std::vector<std::string> ids;
+  std::vector<std::string> of_others;
   for (const json::value& search : searches) {
-    if (cell_in(search, "name") == id) ids.push_back(cell_in(search, "id"));
+    if (cell_in(search, "name") != id) continue;
+    const bool is_own = member_in(search, "editable") == json::value(true);
+    (is_own ? ids : of_others).push_back(cell_in(search, "id"));
   }
+  if (ids.empty()) ids = std::move(of_others);
   if (ids.empty()) return exact;
   if (ids.size() == 1) return get_document(client, kind, ids.front());
   return fail(
