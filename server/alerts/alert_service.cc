@@ -310,7 +310,7 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
 }
 
 void AlertService::Impl::start_sample_read(SampleRead read) {
-  // Lines that are too late for the first request still serve its retries and repetitions.
+  // Lines that are too late for the first request still serve its repetitions.
   constexpr Duration kReadMax = 10 * kSecond;
   const std::uint64_t generation = generation_;
   const auto check = [this, generation, deadline = now().monotonic + kReadMax]() -> Result<void> {

@@ -46,9 +46,9 @@ std::vector<Delivery> DeliveryPlanner::plan(const std::vector<Input>& inputs, co
         {.receiver = rules.receivers.at(name),
          .notification = repeats ? current_alerts(*state, now.wall) : *candidate.notification,
          .state = repeats ? nullptr : state});
-    // Turning the lines off also applies to the notifications that are waiting.
-    if (state->rule().samples() == 0) continue;
-    deliveries.back().samples = samples_.lines_of(deliveries.back().notification.rule());
+    deliveries.back().samples =
+        samples_.lines_of(*state, deliveries.back().notification.rule(),
+                          routes_.at({state->rule().name(), name}).retried_at);
   }
   return deliveries;
 }
@@ -101,9 +101,13 @@ void DeliveryPlanner::offer(Candidate candidate, const schema::AlertReceiver& re
   }
   const MonotonicTime due_since = route.due_since.value_or(now.monotonic);
   route.due_since = due_since;
+  if (route.backoff > Duration::zero()) route.retried_at = due_since;
   // The receiver serves other rules meanwhile, so the waits of many rules overlap.
-  if (samples_.must_wait(*candidate.input->state, candidate.notification, due_since, now.monotonic))
+  if (samples_.must_wait(*candidate.input->state, candidate.notification,
+                         {.due_since = due_since, .fresh_since = route.retried_at},
+                         now.monotonic)) {
     return;
+  }
   if (route.error.empty() && now.monotonic - due_since > kMinute) {
     route.error = receiver.name() +
                   ": a notification has waited for over a minute, because the "

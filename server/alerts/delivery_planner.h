@@ -75,6 +75,9 @@ class DeliveryPlanner {
     MonotonicTime created_at{};
     // Since when a request has been due.
     std::optional<MonotonicTime> due_since = std::nullopt;
+    // When the last retry became due. The receiver may not have got the sample lines of earlier
+    // requests, and their records may have been erased since, so they are read again.
+    MonotonicTime retried_at = MonotonicTime::min();
     std::string error = {};
     // The last call of plan() that needed the route.
     std::uint64_t round = 0;

@@ -170,6 +170,13 @@ SampleLines sampled_series(const auto& message) {
   return wanted;
 }
 
+// A waiting notification has an earlier version of its rule. Whoever has since turned the lines
+// off, or added a mask to the query, expects that no more of them leave the cluster.
+bool may_send_lines(const schema::AlertRuleState& state, const schema::AlertRule& rule) {
+  return rule.samples() != 0 && state.rule().samples() != 0 && !state.removed() &&
+         rule.query().text() == state.rule().query().text();
+}
+
 }  // namespace
 
 void read_sample_lines(SampleRead& read, OwnerAccess& owner) {
@@ -179,14 +186,14 @@ void read_sample_lines(SampleRead& read, OwnerAccess& owner) {
 }
 
 bool SampleCache::must_wait(const schema::AlertRuleState& state,
-                            const schema::AlertNotification* notification, MonotonicTime due_since,
+                            const schema::AlertNotification* notification, const Times& times,
                             MonotonicTime now) {
   // Each receiver of a rule may be at another notification.
   constexpr std::size_t kEntriesPerRuleMax = 8;
   // The waits of a backlog would add up, and delay its newest notification.
   constexpr std::uint64_t kBacklogMax = 2;
   const schema::AlertRule& rule = notification != nullptr ? notification->rule() : state.rule();
-  if (rule.samples() == 0 || state.rule().samples() == 0 || now >= due_since + kSampleWaitMax ||
+  if (!may_send_lines(state, rule) || now >= times.due_since + kSampleWaitMax ||
       (notification != nullptr && state.notifications() > notification->number() + kBacklogMax)) {
     return false;
   }
@@ -194,7 +201,7 @@ bool SampleCache::must_wait(const schema::AlertRuleState& state,
       notification != nullptr ? sampled_series(*notification) : sampled_series(state);
   std::deque<Entry>& entries = entries_[rule.name()];
   for (const Entry& entry : entries) {
-    if (!entry.is_done || entry.changed_us != rule.changed_us()) continue;
+    if (!entry.is_done || !entry.serves(rule, times.fresh_since)) continue;
     for (const auto& [series, lines] : entry.lines) missing.erase(series);
   }
   if (missing.empty()) return false;
@@ -204,17 +211,19 @@ bool SampleCache::must_wait(const schema::AlertRuleState& state,
         {.id = ++reads_, .changed_us = rule.changed_us(), .requested_at = now, .lines = missing});
     work_.reads.push_back({.id = reads_, .rule = rule, .lines = std::move(missing)});
   }
-  const MonotonicTime until = std::min(due_since, entries.back().requested_at) + kSampleWaitMax;
+  const MonotonicTime until =
+      std::min(times.due_since, entries.back().requested_at) + kSampleWaitMax;
   if (now < until) work_.wake_at = std::min(until, work_.wake_at.value_or(until));
   return now < until;
 }
 
-SampleLines SampleCache::lines_of(const schema::AlertRule& rule) const {
+SampleLines SampleCache::lines_of(const schema::AlertRuleState& state,
+                                  const schema::AlertRule& rule, MonotonicTime fresh_since) const {
   SampleLines lines;
   const auto found = entries_.find(rule.name());
-  if (found == entries_.end()) return lines;
+  if (found == entries_.end() || !may_send_lines(state, rule)) return lines;
   for (const Entry& entry : found->second) {
-    if (entry.changed_us == rule.changed_us()) lines.insert(entry.lines.begin(), entry.lines.end());
+    if (entry.serves(rule, fresh_since)) lines.insert(entry.lines.begin(), entry.lines.end());
   }
   return lines;
 }

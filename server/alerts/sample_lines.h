@@ -46,17 +46,25 @@ struct SampleRead {
 // Fills in `read.lines`. Blocks.
 void read_sample_lines(SampleRead& read, OwnerAccess& owner);
 
-// Decides which lines to read, and keeps them for retries, repetitions and other receivers. Used by
+// Decides which lines to read, and keeps them for repetitions and other receivers. Used by
 // one thread.
 class SampleCache {
  public:
+  struct Times {
+    // Since when the request to the receiver has been due.
+    MonotonicTime due_since;
+    // Lines that were requested earlier must not be sent.
+    MonotonicTime fresh_since;
+  };
   // Requests the lines of a notification in the outbox of `state`, or if that is null, of the
-  // newest alerts. Returns true if it should wait for them. It has been due since `due_since`.
+  // newest alerts. Returns true if it should wait for them.
   [[nodiscard]] bool must_wait(const schema::AlertRuleState& state,
-                               const schema::AlertNotification* notification,
-                               MonotonicTime due_since, MonotonicTime now);
-  // Returns what is known for this version of a rule.
-  [[nodiscard]] SampleLines lines_of(const schema::AlertRule& rule) const;
+                               const schema::AlertNotification* notification, const Times& times,
+                               MonotonicTime now);
+  // Returns what is known for `rule`, which is the version in a notification of `state`.
+  [[nodiscard]] SampleLines lines_of(const schema::AlertRuleState& state,
+                                     const schema::AlertRule& rule,
+                                     MonotonicTime fresh_since) const;
 
   struct Work {
     // Each must be passed to on_result(), even if it could not be performed.
@@ -80,6 +88,10 @@ class SampleCache {
     SampleLines lines = {};
     net::Grant memory = {};
     bool is_done = false;
+
+    [[nodiscard]] bool serves(const schema::AlertRule& rule, MonotonicTime fresh_since) const {
+      return changed_us == rule.changed_us() && requested_at >= fresh_since;
+    }
   };
 
   // By rule, oldest first. Only the newest one may be in progress.

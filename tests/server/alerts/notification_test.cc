@@ -107,7 +107,7 @@ class NotificationTest : public ::testing::Test {
         return Result<void>();
       };
       EXPECT_TRUE(send_notification(delivery, {.public_url = "http://l/", .send = send}));
-      return std::optional<Error>();
+      return response;
     };
   }
 
@@ -137,6 +137,7 @@ class NotificationTest : public ::testing::Test {
     return samples();
   }
 
+  std::optional<Error> response;
   Cluster cluster;
   Leader leader{cluster};
   schema::AlertRule rule = make_rule("r", "error | stats count() by host", kHour);
@@ -217,6 +218,16 @@ TEST_F(NotificationTest, RepetitionsLoseErasedAndForbiddenLines) {
   cluster.permissions = "other";
   pass(kKeepSamplesFor);
   EXPECT_THAT(samples("manager"), ElementsAre(EndsWith("may not read it)")));
+}
+
+TEST_F(NotificationTest, RetriesLoseErasedLinesAndThoseOfAnEarlierQuery) {
+  response = Error(Errc::kUnavailable, "the receiver is down");
+  cluster.add_line("error s3cret", "a");
+  EXPECT_THAT(samples_of("error"), ElementsAre("error s3cret"));
+  cluster.lines.front().message = "error pin=1234";
+  pass(kMinute);
+  EXPECT_THAT(samples(), ElementsAre("error pin=1234"));
+  EXPECT_THAT(samples_of(R"x(error | mask "pin=(\d+)")x"), ElementsAre(""));
 }
 
 TEST_F(NotificationTest, SlowReadsDelayAHundredRulesByTwoSecondsAndOthersNotAtAll) {
