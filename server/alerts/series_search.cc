@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <optional>
+#include <ranges>
+#include <span>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -52,6 +54,24 @@ std::string conjunction(std::string_view filter, const std::vector<std::string>&
   return filter.empty() ? joined : fmt::format("({}) AND {}", filter, joined);
 }
 
+// Returns the name that a column had before `stages`, or nothing if they may have changed its
+// cells.
+std::optional<std::string> name_before(std::span<const query::StageSpec> stages, std::string name) {
+  for (const query::StageSpec& stage : std::views::reverse(stages)) {
+    const auto* const set = std::get_if<query::SetSpec>(&stage.operation);
+    if (std::holds_alternative<query::MaskSpec>(stage.operation) ||
+        (set != nullptr && std::ranges::count(set->targets, name) > 0)) {
+      return std::nullopt;
+    }
+    const auto* const rename = std::get_if<query::RenameSpec>(&stage.operation);
+    if (rename == nullptr) continue;
+    const auto target = std::ranges::find(rename->targets, name);
+    if (target != rename->targets.end())
+      name = *(rename->sources.begin() + (target - rename->targets.begin()));
+  }
+  return name;
+}
+
 SeriesSearch pipeline_search(const RulePlan& plan, const Labels& labels) {
   const auto stages = plan.pipeline()->stages();
   const auto collector = std::ranges::find_if(stages, &query::StageSpec::collects);
@@ -63,15 +83,17 @@ SeriesSearch pipeline_search(const RulePlan& plan, const Labels& labels) {
   for (const query::Column& column : plan.pipeline()->columns()) {
     if (column.type == query::Column::Type::kNumber) continue;
     add_label(column.name, "", named);
-    if (std::ranges::count(collector->output, column.name, &query::Column::name) == 0) continue;
+    const auto field = name_before({collector + 1, stages.end()}, column.name);
+    if (!field || std::ranges::count(collector->output, *field, &query::Column::name) == 0)
+      continue;
     const auto label = std::ranges::find(labels, named.back().first, &Labels::value_type::first);
     const std::string value = label == labels.end() ? "" : label->second;
     if (!value.empty()) ++explained;
-    if (std::ranges::count(stats.by, column.name) == 0) continue;
-    if (column.name == "_stream") {
+    if (std::ranges::count(stats.by, *field) == 0) continue;
+    if (*field == "_stream") {
       search.stream = value;
     } else {
-      conditions.push_back(label_condition(column.name, value));
+      conditions.push_back(label_condition(*field, value));
     }
   }
   // In a ratio such as `count() if (status>=500)` to `count()`, the first are the cause.
@@ -80,7 +102,7 @@ SeriesSearch pipeline_search(const RulePlan& plan, const Labels& labels) {
     conditions.push_back("(" + aggregate.condition->text() + ")");
     break;
   }
-  // A later stage may have renamed a field of `by`, or derived a label from it.
+  // A later stage may have changed a field of `by`, or derived a label from it.
   search.is_exact = explained == labels.size();
   const std::string_view head =
       strip(std::string_view(plan.query().text()).substr(0, collector->position));

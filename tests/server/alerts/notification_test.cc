@@ -181,6 +181,12 @@ TEST_F(NotificationTest, StagesBeforeTheAggregationSelectTheLines) {
       ElementsAre("got 500 x", "got 503 y"));
 }
 
+TEST_F(NotificationTest, RenamedLabelSelectsItsLines) {
+  for (const char* line : {"from=a to=b", "from=b to=a"}) cluster.add_line(line, "a");
+  EXPECT_THAT(samples_of("| stats count() by from, to | rename to as from, from as peer"),
+              ElementsAre("from=b to=a", "from=a to=b"));
+}
+
 TEST_F(NotificationTest, RatioShowsTheMaskedLinesOfItsCondition) {
   for (const char* line : {"code=500 pin=1234", "code=200"}) cluster.add_line(line, "a");
   EXPECT_THAT(
