@@ -135,6 +135,8 @@ class RulePlan {
   [[nodiscard]] const schema::AlertQuery& query() const { return query_; }
   // Null for LogQL. Its first collecting stage is a StatsSpec.
   [[nodiscard]] const query::Pipeline* pipeline() const { return pipeline_.get(); }
+  // The LogQL query without its threshold. Null for a pipeline.
+  [[nodiscard]] const logql::MetricExpression* expression() const { return expression_; }
   [[nodiscard]] std::span<const Selector> selectors() const { return selectors_; }
   // The level from which every node can evaluate the rule.
   [[nodiscard]] FeatureLevel feature_level() const {

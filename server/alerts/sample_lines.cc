@@ -91,7 +91,7 @@ struct SeriesReader {
   std::size_t lines_max;
   OwnerAccess& owner;
 
-  [[nodiscard]] Result<std::string> read(const Labels& labels, const SeriesSearch& search) const {
+  [[nodiscard]] Result<std::string> read(const SeriesSearch& search) const {
     const bool is_logql = plan.query().logql();
     if (!is_logql && !search.is_exact) {
       return fail(Errc::kUnsupported, "the labels of the series are not the fields of 'by'");
@@ -116,7 +116,7 @@ struct SeriesReader {
     TRY(owner.read_backward(wanted, [&](const ReadRecord& record) -> Result<bool> {
       const Intervals::Key key = plan.intervals().key_of(record.append_time, record.event_time);
       if (key.lag == Intervals::kTooLate || !pipeline.filter().matches(record)) return true;
-      TRY_ASSIGN(line, is_logql ? logql_line(record, source.lines, labels, memory)
+      TRY_ASSIGN(line, is_logql ? logql_line(record, source.lines, search.labels, memory)
                                 : pipeline_line(record, stages));
       if (line) lines.push_front(*std::move(line));
       return lines.size() < lines_max;
@@ -141,13 +141,16 @@ Result<void> read_all_series(SampleRead& read, OwnerAccess& owner) {
   net::Grant memory = owner.memory();
   TRY_ASSIGN(sources, plan->resolve(readable, memory, pace));
   for (auto& [series, lines] : read.lines) {
-    lines.clear();
+    lines = excuse_for("the series does not come from a single selector");
     const auto search = search_of(*plan, series.second, wall_time(series.first));
     if (!search) continue;
     const SeriesReader reader{
         .plan = *plan, .source = sources.front(), .lines_max = read.rule.samples(), .owner = owner};
-    const Result<std::string> found = reader.read(series.second, *search);
+    const Result<std::string> found = reader.read(*search);
     lines = found ? *found : excuse_for(found.error().message());
+    // The records were erased or deleted, or label_replace() has computed a label.
+    if (lines.empty() && !plan->schedule().is_absence)
+      lines = excuse_for("none was found for these labels");
   }
   return {};
 }

@@ -19,6 +19,7 @@
 #include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/logql.h"
+#include "server/logql/metric_expr.h"
 #include "server/logql/stages.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -112,11 +113,43 @@ SeriesSearch pipeline_search(const RulePlan& plan, const Labels& labels) {
   return search;
 }
 
+bool reads_records(const logql::MetricExpression& expression) {
+  return std::holds_alternative<logql::RangeAggregation>(expression.node) ||
+         std::ranges::any_of(expression.operands, reads_records);
+}
+
+// True for `a or b`, but not for `a or vector(0)`.
+bool has_alternatives(const logql::MetricExpression& expression) {
+  const auto* const operation = std::get_if<logql::BinaryOperation>(&expression.node);
+  if (operation != nullptr && operation->op == logql::BinaryOperation::Operator::kOr &&
+      std::ranges::all_of(expression.operands, reads_records)) {
+    return true;
+  }
+  const auto first = std::ranges::find_if(expression.operands, reads_records);
+  return first != expression.operands.end() && has_alternatives(*first);
+}
+
+// Adds the labels of the outermost `by` that the series lacks, because its lines lack them too.
+Labels with_missing_labels(const logql::MetricExpression& expression, Labels labels) {
+  const auto* const range = std::get_if<logql::RangeAggregation>(&expression.node);
+  const auto* const vector = std::get_if<logql::VectorAggregation>(&expression.node);
+  logql::LokiGrouping by;
+  if (range != nullptr && range->by) by = *range->by;
+  if (vector != nullptr) by = vector->by;
+  for (const std::string& name : by.labels) {
+    if (!by.without && std::ranges::count(labels, name, &Labels::value_type::first) == 0)
+      labels.emplace_back(name, "");
+  }
+  return labels;
+}
+
 // The console does not run LogQL, so this has only the conditions that the native language can
 // express without losing a record.
 SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
   const logql::LokiQuery& lines = plan.selectors().front().aggregation->source.lines;
-  SeriesSearch search{.streams = lines.streams, .query = lines.query};
+  SeriesSearch search{.streams = lines.streams,
+                      .query = lines.query,
+                      .labels = with_missing_labels(*plan.expression(), labels)};
   // Agents send a label `stream` with these values (LokiQuery::fall_back_to_fields()).
   std::erase_if(search.streams,
                 [](const auto& name) { return name == "stdout" || name == "stderr"; });
@@ -126,8 +159,8 @@ SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
   const bool are_stored =
       plan.selectors().size() == 1 && std::ranges::all_of(lines.stages, &logql::LokiStage::filters);
   std::vector<std::string> conditions;
-  for (const auto& [name, value] : labels) {
-    if (name == "stream") search.stream = value;
+  for (const auto& [name, value] : search.labels) {
+    if (name == "stream" && !value.empty()) search.stream = value;
     if (are_stored && logql::is_level_label(name)) {
       conditions.push_back(label_condition("level", value == logql::kUnknownLevel ? "" : value));
     }
@@ -143,7 +176,9 @@ SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
 }  // namespace
 
 std::optional<SeriesSearch> search_of(const RulePlan& plan, const Labels& labels, WallTime fired) {
-  if (plan.selectors().empty()) return std::nullopt;
+  if (plan.selectors().empty() ||
+      (plan.expression() != nullptr && has_alternatives(*plan.expression())))
+    return std::nullopt;
   SeriesSearch search =
       plan.pipeline() != nullptr ? pipeline_search(plan, labels) : logql_search(plan, labels);
   const RulePlan::Selector& window = plan.selectors().front();

@@ -24,10 +24,13 @@ struct SeriesSearch {
   WallTime until{};
   // False if the query may also find the records of other series, or of none.
   bool is_exact = false;
+  // For LogQL: the labels that a line of the series has after the stages. Missing ones are empty.
+  Labels labels = {};
 };
 
 // Returns the search for the series that began to fire at `fired`, or nothing if the rule reads no
-// records. For LogQL, it covers the first selector, which is the numerator of a ratio.
+// records, or the series may come from either side of an `or`. For LogQL, it covers the first
+// selector, which is the numerator of a ratio.
 [[nodiscard]] std::optional<SeriesSearch> search_of(const RulePlan& plan, const Labels& labels,
                                                     WallTime fired);
 

@@ -203,6 +203,21 @@ TEST_F(NotificationTest, LogqlStagesSelectTheLines) {
               ElementsAre("code=500 p=x", "code=503 p=y"));
 }
 
+TEST_F(NotificationTest, LogqlSeriesWithoutALabelGetsOnlyItsLines) {
+  for (const char* line : {"n=1", "n=2 p=x"}) cluster.add_line(line, "a");
+  rule.mutable_query()->set_logql(true);
+  EXPECT_THAT(samples_of(R"(sum by (p) (rate({stream="app"} | logfmt [5m])) > 0)"),
+              ElementsAre("n=1", "n=2 p=x"));
+}
+
+TEST_F(NotificationTest, LogqlAlternativeDoesNotShowTheLinesOfTheOther) {
+  for (const char* host : {"a", "b"}) cluster.add_line("error", host);
+  rule.mutable_query()->set_logql(true);
+  EXPECT_THAT(samples_of(R"(sum(rate({host="a"}[5m])) > 9 or sum(rate({host="b"}[5m])) > 0)"),
+              ElementsAre(HasSubstr("a single selector")));
+  EXPECT_EQ(bodies["hook"].at(0).at("alerts").at(0).at("generatorURL"), "http://l/#/alerts/r");
+}
+
 TEST_F(NotificationTest, AbsenceShowsTheLastLines) {
   rule.mutable_query()->set_condition(schema::AlertQuery::ABSENT);
   rule.mutable_query()->set_window_ms(to_millis(kMinute));
