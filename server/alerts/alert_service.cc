@@ -367,6 +367,7 @@ Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
   TRY_ASSIGN(memory, deps_.node.budgets.memory.try_acquire(
                          {.name = (name.empty() ? Caller::kNode : name) + " (notifications)"}, 0));
   return send_notification(permitted, {.public_url = deps_.public_url,
+                                       .node_url = deps_.node_url,
                                        .now = now().wall,
                                        .memory = std::move(memory),
                                        .plan_memory = records_.memory_of(name),

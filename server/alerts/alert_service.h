@@ -32,8 +32,9 @@ class AlertService {
     OutboundPolicy outbound;
     // The time limit of one scan, and of a back-test (the setting limits.query_timeout).
     Duration query_timeout{};
-    // The address of the web UI, for links in notifications. May be empty.
+    // As in SendOptions.
     std::string public_url;
+    std::string node_url;
   };
 
   explicit AlertService(Deps deps);

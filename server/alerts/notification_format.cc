@@ -47,7 +47,7 @@ struct Alert {
   LabelMap annotations;
   WallTime starts{};
   std::optional<WallTime> ends;
-  // Empty without a public URL.
+  // Empty if the web UI has no known address.
   std::string link;
 };
 
@@ -73,6 +73,8 @@ struct AlertBuilder {
   const SampleLines& samples;
   // The address of the web UI without a final slash, or empty.
   std::string base;
+  // The same, unless that is the address of one node. Labels must not change with the leader.
+  std::string_view base_in_labels;
   AlertTemplates label_templates = {};
   AlertTemplates annotation_templates = {};
   // Null if no link leads to a search.
@@ -109,8 +111,8 @@ LabelMap AlertBuilder::final_labels(const schema::AlertSeries& series) const {
   LabelMap labels(own.begin(), own.end());
   labels["alertname"] = rule.name();
   // Two series must not become one alert because their difference was cut off.
-  label_templates.expand({.labels = own, .external_url = base}, "..." + fingerprint_of(own),
-                         labels);
+  label_templates.expand({.labels = own, .external_url = base_in_labels},
+                         "..." + fingerprint_of(own), labels);
   if (!series.error().empty()) labels["alertname"] = kFailureAlertName;
   // No rule can produce, and thereby resolve, the alerts of another, or those of the cluster.
   const bool is_reserved = rule.name() == kFailureAlertName || rule.name() == kTestAlertName;
@@ -262,7 +264,10 @@ class NotificationSender {
         options_(std::move(options)),
         builder_{.rule = rule_,
                  .samples = delivery.samples,
-                 .base = std::string(strip_right(options_.public_url, "/"))} {}
+                 .base = std::string(options_.public_url.empty()
+                                         ? options_.node_url
+                                         : strip_right(options_.public_url, "/")),
+                 .base_in_labels = strip_right(options_.public_url, "/")} {}
 
   Result<void> send() {
     // Decoded, a short label takes about ten times its encoded size.

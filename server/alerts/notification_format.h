@@ -23,8 +23,10 @@ inline constexpr std::string_view kTestAlertName = "LignumTest";
 inline constexpr std::size_t kNotificationRequestBytes = std::size_t{512} << 10;
 
 struct SendOptions {
-  // The address of the web UI, or empty.
+  // The setting http_public_url, or empty.
   std::string_view public_url;
+  // The address of this node's web UI, which is used without that setting. May be empty.
+  std::string_view node_url = {};
   WallTime now{};
   // Is charged for the alerts and the requests.
   net::Grant memory = {};

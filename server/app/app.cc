@@ -131,6 +131,8 @@ class App::Impl {
   void watch_disk_size();
   // Sets up peer links and the server. Must precede start_groups().
   Result<void> connect_cluster(const Joined& joined, const StartNumber& start);
+  // The address of this node's web UI. Empty unless it has a fixed HTTP port.
+  [[nodiscard]] std::string node_url() const;
   void create_alert_service();
   // Returns once the groups are serving. Corrupt cluster metadata is first repaired from other
   // nodes.
@@ -526,6 +528,20 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   return {};
 }
 
+std::string App::Impl::node_url() const {
+  auto address = http_address(settings_.options);
+  if (!address || address->port == 0) return {};
+  const std::string scheme = http_options(*address).plain_text ? "http://" : "https://";
+  const auto is_wildcard = [](const HostPort& at) {
+    return at.host == "0.0.0.0" || at.host == "::";
+  };
+  if (is_wildcard(*address)) {
+    const auto advertised = parse_host_port(advertised_address(settings_.options));
+    address->host = !advertised || is_wildcard(*advertised) ? "localhost" : advertised->host;
+  }
+  return scheme + print_address(*address, address->port);
+}
+
 void App::Impl::create_alert_service() {
   const Options& options = settings_.options;
   alerts_ = std::make_unique<alerts::AlertService>(
@@ -535,7 +551,8 @@ void App::Impl::create_alert_service() {
                                  .stall_watch = *stall_watch_,
                                  .outbound = outbound_policy(options),
                                  .query_timeout = options.query_timeout,
-                                 .public_url = options.http_public_url});
+                                 .public_url = options.http_public_url,
+                                 .node_url = node_url()});
   services_->serve_alerts = std::bind_front(&alerts::AlertService::serve, alerts_.get());
 }
 

@@ -275,6 +275,21 @@ class Notifications(AlertsCase):
         found = self.logctl("read", link["streams"], "--query", link["q"], "-S", link["since"], "-U", link["until"])
         self.assertEqual(re.findall(r"took (\d+)", found), ["700", "800", "900"])
 
+    def test_link_names_the_node_without_a_public_url(self):
+        def restart(flags):
+            """After a restart, the node has a fixed port."""
+            self.node.stop()
+            self.node.flags = flags
+            self.node.restart()
+        self.addCleanup(restart, self.node.flags)
+        restart(LOCAL)
+        self.append("bare", {"msg": "oops"})
+        self.logctl("alerts", "add", "bare", "bare", "oops", "--every", "1s", "--label", "at={{ $externalURL }}",
+                    "--notify", self.hook("bare"))
+        alert = self.first_alert("bare")
+        self.assertIn(f"{self.node.address}/#streams=bare&q=oops&", alert["generatorURL"])
+        self.assertEqual(alert["labels"], {"alertname": "bare"})
+
     def test_silent_source_fires_with_its_last_line(self):
         self.append("syslog", {"msg": "started"})
         words = ("alerts", "add", "silent", "syslog", "host:* | stats count() by host", "--window", "1s", "--absent")
