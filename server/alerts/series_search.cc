@@ -25,6 +25,7 @@
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"
 #include "storage/text/encoding.h"
+#include "storage/text/measure.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::alerts {
@@ -53,6 +54,34 @@ std::string conjunction(std::string_view filter, const std::vector<std::string>&
   if (conditions.empty()) return std::string(filter);
   const std::string joined = fmt::to_string(fmt::join(conditions, " AND "));
   return filter.empty() ? joined : fmt::format("({}) AND {}", filter, joined);
+}
+
+// Adds the conditions that select the records which have caused the value of a series.
+void add_causes(const RulePlan& plan, const query::StageSpec& collector,
+                std::vector<std::string>& conditions) {
+  using Function = query::Aggregate::Function;
+  const auto& aggregates = std::get<query::StatsSpec>(collector.operation).aggregates;
+  // In a ratio such as `count() if (status>=500)` to `count()`, the first are the cause.
+  for (const query::Aggregate& aggregate : aggregates) {
+    if (!aggregate.condition) continue;
+    conditions.push_back("(" + aggregate.condition->text() + ")");
+    break;
+  }
+  if (aggregates.size() != 1) return;
+  const query::Aggregate& only = aggregates.front();
+  if (!only.operand || only.operand->is_time) return;
+  // Most records are harmless when p99(ms) is above 500. A later stage may rescale the value.
+  const bool has_outliers = !plan.alerts_below() && plan.query().threshold() >= 0 &&
+                            &collector == &plan.pipeline()->stages().back() &&
+                            (only.function == Function::kMax || only.function == Function::kAvg ||
+                             only.function == Function::kPercentile);
+  const std::string name = query::quoted(only.operand->field);
+  if (!has_outliers) return conditions.push_back(name + ":*");
+  const MeasureUnit unit = only.operand->unit;
+  conditions.push_back(fmt::format("{}>{}{}", name, plan.query().threshold(),
+                                   unit == MeasureUnit::kSeconds ? "s"
+                                   : unit == MeasureUnit::kBytes ? "B"
+                                                                 : ""));
 }
 
 // Returns the name that a column had before `stages`, or nothing if they may have changed its
@@ -97,12 +126,7 @@ SeriesSearch pipeline_search(const RulePlan& plan, const Labels& labels) {
       conditions.push_back(label_condition(*field, value));
     }
   }
-  // In a ratio such as `count() if (status>=500)` to `count()`, the first are the cause.
-  for (const query::Aggregate& aggregate : stats.aggregates) {
-    if (!aggregate.condition) continue;
-    conditions.push_back("(" + aggregate.condition->text() + ")");
-    break;
-  }
+  add_causes(plan, *collector, conditions);
   // A later stage may have changed a field of `by`, or derived a label from it.
   search.is_exact = explained == labels.size();
   const std::string_view head =

@@ -187,6 +187,17 @@ TEST_F(NotificationTest, RenamedLabelSelectsItsLines) {
               ElementsAre("from=b to=a", "from=a to=b"));
 }
 
+TEST_F(NotificationTest, LatencyShowsTheLinesAboveTheThreshold) {
+  for (const char* line : {"ms=900 t=1s", "ms=9 t=15m", "ms=5 t=700ms", "other"})
+    cluster.add_line(line, "a");
+  rule.mutable_query()->set_threshold(500);
+  EXPECT_THAT(samples_of("| stats p99(ms)"), ElementsAre("ms=900 t=1s"));
+  rule.set_name("unit");
+  EXPECT_THAT(samples_of("| stats max(duration(t))"), ElementsAre("ms=9 t=15m"));
+  rule.set_name("sum");
+  EXPECT_THAT(samples_of("| stats sum(ms)"), ElementsAre("ms=9 t=15m\nms=5 t=700ms"));
+}
+
 TEST_F(NotificationTest, RatioShowsTheMaskedLinesOfItsCondition) {
   for (const char* line : {"code=500 pin=1234", "code=200"}) cluster.add_line(line, "a");
   EXPECT_THAT(
