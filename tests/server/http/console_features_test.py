@@ -118,6 +118,16 @@ class Alerts(PageCase):
         self.show("#/alerts/managed", self.reader)
         page.expect_text("Only ada and administrators")
 
+    def test_rule_is_saved_without_sample_lines_during_an_upgrade(self):
+        self.append("early")
+        self.show("#/alerts?new&streams=early")
+        self.page.run("""(real => { window.fetch = async (path, options) => options?.body?.includes('"samples"')
+          ? Response.json({error: 'level', code: 'unsupported'}, {status: 501})
+          : real(path, options); })(fetch)""")
+        self.page.submit(name="early")
+        self.page.expect_texts("h1", ["early"])
+        self.assertIsNone(self.api("/v1/alerts/early")["samples"])
+
     def test_owner_is_chosen_and_survives_a_new_query(self):
         self.logctl("streams", "create", "shop")
         self.show("#/alerts?new&streams=shop")

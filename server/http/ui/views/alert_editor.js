@@ -1,7 +1,7 @@
 // The form that creates or changes an alert rule, with a back-test that follows it.
 
 import {call, getJson, pathTo} from '../lib/api.js';
-import {make} from '../lib/dom.js';
+import {make, showToast} from '../lib/dom.js';
 import {listOf} from '../lib/format.js';
 import {may, me} from '../lib/session.js';
 import {definitionOf, makeBacktest} from './backtest.js';
@@ -225,6 +225,17 @@ function ruleForm(rule, {receivers, isNew, backtest}) {
   );
 }
 
+// The form proposes sample lines, which a cluster refuses until its upgrade is finalized.
+async function createRule(members) {
+  try {
+    await call('POST', 'v1/alerts', members);
+  } catch (error) {
+    if (error.code !== 'unsupported' || !members.samples) throw error;
+    await call('POST', 'v1/alerts', {...members, samples: undefined});
+    showToast('Saved without sample lines, because the upgrade of the cluster is not finalized');
+  }
+}
+
 // Disabled inputs are not validated.
 function showFieldsOfCondition({condition, threshold, forget_after: forget}) {
   if (!condition) return;
@@ -278,7 +289,7 @@ function editRule(element, signal, {rule, receivers, isNew, incident}) {
     // Unless the request names the owner, a new query makes the user the owner.
     if (owner && (owner !== rule.owner || ['streams', 'query', 'logql'].some(key => key in members)))
       members.owner = owner;
-    await (isNew ? call('POST', 'v1/alerts', members) : call('PATCH', pathTo('alerts', name), members));
+    await (isNew ? createRule(members) : call('PATCH', pathTo('alerts', name), members));
     location.hash = viewAddress('alerts', name);
   });
   test();
