@@ -67,10 +67,9 @@ TEST(AlertTemplate, ExpandsLikePrometheus) {
       expanded(
           "{{ $externalURL }}/{{ urlquery .Labels.app }}/{{ $labels.host | stripPort | toUpper }}"),
       "http://l/my+shop/WEB1");
-  EXPECT_EQ(
-      expanded(
-          R"({{ if match "^w" $labels.host }}{{ reReplaceAll "(.):.*" "-$1" $labels.host }}{{ end }})"),
-      "web-1");
+  EXPECT_EQ(expanded(R"({{ if match "^w" $labels.host }})"
+                     R"({{ reReplaceAll "(.):.*" "-$1" $labels.host }}{{ end }})"),
+            "web-1");
 }
 
 TEST(AlertTemplate, TemplatesOfVersion1KeepTheirText) {
