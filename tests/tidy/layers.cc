@@ -101,7 +101,7 @@ const std::vector<Layer> kLayers = {
                 kFormats + kLog + kServerCore + kPureNet,
      .third_parties = {"fmt/", "google/", "xxhash.h"}},
     {.name = "server front ends",
-     .files = {"server/http/", "server/kafka/"},
+     .files = {"server/alerts/", "server/http/", "server/kafka/"},
      .project = {"raft/", "storage/", "net/", "server/"},
      .third_parties = kCompression + Names{"fmt/", "boost/", "google/", "openssl/", "re2/"}},
     {.name = "LogQL",
