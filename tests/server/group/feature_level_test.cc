@@ -178,6 +178,21 @@ TEST_P(FeatureLevelTest, NodeJoinsOnlyIfItSupportsTheLevel) {
   EXPECT_EQ(join(next_).value_or(ServiceReply()).response.join().feature_level(), next_.value());
 }
 
+// A node of version 1.0 would drop the origin, so the replicas would differ.
+TEST_P(FeatureLevelTest, OriginOfAStreamIsStoredOnlyFromItsLevel) {
+  const auto stores_origin = [this](const std::string& name) {
+    wire::Request request = testing::create_request(name);
+    request.mutable_create_stream()->set_from_kafka(true);
+    const ServiceReply reply = cluster_.call(leader(), request).value_or(ServiceReply());
+    EXPECT_EQ(reply.response.create_stream().stream().name(), name);
+    return reply.response.create_stream().stream().from_kafka();
+  };
+  upgrade_all();
+  EXPECT_EQ(stores_origin("before"), previous_ >= kStreamOriginLevel);
+  ASSERT_EQ(refusal(), "");
+  EXPECT_TRUE(stores_origin("after"));
+}
+
 TEST_P(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood) {
   wire::Request request = testing::create_request("app");
   request.set_min_feature_level(next_.value());
