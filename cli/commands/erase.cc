@@ -147,9 +147,7 @@ class ErasePass {
     for (const StreamDescription& stream : known) {
       if (is_compacted_stream(stream)) compacted_.insert(stream.name);
       if (unlisted.erase(stream.name) > 0 || !stream.unreadable) continue;
-      const auto covers = [&](const std::string& name) {
-        return matches_pattern(name, stream.name);
-      };
+      const auto covers = [&](const std::string& name) { return pattern_selects(name, stream); };
       if (std::ranges::none_of(options_.records.streams, covers)) continue;
       report({Errc::kPermissionDenied,
               fmt::format("stream '{}' was not searched, because you may not read it; ask an "

@@ -191,6 +191,7 @@ void FilterFlags::declare(CLI::App& command) {
 }
 
 bool is_filter(std::string_view argument) {
+  if (argument == kAllLogs) return false;
   return has_space(argument) || argument.find_first_of("=<>:\"'`()|") != std::string_view::npos;
 }
 

@@ -295,7 +295,7 @@ Result<std::vector<StreamDescription>> streams_to_set(Session& session,
       has_pattern({options.stream}) &&
       (changes.retention || changes.retention_bytes || changes.evict_after || changes.shards);
   std::erase_if(streams, [&](const StreamDescription& stream) {
-    if (!matches_pattern(options.stream, stream.name)) return true;
+    if (!pattern_selects(options.stream, stream)) return true;
     if (!skips_compacted || !is_compacted_stream(stream)) return false;
     session.terminal.status(
         fmt::format("stream {}: skipped, because it is compacted", stream.name));

@@ -44,11 +44,11 @@ bool is_pattern(std::string_view name) {
   return name.find_first_of("*?[") != std::string_view::npos;
 }
 
+}  // namespace
+
 bool pattern_selects(const std::string& pattern, const StreamDescription& stream) {
   return pattern == kAllLogs ? !stream.is_topic : matches_pattern(pattern, stream.name);
 }
-
-}  // namespace
 
 bool matches_pattern(const std::string& pattern, const std::string& name) {
   return ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;

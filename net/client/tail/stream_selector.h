@@ -32,8 +32,11 @@ struct ShardName {
 [[nodiscard]] bool has_pattern(const std::vector<std::string>& names);
 [[nodiscard]] bool are_all_patterns(const std::vector<std::string>& names);
 
-// In a read, this pattern selects all streams except topics. No stream name contains a colon.
+// This pattern selects all streams except topics. No stream name contains a colon.
 inline constexpr std::string_view kAllLogs = "*:logs";
+
+// Like matches_pattern(), but also accepts kAllLogs. It ignores whether the stream is readable.
+[[nodiscard]] bool pattern_selects(const std::string& pattern, const StreamDescription& stream);
 
 using SelectedStreams = std::map<std::string, StreamId>;
 

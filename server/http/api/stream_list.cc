@@ -122,7 +122,7 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(streams, listing.only ? streams_called(backend, *listing.only)
                                    : backend.client.visible_streams());
   std::erase_if(streams, [&listing](const StreamDescription& stream) {
-    return listing.match && !matches_pattern(*listing.match, stream.name);
+    return listing.match && !pattern_selects(*listing.match, stream);
   });
   if (listing.limit) body += fmt::format(R"("total":{},)", streams.size());
   if (listing.by_size) {

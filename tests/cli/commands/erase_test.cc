@@ -243,6 +243,16 @@ TEST_F(EraseCommandTest, ContinuesAfterStreamsThatCannotBeErasedAndNamesThem) {
   EXPECT_THAT(result.outcome.error().message(), testing::Not(testing::HasSubstr("repeat")));
 }
 
+TEST_F(EraseCommandTest, PatternForAllLogsSparesTopicsAndReportsUnreadableLogs) {
+  for (const char* const name : {"hidden", "log", "topic"}) add(name, "hunter2");
+  client_.streams["hidden"].description.unreadable = true;
+  client_.streams["topic"].description.is_topic = true;
+  const CommandResult result = run_logctl(client_, {"erase", "*:logs", "--text=hunter2", "--yes"});
+  EXPECT_THAT(erasures(), testing::ElementsAre("erase log/0 0"));
+  EXPECT_THAT(result.err, testing::HasSubstr("'hidden' was not searched"));
+  EXPECT_FALSE(result.outcome);
+}
+
 TEST_F(EraseCommandTest, ErasesAroundABatchThatWouldNotFit) {
   client_.erase_error = [](std::string_view, Offset offset) {
     const Error error(Errc::kTooLarge, "cannot erase only some of the offsets 5 to 6");

@@ -142,6 +142,9 @@ class Console(PageCase):
         page.expect("texts('#rows .msg').length", 2)
         page.click("#streams [data-stream=payments] .tag")
         page.expect_texts("#list-box .cell", ["partition", "offset", "key", "0", "0", "k7"])
+        self.assertEqual(self.logctl("count", "*:logs", "key=k7").stdout, "1\n")
+        self.assertIn("a rule cannot use", self.logctl("alerts", "add", "a", "*:logs", "paid", "--above", "1",
+                                                       check=False).stderr)
         self.logctl("consumers", "seek", "billing", "payments", "-n", "1")
         self.show("#/streams/payments")
         page.expect_texts("[data-key='Consumer groups'] td:first-child", ["billing"])
