@@ -149,6 +149,26 @@ class Console(PageCase):
         self.show("#/streams/payments")
         page.expect_texts("[data-key='Consumer groups'] td:first-child", ["billing"])
 
+    def test_search_of_all_streams_is_shared_with_the_team(self):
+        page, colleague = self.page, self.add_user("colleague", "--read", "shop*")
+        self.append("shop-shared", 1)
+        self.addCleanup(self.logctl, "streams", "delete", "shop-shared", "--yes")
+        self.show("#q=line", self.reader)
+        alert_streams = "new URLSearchParams(document.getElementById('alert-link').hash).get('streams')"
+        page.expect(alert_streams, "shop*")
+        for selector in "#queries-button", "#save-shared", "#save-name":
+            page.click(selector)
+        page.expect_texts("#save-audience", ["Visible to users who may read shop*."])
+        page.type("lines")
+        page.press("Enter")
+        page.expect_texts("#saved .tag, #save-audience", ["shared"])
+        page.type("lines")
+        page.expect_texts("#save, #save-audience", ["Replace", "reader/lines will no longer be shared."])
+        self.show("", colleague)
+        page.expect(alert_streams, "shop*")
+        page.click("#queries-button")
+        page.expect_texts("#saved code, #saved [data-action]", ["line"])
+
     def test_room_for_records_counts_each_replica_once(self):
         self.show("#/cluster")
         self.page.expect_text("Room for records")

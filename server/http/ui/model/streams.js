@@ -48,6 +48,21 @@ export function chosenStreams() {
   return chosen.names;
 }
 
+// Returns the selected streams for a shared search or an alert. Those are visible to the users who
+// may read all that their patterns can match, so '*' would hide them from the user's own team. It
+// is therefore replaced with the patterns of the user's permissions.
+export function sharedStreams() {
+  if (!isAllStreams() || may('read', '*')) return state.streams;
+  const selected = me.permissions
+    .filter(({permission}) => permission === 'read')
+    .flatMap(({names}) => {
+      const covered = chosenStreams().filter(matcherOf(names));
+      const addsTopics = state.streams === kAllLogs && [...topics].some(matcherOf(names));
+      return covered.length && !addsTopics ? names : covered;
+    });
+  return [...new Set(selected)].join(',') || state.streams;
+}
+
 const lastStreamsKey = () => `streams ${me.user || ''}`;
 
 export function rememberStreams() {

@@ -12,7 +12,7 @@ import {following, resume} from '../model/rows.js';
 import {
   denied, isByEventTime, isLive, live, queryError, spans, state, timeText, watch,
 } from '../model/state.js';
-import {isAllStreams, kAllLogs} from '../model/streams.js';
+import {isAllStreams, kAllLogs, sharedStreams} from '../model/streams.js';
 import {copyLink} from './parts.js';
 
 for (const [span, text] of spans) {
@@ -86,7 +86,6 @@ function showControls() {
   $('alert-origin').hidden = !state.alert;
   $('alert-origin').textContent = `Alert ${state.alert}`;
   $('alert-origin').href = `#/alerts/${encodeURIComponent(state.alert)}`;
-  $('alert-link').href = alertAddress();
 }
 
 // Returns the address of a new alert rule for the search. A rule has its own window, and no use for
@@ -103,7 +102,7 @@ function alertAddress() {
       );
   const parameters = {
     // A rule cannot select streams by their kind.
-    streams: state.streams === kAllLogs ? '*' : state.streams,
+    streams: sharedStreams().replace(kAllLogs, '*'),
     query: query.trim(),
     // The form suggests a threshold at which the rule would have fired in this range.
     ...(state.since && {since: isoTime(state.since), until: isoTime(state.until)}),
@@ -120,4 +119,5 @@ watch(['tick'], () => {
 });
 watch(['zone'], showRange);
 watch(['address', 'zone'], showControls);
+watch(['address', 'streams'], () => ($('alert-link').href = alertAddress()));
 watch(['address', 'status'], showLive);

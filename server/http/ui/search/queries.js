@@ -1,6 +1,7 @@
 // The menu of saved and recent searches.
 
 import {$, iconButton, make, makeMenu, showToast, updateChildren} from '../lib/dom.js';
+import {me} from '../lib/session.js';
 import {forgetRecentQueries} from '../lib/storage.js';
 import {go} from '../model/actions.js';
 import {shownFields} from '../model/columns.js';
@@ -11,7 +12,7 @@ import {
   searchName, uploadQueries,
 } from '../model/searches.js';
 import {state, stateOfAddress, watch} from '../model/state.js';
-import {kAllLogs} from '../model/streams.js';
+import {kAllLogs, sharedStreams} from '../model/streams.js';
 
 // Version 1.0 kept the recent queries there.
 forgetRecentQueries('localStorage');
@@ -100,6 +101,16 @@ function savedLine(search) {
   );
 }
 
+// Says who will see the search. `old` is the one that it would replace.
+function audienceText(old) {
+  if (!me.user) return '';
+  if (!$('save-shared').checked)
+    return old && !old.private ? `${old.id} will no longer be shared.` : '';
+  return sharedStreams().startsWith('*')
+    ? 'Visible to users who may read every stream. Select fewer streams to reach more colleagues.'
+    : `Visible to users who may read ${sharedStreams().replaceAll(',', ', ')}.`;
+}
+
 function showQueries() {
   // The name also filters the list, which a team can fill with hundreds of searches.
   const typed = $('save-name').value.trim();
@@ -118,10 +129,9 @@ function showQueries() {
     $('recent'),
     queriesOf('recent').map(query => queryLine('recent', query)),
   );
-  updateChildren(
-    $('save'),
-    typed && replacedSearch(typed, $('save-shared').checked) ? 'Replace' : 'Save',
-  );
+  const old = typed && replacedSearch(typed, $('save-shared').checked);
+  updateChildren($('save'), old ? 'Replace' : 'Save');
+  $('save-audience').textContent = audienceText(old);
   $('saved-error').textContent = saved.error;
   $('local-box').hidden = !$('local').children.length;
   $('recent-none').hidden = $('recent').children.length > 0;
@@ -150,6 +160,7 @@ $('save-form').addEventListener('submit', async event => {
   const shown = {
     ...state,
     ...(state.at && {since: chart.from, until: chart.to, at: null}),
+    ...($('save-shared').checked && {streams: sharedStreams()}),
     columns: shownFields(),
   };
   const save = () => saveSearch($('save-name').value.trim(), $('save-shared').checked, shown);
