@@ -136,6 +136,11 @@ class Console(PageCase):
         self.assertEqual(kafka.create("payments", {})[0], 0)
         for stream in "payments", "first":
             self.call(f"/v1/streams/{stream}/records?key=k7", f"paid in {stream}", key=self.admin)
+        for view in "#q=payments", "#q=payments+|+top+key":
+            self.show(view)
+            page.expect_text("Kafka topics were not searched")
+        self.show("#streams=pay*&q=paid", self.reader)
+        page.expect_text("No stream that you may read matches pay*.")
         self.show("#q=paid")
         page.expect_texts("#rows .msg", ["paid in first"])
         page.click("#all-streams")

@@ -48,6 +48,16 @@ export function chosenStreams() {
   return chosen.names;
 }
 
+// Returns a sentence if the selection of streams may be why nothing was found, or else ''.
+export function selectionNote() {
+  // Internal streams, such as __audit, are not listed.
+  if (!streams || state.streams.startsWith('__')) return '';
+  if (state.streams === kAllLogs && topics.size)
+    return 'Kafka topics were not searched. Choose “All logs and topics” to include them.';
+  if (chosenStreams().some(name => may('read', name))) return '';
+  return `No stream ${may('read', '*') ? '' : 'that you may read '}matches ${state.streams}.`;
+}
+
 // Returns the selected streams for a shared search or an alert. Those are visible to the users who
 // may read all that their patterns can match, so '*' would hide them from the user's own team. It
 // is therefore replaced with the patterns of the user's permissions.

@@ -15,7 +15,7 @@ import {
   unseen, waiting,
 } from '../model/rows.js';
 import {denied, hasSeveralStreams, isLive, queryError, state, watch} from '../model/state.js';
-import {chosenStreams, isTopic} from '../model/streams.js';
+import {chosenStreams, isTopic, selectionNote} from '../model/streams.js';
 import {spansOf, words} from '../model/words.js';
 
 const kShownMax = 2000; // characters of a record in the list
@@ -247,6 +247,7 @@ function showListStatus() {
   else if (!isLive()) text = 'No matching records in this time range.';
   else if (state.query) text = 'No record matches the filter yet. New ones appear here.';
   $('nothing-text').textContent = text;
+  $('nothing-streams').textContent = isEmpty && !denied ? selectionNote() : '';
   if (isEmpty && !isBusy && state.query) askForHint();
 }
 
@@ -355,4 +356,4 @@ watch(['context'], () => selected && (list.scrollTop = topOf(selected) - viewHei
 watch(['selection'], showSelection);
 watch(['address', 'fields', 'columns', 'streams'], showColumns);
 watch(['zone'], layOut);
-watch(['rows', 'selection', 'status'], draw);
+watch(['rows', 'selection', 'status', 'streams'], draw);

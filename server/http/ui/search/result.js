@@ -15,7 +15,7 @@ import {choose, isDetailOpen} from '../model/rows.js';
 import {
   activeTab, denied, filterTerms, hasResult, isLive, queryError, state, timeText, watch,
 } from '../model/state.js';
-import {chosenStreams, streams} from '../model/streams.js';
+import {chosenStreams, selectionNote, streams} from '../model/streams.js';
 import {newPatterns, trendOf} from '../model/trends.js';
 
 const kCellMax = 500; // characters shown of a cell
@@ -247,7 +247,9 @@ function showResult() {
   const {table} = result;
   $('result').setAttribute('aria-busy', !table && !result.error && !queryError && !denied);
   $('result-status').textContent = resultStatus(result);
+  const note = table && !table.records && selectionNote();
   $('result-notes').replaceChildren(
+    note ? make('li', {}, note) : '',
     ...(table?.warnings || []).map(text => make('li', {class: 'warning'}, text)),
     ...(table?.hints || []).map(text => make('li', {}, `Hint: ${text}`)),
   );
