@@ -758,6 +758,13 @@ def check_counts_are_stacked_on_one_axis(page):
     page.expect("isoTime(state.until)", "2026-12-01T10:10:00.000Z")
 
 
+def check_computed_columns_are_plotted_but_are_no_filters(page):
+    page.show(with_query("web", "| stats count() as n, last(host), first(zone) as z by 1h, app | math n / 60 as rate"))
+    page.expect_texts("#measures [aria-pressed=true]", ["rate"])
+    page.expect("[...document.querySelectorAll('#result-table [data-action=only]')].map(({title}) => title)",
+                ['Filter for: "app"=web'])
+
+
 def check_a_new_error_is_the_first_pattern(page):
     append(page.node, "trends", [
         {"time": f"2026-12-01T10:{n:02}:00Z", "level": level, "msg": msg} for level, msg, minutes in

@@ -5,7 +5,7 @@ import {$, make, updateChildren} from '../lib/dom.js';
 import {plural} from '../lib/format.js';
 import {go} from '../model/actions.js';
 import {increase} from '../model/counts.js';
-import {additiveColumns, hasOr, splitQuery} from '../model/query.js';
+import {additiveColumns, hasOr, splitQuery, stagesOf} from '../model/query.js';
 import {labelOf, timeOf} from '../model/records.js';
 import {shownTable} from '../model/results.js';
 import {filterTerms, state, watch} from '../model/state.js';
@@ -56,7 +56,9 @@ function drawPlot() {
   const measures = isOverTime
     ? table.columns.filter(({type}) => type === 'number').map(({name}) => name)
     : [];
-  const measure = measures.includes(plot.measure) ? plot.measure : measures[0];
+  // With `math`, the earlier columns are usually just its operands.
+  const preferred = measures.at(stagesOf(state.query).at(-1)?.name === 'math' ? -1 : 0);
+  const measure = measures.includes(plot.measure) ? plot.measure : preferred;
   // Percentiles of one field have the same unit, so they share the chart.
   const isSpread =
     measures.length > 1 &&

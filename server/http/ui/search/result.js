@@ -128,7 +128,12 @@ function patternsLayout(table) {
 
 // Returns the table of a pipeline that has columns: {heads, rowOf}.
 function tableLayout(table) {
-  const names = stagesOf(splitPipeline(state.query).rest).map(({name}) => name);
+  const {rest} = splitPipeline(state.query);
+  const names = stagesOf(rest).map(({name}) => name);
+  // The records have no fields with the names of computed columns, such as last_pod.
+  const computed = [...rest.matchAll(/\bas\s+"?([^\s,|"]+)|\b(first|last)\("?([^")]+)/gi)].map(
+    ([, alias, kind, field]) => alias ?? `${kind.toLowerCase()}_${field}`,
+  );
   const has = name => table.columns.some(column => column.name === name);
   // After these stages, a cell is no longer a value that the filter sees.
   const isDerived = names.some(name => name !== 'math' && kEditingStages.includes(name));
@@ -152,6 +157,7 @@ function tableLayout(table) {
       !isDerived &&
       !names.includes('patterns') &&
       !isPatterns &&
+      !computed.includes(column.name) &&
       (column.name === 'level' || canFilterBy(column.name));
     const terms = isField && termsOf(column.name, value, {isStrict: true});
     if (!terms) return cell;
