@@ -690,6 +690,10 @@ def check_stack_traces_show_their_cause(page):
     append(page.node, "traces", [{"msg": java}, {"msg": "failed", "stack": f"{python}KeyError: 7\n\n{python}Other"},
                                  {"msg": "panic: nil map\n\ngoroutine 1:\nmain.f()\n\t/a/main.go:7 +0x1"}])
     page.show("#streams=traces")
+    group = ('  + Exception Group Traceback (most recent call last):\n  |   File "a.py", line 6, in m\n'
+             '  | ExceptionGroup: 1 sub-exception\n  +-+---- 1 ----\n    | Traceback (most recent call last):\n'
+             '    |   File "a.py", line 3, in f\n    | KeyError: 8\n    +--------')
+    page.expect(f"stackTraceOf({json.dumps(group)})?.summary", "KeyError: 8")
     for row, cause in (3, "panic: nil map"), (2, "KeyError: 7"), (1, "java.io.IOException: reset"):
         page.click(f"#rows .row:nth-child({row})")
         page.expect_texts("#detail .cause", ["Cause" + cause])
