@@ -627,6 +627,8 @@ def check_rows_do_not_repeat_time_and_level(page):
     lines = {"2026-12-01T10:00:00.120Z ERROR disk full": "disk full",
              "2026-12-01 15:30:01,000+05:30 [warn] slow": "slow",
              'time=2026-12-01T10:00:02Z level=info msg="started"': 'msg="started"',
+             '::1 - - [01/Dec/2026:10:00:02 +0000] "GET / HTTP/1.1" 200 1': '::1 "GET / HTTP/1.1" 200 1',
+             '::1 - ada [01/Dec/2026:10:00:02 +0000] "GET / HTTP/1.1" 200 1': '::1 - ada "GET / HTTP/1.1" 200 1',
              "2026-12-01T10:00:03Z INFO": "INFO"}
     page.node.request("/v1/streams/prefixed/records?key=one", "\n".join(lines).encode())
     # Neither of these prefixes says what the columns do.

@@ -3,7 +3,9 @@
 import {stripAnsi, sum} from '../lib/format.js';
 import {loadList, localSetting} from '../lib/storage.js';
 import {fields} from './fields.js';
-import {kPathFields, kPosition, messageOf, partsOf, repeatedLength, valuesOf} from './records.js';
+import {
+  kPathFields, kPosition, messageOf, partsOf, repeatedAccessTime, repeatedLength, valuesOf,
+} from './records.js';
 import {addressOf, changed, state} from './state.js';
 import {spansOf} from './words.js';
 
@@ -72,12 +74,13 @@ export function fitColumns(viewWidth, showsTopics) {
     );
 }
 
-// Returns the message without a prefix that the columns `parts` repeat, unless the filter matches
+// Returns the message without the text that the columns `parts` repeat, unless the filter matches
 // it.
 export function listedMessage(record, max, parts) {
   const text = messageOf(record, max);
-  const length = repeatedLength(record, text, parts);
-  return spansOf(text.slice(0, length)).length ? text : text.slice(length);
+  const inAccessLine = parts.time && repeatedAccessTime(record, text);
+  const [begin, end] = inAccessLine || [0, repeatedLength(record, text, parts)];
+  return spansOf(text.slice(begin, end)).length ? text : text.slice(0, begin) + text.slice(end);
 }
 
 // Formats a record's fields for the list: those that match a search term, those that vary, constant

@@ -141,15 +141,26 @@ const kLevelNames = {
   wrn: 'warn',
 };
 
+// The line may use any zone, and zones differ by multiples of 15 minutes. A container runtime adds
+// its timestamp after the program's, sometimes in the next second.
+const isTimeOf = (record, minutes, seconds) =>
+  [0, 1].includes((Math.floor(timeOf(record) / second) - minutes * 60 - seconds) % (15 * 60));
+
+const kAccessTime = /^(\S+(?: \S+ \S+)??)((?: - -)? \[\d\d\/\w+\/\d+:\d\d:(\d\d):(\d\d) [+-]\d+\]) "/;
+
+// Returns the range [begin, end] of an access log's line that only repeats the record's time, or
+// null. In a narrow list, it would push the request and the status out of view.
+export function repeatedAccessTime(record, text) {
+  const [, client, time, minutes, seconds] = text.slice(0, 200).match(kAccessTime) || [];
+  return isTimeOf(record, minutes, seconds) ? [client.length, client.length + time.length] : null;
+}
+
 // Returns the number of characters at the start of `text` that only repeat the record's time and
 // level. `parts` says which of the two may be omitted.
 export function repeatedLength(record, text, parts) {
   const timeAt = at => {
     const [found, minutes, seconds] = text.slice(at, at + 80).match(kLeadingTime) || [];
-    // The line may use any zone, and zones differ by multiples of 15 minutes.
-    const difference =
-      (minutes * 60 + Number(seconds) - Math.floor(timeOf(record) / second)) % (15 * 60);
-    return parts.time && difference === 0 ? found.length : 0;
+    return parts.time && isTimeOf(record, minutes, seconds) ? found.length : 0;
   };
   const levelAt = at => {
     const [found, ...words] = text.slice(at, at + 40).match(kLeadingLevel) || [];
