@@ -718,6 +718,10 @@ def check_fields_are_those_of_the_result_by_frequency(page):
     page.expect_texts(names, ["often", "level", "key", "alone"])
     page.run("go({query: 'c'})")
     page.expect_texts(names, ["often", "level", "key"])
+    append(page.node, "even", [{"msg": "m", "app": "a", "order": n, "pod": f"p{n % 2}"} for n in range(12)])
+    page.show("#streams=even")
+    page.expect_texts(names, ["level", "order", "pod", "app", "key"])
+    page.expect("fieldSample.suggested", ["pod"])
 
 
 def check_access_logs_have_fields(page):

@@ -17,7 +17,7 @@ export const kValuesMax = 50; // values per field in the panel
 const kCountingMax = 2; // concurrent count requests; the rest are queued
 
 // The fields seen in the loaded records of the selected streams. Names persist across filter
-// changes, for completion. Maps name -> {percent, counts, width, isConstant, isUnique,
+// changes, for completion. Maps name -> {percent, counts, width, isConstant, hasVaried, isUnique,
 // isConfirmedUnique, isUngroupable, isMeasure, hasUnits}. `percent` is the share of the current
 // sample that has the field.
 export const fields = new Map();
@@ -41,12 +41,14 @@ export function togglePin(name) {
   changed('fields');
 }
 
-// Returns the pinned fields, the level, and the fields of the loaded records by frequency.
+// Returns the pinned fields, the level, and the fields of the loaded records by frequency. Among
+// equally frequent fields, those that tell the records apart come first.
 export function resultFields() {
   const rank = name => (pinned.has(name) ? 102 : name === 'level' ? 101 : fields.get(name).percent);
+  const isUniform = name => !fields.get(name).hasVaried || kPathFields.includes(name);
   return fieldNames()
     .filter(rank)
-    .sort((a, b) => rank(b) - rank(a));
+    .sort((a, b) => rank(b) - rank(a) || isUniform(a) - isUniform(b));
 }
 
 export function isCountedOnServer(name) {
@@ -94,6 +96,8 @@ export function sampleFields() {
     field.percent = without ? Math.min(99, Math.ceil(100 - (100 * without) / records.length)) : 100;
     if (without) field.counts.set(null, without);
     field.isConstant = records.length > 1 && field.counts.size === 1;
+    // This is never reset, so that a field keeps its place when the user filters by it.
+    field.hasVaried ||= field.counts.size - field.counts.has(null) > 1;
     // The server counts only the first value of a list, and formats binary values differently.
     field.isUngroupable ||= lists.some(list => list.length > 1 || list[0]?.startsWith(kBinary));
     field.isUnique = field.isConfirmedUnique || (name !== 'level' && looksUnique(values, isAll));
@@ -109,8 +113,8 @@ export function sampleFields() {
       isCountedOnServer(name) &&
       !fields.get(name).isMeasure &&
       !kPathFields.includes(name) &&
-      counts.size > 1 &&
-      counts.size <= kValuesMax &&
+      counts.size - counts.has(null) > 1 &&
+      counts.size <= Math.min(kValuesMax, records.length / 2) &&
       width <= 40 &&
       (counts.get(null) || 0) < records.length / 2;
     const usefulFacets = [...fields]
