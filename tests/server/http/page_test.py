@@ -750,7 +750,7 @@ def check_context_keeps_to_the_source(page):
     page.click("#rows .row")
     page.click("#around")
     page.expect_texts("#rows .msg", ["charging", "declined"])
-    page.expect_texts("#pattern-terms button", ["Only pod=checkout"])
+    page.expect_texts("#pattern-terms button", ["pod=checkout"])
     page.click("#pattern-terms button")
     page.expect_texts("#rows .msg", ["charging", "query", "declined"])
     page.expect_texts("#rows [aria-selected=true] .msg", ["declined"])

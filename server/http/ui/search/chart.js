@@ -44,7 +44,8 @@ function seriesOf(totals) {
     key,
     label,
     term,
-    color: `var(--bar-${key})`,
+    // The pale color of records without a level is hard to see by itself, as in a topic.
+    color: `var(--bar-${key === 'none' && totals.size === 1 ? 'others' : key})`,
   }));
   if (chart.values) {
     const isEverywhere = chart.isComplete && !totals.has(null);

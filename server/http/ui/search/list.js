@@ -317,7 +317,9 @@ const cellOf = ({name, width}, ...content) =>
 let shownLayout = '';
 
 function showColumns() {
-  fitColumns(viewWidth, chosenStreams().some(isTopic));
+  // In a narrow list, the columns of topics would leave no room for the messages of logs.
+  const hasRoom = viewWidth > 900 || chosenStreams().every(isTopic);
+  fitColumns(viewWidth, hasRoom && chosenStreams().some(isTopic));
   for (const name of kBuiltinColumns) {
     const isRedundant = name === 'stream' && !hasSeveralStreams();
     $('list-box').classList.toggle('no-' + name, omitted.has(name) || isRedundant);

@@ -46,7 +46,7 @@ function showPatternTerms() {
           'data-key': term,
           onclick: () => removeTerm(term),
         },
-        make('b', {}, term.startsWith('-') ? 'Hidden' : 'Only'),
+        patternOf(term) !== null && make('b', {}, term.startsWith('-') ? 'Hidden' : 'Only'),
         make('code', {class: 'cut'}, label(term)),
         icon('close'),
       ),
