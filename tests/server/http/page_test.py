@@ -794,6 +794,7 @@ def check_ranges_are_typed_moved_and_widened(page):
     for button, hours in ("earlier", [7, 9]), ("zoom-out", [6, 10]), ("later", [10, 14]):
         page.click(f"#{button}")
         page.expect("[state.since, state.until].map(ms => new Date(ms).getUTCHours())", hours)
+    page.expect("isoTime(parseRange('2020-01-01 9:30', 'now').range.since)", "2020-01-01T04:00:00.000Z")
     page.show("#streams=shop")
     page.click("#when")
     for typed, shown in ("2020-02-30", "is not a time"), ("now", "must end"), ("now-90m", "Last 90m"):

@@ -22,6 +22,7 @@ function parseTime(text) {
   if (/^@\d+(\.\d+)?$/.test(text)) return Math.round(text.slice(1) * second);
   const dateAt = ms => displayDate(ms).toISOString().slice(0, 10);
   text = text.replace(/^today/, dateAt(now())).replace(/^yesterday/, dateAt(now() - day));
+  text = text.replace(/(?<=^| )\d:/, '0$&');
   const [all, date = dateAt(now()), time = '00:00', zone = isUtc ? 'Z' : ''] =
     text.match(/^(\d{4}-\d\d-\d\d)?[T ]?(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)? ?(Z|[+-]\d\d:\d\d)?$/) ||
     [];
