@@ -709,6 +709,7 @@ def check_stack_traces_show_their_cause(page):
 
 
 def check_fields_are_those_of_the_result_by_frequency(page):
+    append(page.node, "uneven", [{"msg": "old", "time": "2020-01-01T00:00:00Z", "former": 1}])
     append(page.node, "uneven", [{"msg": "a", "often": 1, "alone": 1}, {"msg": "b", "often": 1}, {"msg": "c"}])
     names = "#fields .field-head .cut"
     page.show("#streams=uneven")

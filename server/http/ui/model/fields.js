@@ -7,9 +7,11 @@ import {isoTime, now} from '../lib/time.js';
 import {chart, increase, mostFrequentFirst} from './counts.js';
 import {measureKind, percentilesIn} from './measures.js';
 import {canCountBy, canFilterBy} from './query.js';
-import {kBinary, kPathFields, kPosition, partsOf, valuesOf} from './records.js';
+import {kBinary, kPathFields, kPosition, partsOf, timeOf, valuesOf} from './records.js';
 import {isStale, kPage, loadedRecords, reach, rows} from './rows.js';
-import {changed, denied, hasSeveralStreams, queryError, recordQuery, state} from './state.js';
+import {
+  changed, denied, hasSeveralStreams, isLive, queryError, recordQuery, state,
+} from './state.js';
 
 export const kFieldsMax = 300; // field names listed
 const kSampleMax = 1000; // loaded records sampled for fields
@@ -65,6 +67,18 @@ function looksUnique(values, isAll) {
   return !isAll && mostly(values.slice(values.length >> 1), value => !older.has(value));
 }
 
+// Sets the `percent` of all fields. A live list also has records from before the time range. The
+// counts of values omit those, so they are used only if there are no others.
+function measureFrequencies(sample) {
+  const since = isLive() ? now() - state.span : -Infinity;
+  const recent = sample.filter(record => timeOf(record) >= since);
+  const records = recent.length ? recent : sample;
+  for (const [name, field] of fields) {
+    const share = records.filter(record => valuesOf(record, name).length).length / records.length;
+    field.percent = share === 1 ? 100 : Math.min(99, Math.ceil(100 * share)) || 0;
+  }
+}
+
 // Collects field statistics from a sample of the loaded records.
 export function sampleFields() {
   if (isStale) return;
@@ -81,7 +95,7 @@ export function sampleFields() {
   }
   const isCrowded = fields.size + found.size > kFieldsMax;
   for (const [name, field] of fields) {
-    Object.assign(field, {counts: new Map(), percent: 0});
+    field.counts = new Map();
     if (isCrowded && !found.has(name)) fields.delete(name);
   }
   for (const [name, lists] of found) {
@@ -93,7 +107,6 @@ export function sampleFields() {
       field.width = Math.max(field.width, value.length);
     }
     const without = records.length - lists.filter(list => list.length).length;
-    field.percent = without ? Math.min(99, Math.ceil(100 - (100 * without) / records.length)) : 100;
     if (without) field.counts.set(null, without);
     field.isConstant = records.length > 1 && field.counts.size === 1;
     // This is never reset, so that a field keeps its place when the user filters by it.
@@ -106,9 +119,10 @@ export function sampleFields() {
       Object.assign(field, measureKind(name, values));
     fields.set(name, field);
   }
+  measureFrequencies(records);
   if (records.length && !fieldSample.suggested) {
     // Suggest low-cardinality fields that occur in most records.
-    const isUsefulFacet = ([name, {counts, width}]) =>
+    const isUsefulFacet = ([name, {counts, width, percent}]) =>
       name !== 'level' &&
       isCountedOnServer(name) &&
       !fields.get(name).isMeasure &&
@@ -116,7 +130,7 @@ export function sampleFields() {
       counts.size - counts.has(null) > 1 &&
       counts.size <= Math.min(kValuesMax, records.length / 2) &&
       width <= 40 &&
-      (counts.get(null) || 0) < records.length / 2;
+      percent > 50;
     const usefulFacets = [...fields]
       .filter(isUsefulFacet)
       .sort(([, a], [, b]) => a.counts.size - b.counts.size)
