@@ -90,14 +90,11 @@ std::optional<std::string> name_before(std::span<const query::StageSpec> stages,
   for (const query::StageSpec& stage : std::views::reverse(stages)) {
     const auto* const set = std::get_if<query::SetSpec>(&stage.operation);
     if (std::holds_alternative<query::MaskSpec>(stage.operation) ||
-        (set != nullptr && std::ranges::count(set->targets, name) > 0)) {
+        (set != nullptr && set->target == name)) {
       return std::nullopt;
     }
     const auto* const rename = std::get_if<query::RenameSpec>(&stage.operation);
-    if (rename == nullptr) continue;
-    const auto target = std::ranges::find(rename->targets, name);
-    if (target != rename->targets.end())
-      name = *(rename->sources.begin() + (target - rename->targets.begin()));
+    if (rename != nullptr && rename->target == name) name = rename->source;
   }
   return name;
 }
