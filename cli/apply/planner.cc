@@ -257,7 +257,7 @@ class Planner {
       return lists.at("users").contains(name) || lists.at("roles").contains(name);
     };
     if (name.empty() || is_in(result_)) return;
-    // Whoever got the name later would inherit the access. check_unused() reports an owner.
+    // A later user of that name would inherit the access. check_unused() reports an owner.
     if (is_in(plan_.stored.objects) && member != "owner") {
       refuse(step, Errc::kConflict,
              fmt::format("{}: '{}' would be pruned; remove it here too", member, name));

@@ -173,7 +173,7 @@ SampleLines sampled_series(const auto& message) {
   return wanted;
 }
 
-// A waiting notification has an earlier version of its rule. Whoever has since turned the lines
+// A waiting notification has an earlier version of its rule. A user who has since turned the lines
 // off, or added a mask to the query, expects that no more of them leave the cluster.
 bool may_send_lines(const schema::AlertRuleState& state, const schema::AlertRule& rule) {
   return rule.samples() != 0 && state.rule().samples() != 0 && !state.removed() &&
