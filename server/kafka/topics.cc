@@ -107,16 +107,19 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
 
 // Returns the retention that `stream` gets when its topic settings are reset. AlterConfigs resets
 // all that it does not list, so the node's defaults would delete the records that a policy keeps. A
-// stream that has the node's default may be older than the policy, and must not lose records
-// either.
+// limit that is no topic setting stays, because the policy may have been added or lowered since.
 net::StreamDefaults topic_defaults(const Exchange& exchange, const net::StreamRoute& stream) {
   net::StreamDefaults defaults = exchange.broker().defaults;
   const net::StreamSettings policy =
       with_policies({}, *exchange.router().documents()->policies, stream.name);
-  if (stream.retention_ms != defaults.retention_ms || stream.config.contains(kRetentionMs))
-    defaults.retention_ms = policy.retention_ms.value_or(defaults.retention_ms);
-  if (stream.retention_bytes != defaults.retention_bytes || stream.config.contains(kRetentionBytes))
-    defaults.retention_bytes = policy.retention_bytes.value_or(defaults.retention_bytes);
+  if (policy.retention_ms) {
+    defaults.retention_ms =
+        stream.config.contains(kRetentionMs) ? *policy.retention_ms : stream.retention_ms;
+  }
+  if (policy.retention_bytes) {
+    defaults.retention_bytes =
+        stream.config.contains(kRetentionBytes) ? *policy.retention_bytes : stream.retention_bytes;
+  }
   return defaults;
 }
 

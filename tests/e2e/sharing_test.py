@@ -50,6 +50,15 @@ class WithoutUsers(AlertsCase):
             # A tool that reconciles topics would delete every further setting.
             self.assertEqual(kafka.own_settings(topic), {"max.message.bytes": "5000"}, topic)
 
+    def test_kafka_does_not_apply_a_later_policy_to_an_existing_topic(self):
+        kafka = Admin(self.node.endpoint)
+        self.logctl("policies", "add", "ledger*", "--retention", "365d")
+        kafka.create("ledger-eu", {})
+        self.logctl("policies", "add", "ledger-*", "--retention", "1d")
+        self.assertEqual(kafka.own_settings("ledger-eu"), {})
+        self.assertEqual(kafka.replace("ledger-eu", {"max.message.bytes": "5000"})[0], 0)
+        self.assertEqual(self.settings("ledger-eu"), (1, 365 * DAY_MS))
+
     def test_documents_survive_a_restart_and_a_restore(self):
         self.logctl("policies", "add", "kept*", "--shards", "3")
         self.logctl("searches", "add", "kept", "*", "panic")
