@@ -293,6 +293,8 @@ Result<RuleRunner::Outcome> RuleRunner::run_selected(Record& record, const Optio
   Outcome overall = Outcome::kUnchanged;
   for (const std::size_t index : selected_) {
     const IngestRules::Rule& rule = rules_->all()[index];
+    // The failed rule may have been meant to produce the field that exempts this record.
+    if (rule.definition.drop && overall == Outcome::kFailed) continue;
     const ReadRecord view = view_of(record);
     // The filter may parse the record, and the result of the stages is a copy of it.
     TRY(memory_->scratch(query::matching_bytes(view) + quota_bytes(record) +

@@ -145,6 +145,12 @@ TEST(IngestRules, FailedRuleKeepsTheRecordButNoSecret) {
       ::testing::StartsWith("***; host=h parse_error="));
 }
 
+TEST(IngestRules, RecordIsNotDroppedAfterARuleHasFailed) {
+  const std::vector<std::string> rules = {"payment | set keep=yes", "-keep:*"};
+  EXPECT_EQ(after_rules(rules, "payment", {}, {.growth_max = 0}), "payment;");
+  EXPECT_EQ(after_rules(rules, "noise", {}, {.growth_max = 0}), "dropped");
+}
+
 TEST(IngestRules, TruncatedParseDoesNotReplaceTheMessage) {
   const std::string line = fmt::format(R"({{"msg":"m","a":"{}"}})", std::string(5 << 20, 'x'));
   EXPECT_TRUE(after_rules({"| json"}, line).starts_with(line + "; parse_error="));
