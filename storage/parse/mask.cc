@@ -91,6 +91,14 @@ Result<void> check_mask_pattern(const std::string& pattern, const re2::RE2::Opti
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' is not a regular expression: {}", pattern, compiled.error()));
   }
+  // RE2 copies the positions of all groups at each parenthesis, outside of its memory limit. With
+  // 1,300 groups, one search of 5 KB takes ten seconds, and cannot be interrupted.
+  constexpr std::int64_t kBytesPerGroup = std::int64_t{8} << 10;
+  const std::int64_t groups_max = options.max_mem() / kBytesPerGroup;
+  if (compiled.NumberOfCapturingGroups() > groups_max) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("a mask may have at most {} groups; use several masks", groups_max));
+  }
   if (re2::RE2::PartialMatch("", compiled)) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' matches the empty string; require at least one character, for "

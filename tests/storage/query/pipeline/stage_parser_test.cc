@@ -166,6 +166,13 @@ TEST(StageParser, RefusesInvalidStages) {
   for (const Case& one : cases) EXPECT_THAT(outline(one.text), HasSubstr(one.error)) << one.text;
 }
 
+TEST(StageParser, LimitsTheGroupsOfAMask) {
+  std::string text = "| mask '";
+  for (int i = 0; i < 64; ++i) text += "(a)";
+  EXPECT_TRUE(Pipeline::parse(text + "'"));
+  EXPECT_THAT(outline(text + "(a)'"), HasSubstr("at most 64 groups"));
+}
+
 TEST(StageParser, RefusesUnknownColumnOfTable) {
   EXPECT_THAT(outline("| top 3 host | sort cuont"), HasSubstr("did you mean 'count'?"));
   EXPECT_THAT(outline("| top 3 host | where ms>1"), HasSubstr("use one of host, count"));
