@@ -15,6 +15,7 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include "cli/agent/follow_state.h"
 #include "cli/agent/log_file.h"

@@ -4,7 +4,6 @@
 #include <toml++/toml.h>
 
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 

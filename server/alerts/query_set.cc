@@ -34,6 +34,17 @@ std::size_t shortest(const Words& words) {
   return words.empty() ? 0 : std::ranges::min(words, {}, &std::string_view::size).size();
 }
 
+// Whether every record that matches the text or field condition `node` contains its literal.
+bool requires_its_literal(const query::Node& node) {
+  const std::string_view literal = node.condition.literal();
+  // JSON's 1e3 is compared as 1000.
+  const bool may_be_number = literal.find_first_not_of("0123456789einf") == std::string::npos;
+  const bool is_usable = node.kind == query::Node::Kind::kText
+                             ? !literal.empty()
+                             : !may_be_number && node.name != query::kLineName;
+  return is_usable && !node.tests_stream();
+}
+
 // Returns words of which every matching record has at least one, or none if that is not known.
 // The rules are those of query::Prefilter.
 Words required_words(const query::Node& node) {
@@ -52,12 +63,7 @@ Words required_words(const query::Node& node) {
     }
   } else if (node.kind == Kind::kText || node.kind == Kind::kField) {
     const std::string_view literal = node.condition.literal();
-    // JSON's 1e3 is compared as 1000.
-    const bool may_be_number = literal.find_first_not_of("0123456789einf") == std::string::npos;
-    const bool is_usable = node.kind == Kind::kText
-                               ? !literal.empty()
-                               : !may_be_number && node.name != query::kLineName;
-    if (is_usable && !node.tests_stream()) words.push_back(literal.substr(0, kWordBytesMax));
+    if (requires_its_literal(node)) words.push_back(literal.substr(0, kWordBytesMax));
   }
   return words;
 }

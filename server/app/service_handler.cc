@@ -77,6 +77,11 @@ Caller caller_of(const net::RequestContext& context, std::string acts_for) {
           .acts_for = std::move(acts_for)};
 }
 
+bool has_certainly_failed(const wire::Response& response) {
+  const auto error = net::failure_of(response);
+  return error && !net::may_have_been_applied(*error);
+}
+
 }  // namespace
 
 std::string ServiceHandler::stream_name(StreamId id) const {
@@ -160,14 +165,12 @@ void ServiceHandler::serve(Call call, Respond respond) {
     // Every holder of the token can act for others, so such changes are logged here, too.
     if (refused ? !(caller.acts_for_others && caller.has_token) : audited.changes) {
       if (stream != StreamId()) audited.name = stream_name(stream);
-      const auto error = net::failure_of(result.response);
-      const bool failed = error && !net::may_have_been_applied(*error);
       log_.note(caller, {.action = audited.action,
                          .name = audited.name,
                          .detail = audited.detail,
                          .failure = logged_reason(result.response, has_query),
                          .refused = refused,
-                         .frequent = audited.frequent || failed});
+                         .frequent = audited.frequent || has_certainly_failed(result.response)});
     }
     respond(std::move(result));
   };

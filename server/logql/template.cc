@@ -926,7 +926,8 @@ Result<std::string> LogqlTemplate::render(const AlertVariables& alert,
   std::string out;
   for (const Node& child : root_->children) {
     TRY_ASSIGN(text, renderer.text_of(child));
-    if ((out += text).size() > bytes_max) break;
+    out += text;
+    if (out.size() > bytes_max) break;
   }
   return out;
 }

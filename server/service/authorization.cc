@@ -175,6 +175,12 @@ Requirement shards_requirement(const wire::ShardsRequest& request) {
                      .name = name};
 }
 
+Requirement consumers_requirement(const std::string& name) {
+  // A listing omits entries on which the user has no permission.
+  return name.empty() ? Requirement{.permission = Permission::kLogin}
+                      : Requirement{.permission = Permission::kGroup, .name = name};
+}
+
 }  // namespace
 
 bool trusts_users(const Router& router, const AccessPolicy& policy) {
@@ -311,12 +317,8 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
       return alerts_requirement(request.alerts());
     case Body::kUsers:
       return users_requirement(request.users());
-    case Body::kConsumers: {
-      const std::string& name = request.consumers().name();
-      // A listing omits entries on which the user has no permission.
-      return name.empty() ? Requirement{.permission = Permission::kLogin}
-                          : Requirement{.permission = Permission::kGroup, .name = name};
-    }
+    case Body::kConsumers:
+      return consumers_requirement(request.consumers().name());
     case Body::kJoin:
       return Requirement{.permission = Permission::kToken};
   }

@@ -80,9 +80,7 @@ Respond with_search_stats(const ServiceContext& context, const Call& call, Respo
       };
 }
 
-void call_service(const ServiceContext& context, Call&& call, Respond respond) {
-  call.search = Search::of(context, call);
-  respond = with_search_stats(context, call, std::move(respond));
+void call_handler(const ServiceContext& context, Call&& call, Respond respond) {
   const Router& router = context.router;
   switch (using Body = wire::Request::BodyCase; call.request.body_case()) {
     case Body::kRouting:
@@ -151,6 +149,12 @@ void call_service(const ServiceContext& context, Call&& call, Respond respond) {
       break;
   }
   respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
+}
+
+void call_service(const ServiceContext& context, Call&& call, Respond respond) {
+  call.search = Search::of(context, call);
+  respond = with_search_stats(context, call, std::move(respond));
+  call_handler(context, std::move(call), std::move(respond));
 }
 
 void serve(const ServiceContext& context, Call&& call, Respond respond) {

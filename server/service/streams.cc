@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"

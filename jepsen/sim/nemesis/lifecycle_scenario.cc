@@ -588,6 +588,19 @@ Result<void> LifecycleScenario::verify_restored(SimDisk& disk,
   return {};
 }
 
+bool LifecycleScenario::wait_for_recovery() {
+  if (!wait_for([this] {
+        if (!documents_.idle()) return std::string("documents: a request has no outcome");
+        return open_appends_ > 0 ? "recovers: an append has no outcome" : unrepaired();
+      }))
+    return false;
+  const bool appends = wait_for([this, wanted = acked_.size() + 8] {
+    if (open_appends_ == 0) append(streams_.front());
+    return acked_.size() < wanted ? "recovers: appends are still refused" : "";
+  });
+  return appends && wait_for([this] { return unsettled(); });
+}
+
 void LifecycleScenario::play() {
   for (SimNode* node : nodes_) node->start();
   placement_.begin();
@@ -601,17 +614,7 @@ void LifecycleScenario::play() {
   if (!restore_policies() || !replace_node()) return;
   load(draw_between(random_, 3, 8) * kSecond, 100);
   for (SimNode* node : nodes_) node->disk().crash_at(UINT64_MAX);
-  if (!restore_policies()) return;
-  if (!wait_for([this] {
-        if (!documents_.idle()) return std::string("documents: a request has no outcome");
-        return open_appends_ > 0 ? "recovers: an append has no outcome" : unrepaired();
-      }))
-    return;
-  const bool appends = wait_for([this, wanted = acked_.size() + 8] {
-    if (open_appends_ == 0) append(streams_.front());
-    return acked_.size() < wanted ? "recovers: appends are still refused" : "";
-  });
-  if (!appends || !wait_for([this] { return unsettled(); })) return;
+  if (!restore_policies() || !wait_for_recovery()) return;
   for (SimNode* node : nodes_) documents_.verify(*node);
   for (const SimNode* node : nodes_) {
     if (!verify_records(*node)) return;

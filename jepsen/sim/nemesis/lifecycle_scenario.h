@@ -122,6 +122,8 @@ class LifecycleScenario final : public NodeObserver {
   void cut_power();
   void corrupt_log();
   bool replace_node();
+  // Returns whether the cluster repairs itself, accepts appends again, and settles in time.
+  [[nodiscard]] bool wait_for_recovery();
   void wipe_stuck_node();
   // Each of these describes what has yet to happen, or returns an empty text.
   [[nodiscard]] std::string unreplicated() const;

@@ -129,6 +129,17 @@ std::optional<std::string> missing_unit(const FieldView& field,
                      visible(field.name), field.value);
 }
 
+void add_to_sample(const ReadRecord& record, const std::vector<query::QueriedField>& wanted,
+                   Sample& found) {
+  ++found.records;
+  query::each_value(record, [&](std::string_view name, std::string_view value) {
+    if (!query::is_listed(name) || name == "key") return;
+    if (found.names.size() < kNamesMax) found.names.emplace(name.substr(0, kNameBytesMax));
+    if (!found.value_hint) found.value_hint = longer_value({.name = name, .value = value}, wanted);
+    if (!found.value_hint) found.value_hint = missing_unit({.name = name, .value = value}, wanted);
+  });
+}
+
 // Removes from `requested` the fields that any sampled record has.
 Sample sample(Client& client, const TailOptions& where,
               std::vector<query::QueriedField>& requested) {
@@ -149,15 +160,7 @@ Sample sample(Client& client, const TailOptions& where,
     }
     const auto* const record = std::get_if<ReadRecord>(&*item);
     if (record == nullptr) continue;
-    ++found.records;
-    query::each_value(*record, [&](std::string_view name, std::string_view value) {
-      if (!query::is_listed(name) || name == "key") return;
-      if (found.names.size() < kNamesMax) found.names.emplace(name.substr(0, kNameBytesMax));
-      if (!found.value_hint)
-        found.value_hint = longer_value({.name = name, .value = value}, wanted);
-      if (!found.value_hint)
-        found.value_hint = missing_unit({.name = name, .value = value}, wanted);
-    });
+    add_to_sample(*record, wanted, found);
     std::erase_if(requested, [&](const query::QueriedField& field) {
       return query::value_of(field.name, *record).has_value();
     });

@@ -23,7 +23,6 @@
 #include "server/http/http_server.h"
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
-#include "server/logql/lexer.h"
 #include "storage/text/encoding.h"
 #include "storage/text/measure.h"
 #include "storage/text/units.h"

@@ -21,7 +21,6 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/logql/labels.h"
-#include "server/logql/lexer.h"
 #include "server/logql/metric_evaluation.h"
 #include "server/logql/parser_stages.h"
 #include "server/logql/stages.h"

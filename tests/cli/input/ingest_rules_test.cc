@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/ingest/item_reader.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
 #include "net/ingest/rule_runner.h"
@@ -117,7 +118,8 @@ TEST(IngestRules, ParserKeepsTheKeyTheLevelAndAnAbsentTime) {
 TEST(IngestRules, LineCannotClaimATenantOrAPosition) {
   EXPECT_EQ(after_rules({"| json"}, R"({"msg":"m","__tenant-id__":"b","file_position":"f:9"})"),
             "m; extracted___tenant-id__=b extracted_file_position=f:9");
-  const std::vector<Field> tags = {{"__ns", "7"}, {"__tenant_id__", "a"}};
+  const std::vector<Field> tags = {{.name = "__ns", .value = "7"},
+                                   {.name = "__tenant_id__", .value = "a"}};
   EXPECT_EQ(after_rules({"7", "| fields -_*"}, "m", tags), "m; __ns=7 __tenant_id__=a");
 }
 
@@ -125,7 +127,9 @@ TEST(IngestRules, AgentKeepsWhatItsRecoveryNeeds) {
   RuleRunner runner = runner_for({R"(| mask "\d+" | rename host as node | fields -file_*, -key)"});
   const InputOptions options{.format = InputFormat::kJson,
                              .key = "k1",
-                             .fields = {{"host", "h1"}, {"file", "f1"}, {"file_position", "n:1"}},
+                             .fields = {{.name = "host", .value = "h1"},
+                                        {.name = "file", .value = "f1"},
+                                        {.name = "file_position", .value = "n:1"}},
                              .rules = &runner,
                              .from_agent = true};
   const Record record =

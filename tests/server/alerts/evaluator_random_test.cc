@@ -195,6 +195,12 @@ class RandomRun {
     return last && *last < time - query.window_ms() * kMillisecond;
   }
 
+  [[nodiscard]] bool holds_at(const schema::AlertQuery& query, const std::string& host,
+                              WallTime time) const {
+    return watches_sources(query) ? is_silent(query, host, time)
+                                  : holds_naively(query, host, time.time_since_epoch() / kMinute);
+  }
+
   [[nodiscard]] Transitions naive_transitions(const schema::AlertQuery& query) const {
     Transitions transitions;
     for (const std::string host : {"a", "b"}) {
@@ -204,9 +210,7 @@ class RandomRun {
       const std::int64_t needed = query.for_ms() / to_millis(kMinute) + 1;
       for (WallTime time = kStart; time <= cluster_.now; time += kMinute) {
         const bool fired = fires;
-        const bool holds = watches_sources(query)
-                               ? is_silent(query, host, time)
-                               : holds_naively(query, host, time.time_since_epoch() / kMinute);
+        const bool holds = holds_at(query, host, time);
         held = holds ? held + 1 : 0;
         calm = holds ? 0 : calm + 1;
         fires =

@@ -367,6 +367,15 @@ class ReferencePipeline {
     apply(LimitSpec{.rows = spec.limit.value_or(SortSpec::kDefaultRows)});
   }
 
+  [[nodiscard]] static Value aggregate_numbers(const Aggregate& call, const Numbers& numbers) {
+    using enum Aggregate::Function;
+    if (numbers.count == 0) return std::nullopt;
+    if (call.function == kPercentile) return statistic_json(percentile(numbers, call.percent));
+    if (call.function == kSum) return statistic_json(printed_sum(numbers));
+    if (call.function == kAvg) return statistic_json(printed_average(numbers));
+    return statistic_json(call.function == kMin ? numbers.least : numbers.most);
+  }
+
   [[nodiscard]] Value aggregate(const Aggregate& call, Rows members) const {
     using enum Aggregate::Function;
     std::erase_if(members, [&](const ReadRecord& row) { return !passes(call.condition, row); });
@@ -392,11 +401,7 @@ class ReferencePipeline {
     if (call.function == kLast) return texts.back();
     if (call.operand->is_time)
       return call.function == kMin ? std::ranges::min(texts) : std::ranges::max(texts);
-    if (numbers.count == 0) return std::nullopt;
-    if (call.function == kPercentile) return statistic_json(percentile(numbers, call.percent));
-    if (call.function == kSum) return statistic_json(printed_sum(numbers));
-    if (call.function == kAvg) return statistic_json(printed_average(numbers));
-    return statistic_json(call.function == kMin ? numbers.least : numbers.most);
+    return aggregate_numbers(call, numbers);
   }
 
   void report_on(const StatsSpec& spec) {
