@@ -126,6 +126,7 @@ lignum_library(lignum_text
   SOURCES
     text/address_range.cc
     text/measure.cc
+    text/regex_limit.cc
     text/spelling.cc
     text/stream_settings_text.cc
     text/stream_template.cc

@@ -30,6 +30,7 @@
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
 #include "storage/query/query.h"
+#include "storage/text/regex_limit.h"
 
 namespace lignum::server::kafka {
 
@@ -86,6 +87,7 @@ class TopicPatternJob {
 
  private:
   [[nodiscard]] MatchedStreams match(Duration cpu_deadline) const {
+    if (!check_regex_repetitions(query_.pattern)) return pattern_too_large();
     RE2::Options options;
     options.set_log_errors(false);
     options.set_never_capture(true);

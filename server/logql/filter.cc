@@ -33,6 +33,7 @@
 #include "storage/query/unicode.h"
 #include "storage/text/address_range.h"
 #include "storage/text/measure.h"
+#include "storage/text/regex_limit.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::logql {
@@ -409,6 +410,7 @@ Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlLexer& in,
 Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& expression,
                                                       net::MemoryMeter& memory) {
   TRY(memory.add(query::kPatternBytesMax + query::regex_parser_bytes(expression)));
+  TRY(check_regex_repetitions(expression));
   re2::RE2::Options options(re2::RE2::Quiet);
   options.set_max_mem(query::kPatternBytesMax);
   auto compiled = std::make_shared<const re2::RE2>(expression, options);

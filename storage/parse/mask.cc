@@ -25,6 +25,7 @@
 
 #include "raft/base/error.h"
 #include "storage/parse/json_members.h"
+#include "storage/text/regex_limit.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::storage {
@@ -86,6 +87,7 @@ bool repeats_capturing_group(const std::string& pattern) {
 }
 
 Result<void> check_mask_pattern(const std::string& pattern, const re2::RE2::Options& options) {
+  TRY(check_regex_repetitions(pattern));
   const re2::RE2 compiled(pattern, options);
   if (!compiled.ok()) {
     return fail(Errc::kInvalidArgument,

@@ -24,6 +24,7 @@
 #include "storage/query/phrase.h"
 #include "storage/query/unicode.h"
 #include "storage/text/measure.h"
+#include "storage/text/regex_limit.h"
 
 namespace lignum::query {
 
@@ -164,6 +165,7 @@ Result<Condition> Condition::pattern(std::string_view pattern) {
     Phrase phrase(pattern, Phrase::Kind::kAnywhere);
     if (!phrase.empty()) return contains(std::move(phrase));
   }
+  TRY(check_regex_repetitions(pattern));
   re2::RE2::Options options(re2::RE2::Quiet);
   options.set_max_mem(kPatternBytesMax);
   options.set_case_sensitive(case_of_pattern(pattern) == Case::kExact);

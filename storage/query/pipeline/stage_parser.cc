@@ -37,6 +37,7 @@
 #include "storage/query/statistic_format.h"
 #include "storage/text/encoding.h"
 #include "storage/text/measure.h"
+#include "storage/text/regex_limit.h"
 #include "storage/text/spelling.h"
 #include "storage/text/units.h"
 
@@ -217,6 +218,9 @@ class StageParser {
 
   Result<void> regexp() {
     TRY_ASSIGN(text, pattern_text());
+    if (const auto cheap = check_regex_repetitions(text.characters); !cheap) {
+      return in_.refuse(text.begin, cheap.error().message());
+    }
     re2::RE2::Options options(re2::RE2::Quiet);
     options.set_max_mem(kPatternBytesMax);
     auto pattern = std::make_shared<const re2::RE2>(with_portable_groups(text.characters), options);

@@ -173,6 +173,16 @@ TEST(StageParser, LimitsTheGroupsOfAMask) {
   EXPECT_THAT(outline(text + "(a)'"), HasSubstr("at most 64 groups"));
 }
 
+TEST(StageParser, LimitsOptionalRepetitions) {
+  for (const std::string stage : {"~", "| mask ", "| regexp "}) {
+    const std::string text = stage + R"("(?P<x>x)a{0,1000}b{0,1000}c{0,1000}d{0,1000})";
+    EXPECT_TRUE(Pipeline::parse(text + R"(e{9}f{9,}g{9,9}\?")")) << stage;
+    for (const char* const more : {"e?", "e{8,9}", R"(\(?)"}) {
+      EXPECT_THAT(outline(text + more + '"'), HasSubstr("4001 optional repetitions")) << stage;
+    }
+  }
+}
+
 TEST(StageParser, RefusesUnknownColumnOfTable) {
   EXPECT_THAT(outline("| top 3 host | sort cuont"), HasSubstr("did you mean 'count'?"));
   EXPECT_THAT(outline("| top 3 host | where ms>1"), HasSubstr("use one of host, count"));
