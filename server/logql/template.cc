@@ -792,11 +792,14 @@ class TemplateParser {
 
 // ---------------------------------------------------------------- rendering
 
-Value variable_of(const AlertVariables& alert, std::string_view name) {
+Result<Value> variable_of(const AlertVariables& alert, std::string_view name) {
   if (name == "value") return alert.value;
   if (name == "externalURL") return std::string(alert.external_url);
   std::string pairs;
   for (const auto& [label, value] : alert.labels) {
+    if (!query::may_continue(label.size() + value.size())) {
+      return invalid("the query was interrupted");
+    }
     pairs += fmt::format("{}{}:{}", pairs.empty() ? "" : " ", label, value);
   }
   return "map[" + pairs + "]";

@@ -96,6 +96,18 @@ TEST(AlertTemplate, FailingOrExpensiveTemplateIsSentAsWritten) {
   EXPECT_EQ(expanded(R"({{ trunc 1 "é" }})"), "\\xc3");
 }
 
+TEST(AlertTemplate, FormattingAllLabelsCountsAsWork) {
+  std::string text;
+  for (int i = 0; i < 20; ++i) text += "{{if $labels}}x{{end}}";
+  EXPECT_EQ(expanded(text), std::string(20, 'x'));
+  const LabelList list = one_template(text);
+  const Labels labels = {{"long", std::string(20'000, 'a')}};
+  LabelMap out;
+  AlertTemplates::parse(list, net::MemoryMeter::unlimited())
+      ->expand({.labels = labels}, "...", out);
+  EXPECT_EQ(out["t"], text);
+}
+
 class NotificationTest : public ::testing::Test {
  protected:
   NotificationTest() {
