@@ -102,6 +102,12 @@ class Alerts(PageCase):
         page.click("[data-key='Active series'] td a")
         page.expect("texts('#rows .msg').length", 3)
 
+    def test_stream_pattern_with_many_stars_does_not_freeze_the_page(self):
+        self.show("#/alerts")
+        for pattern, matches in ("*" * 60 + "!", False), ("*" * 60 + "?n", True), ("x,s*-*n*", True), ("shop", False):
+            self.assertEqual(self.page.run(
+                f"import('./ui/model/streams.js').then(m => m.matcherOf('{pattern}')('shop-web-production'))"), matches)
+
     def test_managed_rule_has_a_notice_and_gets_viewers(self):
         page = self.page
         self.append("ops")

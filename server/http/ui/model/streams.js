@@ -24,15 +24,37 @@ const listing = {epoch: null, at: 0};
 let namesInView = [];
 export const setNamesInView = names => (namesInView = names);
 
+// A pattern can come from another user's link, and a RegExp needs exponential time for many stars.
+// It is enough to retry from the last star.
+function matchesGlob(glob, name) {
+  let next = 0;
+  let afterStar = -1;
+  let retryAt = 0;
+  for (let at = 0; at < name.length;) {
+    if (glob[next] === '*') {
+      afterStar = ++next;
+      retryAt = at;
+    } else if (glob[next] === '?' || glob[next] === name[at]) {
+      next++;
+      at++;
+    } else if (afterStar >= 0) {
+      next = afterStar;
+      at = ++retryAt;
+    } else {
+      return false;
+    }
+  }
+  while (glob[next] === '*') next++;
+  return next === glob.length;
+}
+
 // Returns a predicate for a comma-separated list of stream names and patterns.
 export function matcherOf(names) {
   if (names === kAllLogs) return name => !isTopic(name);
-  const patterns = names
-    .replace(/[.+^${}()|[\]\\]/g, '\\$&')
-    .replace(/\*/g, '.*')
-    .replace(/\?/g, '.');
-  const whole = new RegExp(`^(${patterns.split(',').filter(Boolean).join('|')})$`);
-  return name => whole.test(name);
+  const patterns = names.split(',').filter(Boolean);
+  const exact = new Set(patterns);
+  const globs = patterns.filter(pattern => /[*?]/.test(pattern));
+  return name => exact.has(name) || globs.some(glob => matchesGlob(glob, name));
 }
 
 let chosen = {};
