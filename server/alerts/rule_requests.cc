@@ -294,10 +294,27 @@ class RuleRequest {
     return deps_.node.router.require_feature_level(kAlertExtensionsLevel, extension);
   }
 
+  // The caller pays for compiling the templates, even if the change is then refused.
+  [[nodiscard]] Result<ChangedRule> read_change(const schema::AlertRule& base) const {
+    const ClusterRecords::Owner payer(deps_.records, own_name(), deps_.check);
+    return change_rule(base, request_.json(), now_);
+  }
+
+  // The viewers and samples that one owner chose must not reveal what another may read, unless the
+  // request names that owner. `before` is null for a new rule.
+  [[nodiscard]] static Result<void> check_implied_owner(const schema::AlertRule& rule,
+                                                        const schema::AlertRule* before) {
+    if (before == nullptr || rule.owner() == before->owner()) return {};
+    if (rule.viewers().empty() && rule.samples() == 0) return {};
+    return fail(Errc::kInvalidArgument,
+                "owner: this change would give the rule your permissions, and its viewers or "
+                "samples could reveal what you may read; name the owner, for example with --owner");
+  }
+
   // Returns the changed rule, if it is valid.
   [[nodiscard]] Result<schema::AlertRule> changed_rule() const {
     TRY_ASSIGN(base, base_of_change());
-    TRY_ASSIGN(changed, change_rule(base, request_.json(), now_));
+    TRY_ASSIGN(changed, read_change(base));
     schema::AlertRule& rule = changed.rule;
     const auto known = rules_->rules.find(name_);
     const schema::AlertRule* const before =
@@ -305,8 +322,10 @@ class RuleRequest {
     // Nobody can make a rule read with the permissions of another user.
     const bool reads_other = before == nullptr || before->query().text() != rule.query().text() ||
                              !std::ranges::equal(before->query().streams(), rule.query().streams());
-    if (!changed.names_owner)
+    if (!changed.names_owner) {
       rule.set_owner(reads_other ? principal_.default_owner(rule.query().streams()) : base.owner());
+      TRY(check_implied_owner(rule, before));
+    }
     // A rule that is failing can still be muted and paused.
     if (reads_other || rule.owner() != before->owner()) TRY(check_owner(rule));
     if (request_.metric() && query::label_name(name_) != name_) {
@@ -420,7 +439,7 @@ class RuleRequest {
       base = *saved;
     }
     if (request_.metric()) return fail(Errc::kInvalidArgument, "only alerts have a back-test");
-    TRY_ASSIGN(changed, change_rule(std::move(base), request_.json(), now_));
+    TRY_ASSIGN(changed, read_change(base));
     ClusterRecords::Owner owner(deps_.records, own_name(), deps_.check);
     const Check always = [] { return Result<void>(); };
     const Check pace = [&] { return owner.pace(always); };
