@@ -98,22 +98,19 @@ Checked<std::string> edited_list(const IncrementalAlterConfigs::Change& change,
 }
 
 // The value of a setting that no Kafka client has set. Empty if it is not reported.
-std::optional<ConfigEntry> unset_entry(const ConfigDef& def, const net::StreamRoute& stream,
-                                       const net::StreamDefaults& defaults) {
+std::optional<ConfigEntry> unset_entry(const ConfigDef& def, const net::StreamRoute& stream) {
   if (!def.default_value) return std::nullopt;
   ConfigEntry entry{
       .name = std::string(def.name), .value = std::string(*def.default_value), .is_default = true};
   if (is_compacted(stream)) return entry;
-  // logctl may have set the retention, or the node's default may have changed since.
+  // The limit counts as the default wherever it came from, because a reset leaves it as it is.
   if (def.name == kRetentionMs) {
     entry.value = std::to_string(stream.retention_ms);
-    entry.is_default = stream.retention_ms == defaults.retention_ms;
   } else if (def.name == kRetentionBytes) {
     const std::int64_t bytes = stream.retention_bytes;
     const auto shards = static_cast<std::int64_t>(stream.shards.size());
     // Rounded up: a tool that writes the value back must not shrink the limit, least of all to 0.
     entry.value = std::to_string(bytes <= 0 ? bytes : (bytes - 1) / shards + 1);
-    entry.is_default = bytes == defaults.retention_bytes;
   }
   return entry;
 }
@@ -195,9 +192,11 @@ Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
                                             net::ConfigChanges changes,
                                             const net::StreamDefaults& defaults) {
   net::StreamSettings update{.config = std::move(changes)};
-  const auto resets = [&update](std::string_view name) {
+  // AlterConfigs resets all that it does not list. A limit from logctl, a policy or an earlier
+  // default is no topic setting, and replacing it could delete records.
+  const auto resets = [&update, &stream](std::string_view name) {
     const auto found = update.config.find(name);
-    return found != update.config.end() && !found->second;
+    return found != update.config.end() && !found->second && stream.config.contains(name);
   };
   if (resets(kRetentionMs)) update.retention_ms = defaults.retention_ms;
   if (resets(kRetentionBytes)) update.retention_bytes = defaults.retention_bytes;
@@ -206,14 +205,13 @@ Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
   return update;
 }
 
-std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream,
-                                         const net::StreamDefaults& defaults) {
+std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream) {
   using Response = DescribeConfigs::Response;
   std::vector<ConfigEntry> entries;
   for (const ConfigDef& def : config_defs()) {
     const auto stored = stream.config.find(def.name);
     auto entry = stored == stream.config.end()
-                     ? unset_entry(def, stream, defaults)
+                     ? unset_entry(def, stream)
                      : ConfigEntry{.name = stored->first, .value = stored->second};
     if (!entry) continue;
     entry->source = entry->is_default ? Response::kDefault : Response::kOfTopic;
@@ -241,7 +239,7 @@ std::vector<ConfigEntry> describe_broker_config(const net::RoutingTable& table,
                                    .retention_bytes = defaults.retention_bytes};
   for (const auto& [topic_name, broker_name] : kBrokerSynonyms) {
     const ConfigDef& def = *find_config_def(topic_name).value();
-    if (const auto entry = unset_entry(def, new_topic, defaults)) {
+    if (const auto entry = unset_entry(def, new_topic)) {
       add(broker_name, entry->value.value_or(""), def.type);
     }
   }

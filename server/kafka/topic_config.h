@@ -27,15 +27,15 @@ namespace lignum::server::kafka {
     const IncrementalAlterConfigs::Resource& resource, const net::StreamRoute& stream);
 
 // Returns the update that applies `changes` to `stream`. A retention that is reset comes from
-// `defaults`. Fails with kInvalidConfig if the Raft group that stores the cluster metadata would
-// reject the update.
+// `defaults` if it was a topic setting, and otherwise stays. Fails with kInvalidConfig if the Raft
+// group that stores the cluster metadata would reject the update.
 [[nodiscard]] Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
                                                           net::ConfigChanges changes,
                                                           const net::StreamDefaults& defaults);
 
 // The current value and the source of each setting of `stream`, sorted by name.
 [[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_config(
-    const net::StreamRoute& stream, const net::StreamDefaults& defaults);
+    const net::StreamRoute& stream);
 
 // The settings of every broker, sorted by name: the defaults of topics under their broker names,
 // and the limits of consumer groups. All are read-only.

@@ -105,21 +105,24 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
   return *std::move(stream);
 }
 
-// Returns the retention that `stream` gets when its topic settings are reset. AlterConfigs resets
-// all that it does not list, so the node's defaults would delete the records that a policy keeps. A
-// limit that is no topic setting stays, because the policy may have been added or lowered since.
-net::StreamDefaults topic_defaults(const Exchange& exchange, const net::StreamRoute& stream) {
+// Returns the limits that `stream` gets if a request resets its retention.ms or retention.bytes.
+net::StreamDefaults topic_defaults(const Exchange& exchange, const net::StreamRoute& stream,
+                                   const net::ConfigChanges& changes) {
+  const auto cleanup = changes.find(kCleanupPolicy);
+  const bool holds_state =
+      requires_keys(stream) ||
+      (cleanup != changes.end() && cleanup->second.value_or("").contains("compact"));
+  const auto choose = [holds_state](std::optional<std::int64_t> of_policy, std::int64_t of_node) {
+    const std::int64_t limit = of_policy.value_or(of_node);
+    if (!holds_state) return limit;
+    // As at its creation, a policy must not make a topic with compact,delete keep less.
+    return std::min(limit, of_node) < 0 ? -1 : std::max(limit, of_node);
+  };
   net::StreamDefaults defaults = exchange.broker().defaults;
   const net::StreamSettings policy =
       with_policies({}, *exchange.router().documents()->policies, stream.name);
-  if (policy.retention_ms) {
-    defaults.retention_ms =
-        stream.config.contains(kRetentionMs) ? *policy.retention_ms : stream.retention_ms;
-  }
-  if (policy.retention_bytes) {
-    defaults.retention_bytes =
-        stream.config.contains(kRetentionBytes) ? *policy.retention_bytes : stream.retention_bytes;
-  }
+  defaults.retention_ms = choose(policy.retention_ms, defaults.retention_ms);
+  defaults.retention_bytes = choose(policy.retention_bytes, defaults.retention_bytes);
   return defaults;
 }
 
@@ -130,7 +133,7 @@ void describe_new_topic(const Job<CreateTopics>& job, const net::StreamRoute& st
   if (!reports_settings(job)) return;
   response.partitions = static_cast<std::int32_t>(stream.shards.size());
   response.replicas = replication_factor(job.table());
-  for (auto& entry : describe_config(stream, topic_defaults(job, stream))) {
+  for (auto& entry : describe_config(stream)) {
     response.settings.push_back(
         {.name = std::move(entry.name), .value = std::move(entry.value), .source = entry.source});
   }
@@ -234,8 +237,8 @@ Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_
   }
   TRY_ASSIGN(stream, exchange.find_stream(response.name));
   TRY_ASSIGN(changes, changes_in(resource, *stream));
-  TRY_ASSIGN(update,
-             checked_update(*stream, std::move(changes), topic_defaults(exchange, *stream)));
+  const net::StreamDefaults defaults = topic_defaults(exchange, *stream, changes);
+  TRY_ASSIGN(update, checked_update(*stream, std::move(changes), defaults));
   if (validate_only || update.config.empty()) return {};
   net::Call call;
   wire::ChangeStreamRequest& params = *call.request.mutable_change_stream();
@@ -297,7 +300,7 @@ Checked<Entries> settings_of(const Job<DescribeConfigs>& job,
     entries = describe_broker_config(job.table(), job.broker().defaults);
   } else if (resource.type == kTopicResource) {
     TRY_ASSIGN(stream, job.find_stream(resource.name));
-    entries = describe_config(*stream, topic_defaults(job, *stream));
+    entries = describe_config(*stream);
   } else {
     return kafka_error(Code::kInvalidRequest, "only topics and brokers have settings");
   }

@@ -59,6 +59,25 @@ class WithoutUsers(AlertsCase):
         self.assertEqual(kafka.replace("ledger-eu", {"max.message.bytes": "5000"})[0], 0)
         self.assertEqual(self.settings("ledger-eu"), (1, 365 * DAY_MS))
 
+    def test_kafka_keeps_the_retention_of_a_removed_policy(self):
+        kafka = Admin(self.node.endpoint)
+        self.logctl("policies", "add", "orphan*", "--retention", "365d")
+        kafka.create("orphan", {})
+        self.logctl("policies", "rm", "orphan*", "--yes")
+        self.assertEqual(kafka.replace("orphan", {"max.message.bytes": "5000"})[0], 0)
+        self.assertEqual(self.settings("orphan"), (1, 365 * DAY_MS))
+
+    def test_policy_never_shortens_the_retention_of_a_topic_with_state(self):
+        kafka = Admin(self.node.endpoint)
+        self.logctl("policies", "add", "state-*", "--retention", "1d", "--retention-bytes", "1GiB")
+        self.logctl("policies", "add", "state-long", "--retention", "30d")
+        both = {"cleanup.policy": "compact,delete"}
+        for topic, initial, days in ("state-short", both, 7), ("state-later", {}, 7), ("state-long", both, 30):
+            kafka.create(topic, initial | {"retention.ms": "-1", "retention.bytes": "-1"})
+            self.assertEqual(kafka.replace(topic, both)[0], 0)
+            self.assertEqual(self.settings(topic), (1, days * DAY_MS), topic)
+            self.assertEqual(kafka.settings(topic)["retention.bytes"][0], "-1", topic)
+
     def test_documents_survive_a_restart_and_a_restore(self):
         self.logctl("policies", "add", "kept*", "--shards", "3")
         self.logctl("searches", "add", "kept", "*", "panic")
