@@ -110,6 +110,12 @@ class Bulk(ElasticsearchCase):
             self.statuses(bulk_of(("same", {"@timestamp": TIME})) + item_of("index", identifier, "x"), "/differs/_bulk")
         self.assertEqual(self.count("same"), 4)
 
+    def test_requests_that_differ_only_in_a_later_batch_are_both_stored(self):
+        event = bulk_of(("batches", {"@timestamp": TIME, "message": "same"}))
+        for identifier in "aab":
+            self.statuses(event + item_of("index", identifier, "x" * 2_500_000), "/batches/_bulk")
+        self.assertEqual([record["msg"] for record in self.records("batches")].count("same"), 2)
+
     def test_further_members_of_an_action_are_ignored(self):
         self.assertEqual(self.statuses(b'{"index":{"_index":"extra","pipeline":null},"attempts":0}\n{}\n'), [201])
         self.assertEqual(self.count("extra"), 1)

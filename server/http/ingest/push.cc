@@ -105,6 +105,9 @@ Result<bool> apply_rules_to(Record& record, ingest::RuleRunner& runner, std::siz
 // Used by one thread.
 class ContentAppend {
  public:
+  // The size at which a batch is closed. Its last record may make it twice as large.
+  static constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
+
   struct Options {
     Deduplication deduplication = Deduplication::kById;
     // A value other than 0 makes the batches differ from equal ones of another request.
@@ -139,8 +142,6 @@ class ContentAppend {
   [[nodiscard]] std::uint64_t appended() const { return appended_; }
 
  private:
-  // The size at which a batch is closed. Its last record may make it twice as large.
-  static constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
   // Other batches can reach the same size.
   static constexpr std::size_t kPartsPerBatch = 2;
 
@@ -487,15 +488,26 @@ Result<void> append_together(AuthorizedClient& client, std::span<ContentAppend> 
   return {};
 }
 
+bool may_take_several_batches(const PushBatch& batch) {
+  std::size_t bytes = 0;
+  for (const PushRecord& sent : batch.records) {
+    bytes += bytes_of(sent.record);
+    if (bytes >= ContentAppend::kBatchBytes || needs_parts(sent.record)) return true;
+  }
+  return false;
+}
+
 // Returns the salt for ContentAppend, which is equal for a request and its retry.
-std::uint64_t salt_of(const PushBatch& batch, Deduplication deduplication) {
+std::uint64_t salt_of(const PushBatch& batch, Deduplication deduplication, FeatureLevel level) {
   // If only some records have an ID, the others may be new events although the request is equal.
   if (!batch.repeatable) return std::hash<std::string>()(writer_name());
   const bool has_one_stream = std::ranges::all_of(batch.records, [&batch](const PushRecord& sent) {
     return sent.stream == batch.records.front().stream;
   });
-  if (has_one_stream || deduplication == Deduplication::kByContent) return 0;
-  // The timestamps or IDs that tell two requests apart may all belong to other streams.
+  if (deduplication == Deduplication::kByContent) return 0;
+  // Below that level, the retry may reach a node of version 1.0, which uses no salt.
+  if (has_one_stream && (level < kDocumentsLevel || !may_take_several_batches(batch))) return 0;
+  // The timestamps or IDs that tell two requests apart may all belong to other batches.
   std::uint64_t salt = 0;
   for (const PushRecord& sent : batch.records) {
     const std::uint64_t mark =
@@ -699,7 +711,7 @@ PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushB
                         Deduplication deduplication) {
   backend.rejections.invalid_records += batch.refused;
   // This includes the records of rejected streams, as `batch.repeatable` does.
-  const std::uint64_t salt = salt_of(batch, deduplication);
+  const std::uint64_t salt = salt_of(batch, deduplication, backend.node.router.feature_level());
   auto streams = resolve_streams(backend, exchange, batch);
   if (!streams) return {.error = streams.error()};
   PushOutcome outcome{.rejected = batch.refused,
