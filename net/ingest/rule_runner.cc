@@ -28,6 +28,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
 #include "storage/parse/mask.h"
+#include "storage/query/condition.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
@@ -196,10 +197,17 @@ RuleRunner::Outcome adopt_result(const IngestRules::Rule& rule, Result<Record> r
   return RuleRunner::Outcome::kFailed;
 }
 
+bool has_negated_term(const query::Node& node) {
+  return node.kind == query::Node::Kind::kNot ||
+         std::ranges::any_of(node.children, has_negated_term);
+}
+
 bool rule_matches(const IngestRules::Rule& rule, const ReadRecord& view, FragmentState* fragments) {
   if (fragments == nullptr) return rule.pipeline.filter().matches(view);
   // The first fragment may be stored already, so it alone decides whether the line is dropped.
   if (rule.definition.drop && fragments->has_begun) return false;
+  // A fragment cannot show that the line lacks something. Truncated JSON has no fields at all.
+  if (rule.definition.drop && has_negated_term(rule.pipeline.filter().root())) return false;
   if (rule.pipeline.filter().matches(view)) fragments->matched.insert(rule.definition.name);
   return fragments->matched.contains(rule.definition.name);
 }

@@ -229,6 +229,12 @@ TEST(IngestRules, LimitsOnlyTheMasksThatMayTakeQuadraticTime) {
   EXPECT_TRUE(after_fragments(rule("a.*b|a"), {line + pad, "z"}) == cut + "|next");
 }
 
+TEST(IngestRules, NegatedFilterDropsNoLineInFragments) {
+  EXPECT_EQ(after_fragments({"probe -failed"}, {"probe ", "failed"}), "probe failed|next");
+  EXPECT_THAT(after_fragments({"-level:error"}, {R"({"level":"error",)", R"("a":1})"}),
+              HasSubstr("error"));
+}
+
 TEST(IngestRules, DropsAllFragmentsOfALineOrNone) {
   EXPECT_EQ(after_fragments({"probe"}, {"probe ", "a ", "b"}), "|next");
   EXPECT_EQ(after_fragments({"probe"}, {"a ", "probe ", "b"}), "a probe b|next");
