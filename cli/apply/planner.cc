@@ -60,6 +60,23 @@ const ObjectsByName::value_type* deciding_policy(const ObjectsByName& policies,
   return nullptr;
 }
 
+// A new policy takes over streams from the `stored` ones that cover its pattern, so it counts as a
+// change of their limits.
+std::string new_policy_data_loss(const std::string& pattern, json::object members,
+                                 const ObjectsByName& stored) {
+  json::object inherited;
+  for (const char* member : kLimitMembers) {
+    const auto* const policy = deciding_policy(stored, pattern, member);
+    if (policy == nullptr) continue;
+    inherited[member] = policy->second.at(member);
+    members.emplace(member, inherited.at(member));
+  }
+  if (!inherited.empty()) return policy_data_loss(inherited, members);
+  // Without a policy, a stream that is created explicitly is never evicted.
+  const std::string evict = text_member(members, "evict");
+  return evict.empty() || evict == "never" ? "" : "new streams may be evicted";
+}
+
 // Records arrive during a run, and a run can stop anywhere, so the states in between matter.
 // Within a phase, the steps keep the order of their kinds.
 int phase_of_step(const PlanStep& step) {
@@ -126,7 +143,11 @@ class Planner {
     const json::object before = step.before.value_or(json::object());
     const json::object after = step.after.value_or(json::object());
     if (list == "streams") step.data_loss = stream_data_loss(before, after);
-    if (list == "policies") step.data_loss = policy_data_loss(before, after);
+    if (list == "policies") {
+      step.data_loss = step.before
+                           ? policy_data_loss(before, after)
+                           : new_policy_data_loss(step.name, after, plan_.stored.objects[list]);
+    }
     if (list == "ingest_rules" && changes_object(step)) {
       step.data_loss = ingest_rule_data_loss(step.name, before, after, plan_.stored.objects[list]);
     }

@@ -179,6 +179,13 @@ class Apply(NodeCase):
         self.apply("streams: [{name: kept, retention: 3d}]", *FORCE)
         self.assertEqual(self.days("kept"), [3])
 
+    def test_new_policy_that_keeps_less_needs_the_flag(self):
+        self.apply("policies: [{name: 'wide*', retention: 90d}]")
+        for policy in ("'wide-a*', retention: 1h", "wide, retention: 1h", "'wide-a*', retention_bytes: 1GiB",
+                       "'*', evict: 'after:1h'"):
+            self.assertIn("data loss:", self.changes_nothing("policies: [{name: %s}]" % policy, "--yes", status=2))
+        self.apply("policies: [{name: 'wide-a*', retention: 91d}, {name: 'wide-b*', shard_count: 2}]")
+
     def test_policies_change_existing_streams_only_on_request(self):
         self.apply("streams: [{name: p-a}, {name: p-long}, {name: p-own}, {name: p-table, compact: true}]")
         self.apply("streams: [{name: p-theirs}]\npolicies: [{name: 'p-l*', retention: 9d}]", "--set", "theirs")

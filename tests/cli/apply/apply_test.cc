@@ -96,7 +96,7 @@ TEST(DataLoss, EveryStricterStreamSettingIsMarked) {
   }
 }
 
-TEST(DataLoss, PolicyIsMarkedUnlessItIsNewOrKeepsMore) {
+TEST(DataLoss, ExistingPolicyIsMarkedUnlessItKeepsMore) {
   const auto month = yaml_members("retention: 30d");
   EXPECT_EQ(policy_data_loss({}, month), "");
   EXPECT_EQ(policy_data_loss(month, yaml_members("retention: 31d, shard_count: 2")), "");
