@@ -139,7 +139,8 @@ TEST(Logql, SelectorsSeeOnlyTheFields) {
                      .fields = {{.name = "a_b.c-d.e.f.g.h", .value = "1"},
                                 {.name = "user", .value = R"({"id":7})"}}};
   EXPECT_TRUE(selects(R"({a_b_c_d_e_f_g_h="1"})", line));
-  EXPECT_FALSE(selects(R"({user_id="7"})", line));
+  EXPECT_TRUE(selects(R"({user_id="7"})", line));
+  EXPECT_FALSE(selects(R"({user_id="8"})", line));
 }
 
 TEST(Logql, FiltersBeforeFirstStageArePushedDown) {
