@@ -98,19 +98,23 @@ Checked<std::string> edited_list(const IncrementalAlterConfigs::Change& change,
 }
 
 // The value of a setting that no Kafka client has set. Empty if it is not reported.
-std::optional<ConfigEntry> unset_entry(const ConfigDef& def, const net::StreamRoute& stream) {
+std::optional<ConfigEntry> unset_entry(const ConfigDef& def, const net::StreamRoute& stream,
+                                       const net::StreamDefaults& defaults) {
   if (!def.default_value) return std::nullopt;
   ConfigEntry entry{
       .name = std::string(def.name), .value = std::string(*def.default_value), .is_default = true};
   if (is_compacted(stream)) return entry;
-  // The limit counts as the default wherever it came from, because a reset leaves it as it is.
+  // logctl or a policy may have set the retention, or the node's default may have changed since.
+  // Tools copy only overrides, so the copy of such a topic would otherwise keep fewer records.
   if (def.name == kRetentionMs) {
     entry.value = std::to_string(stream.retention_ms);
+    entry.is_default = stream.retention_ms == defaults.retention_ms;
   } else if (def.name == kRetentionBytes) {
     const std::int64_t bytes = stream.retention_bytes;
     const auto shards = static_cast<std::int64_t>(stream.shards.size());
     // Rounded up: a tool that writes the value back must not shrink the limit, least of all to 0.
     entry.value = std::to_string(bytes <= 0 ? bytes : (bytes - 1) / shards + 1);
+    entry.is_default = bytes == defaults.retention_bytes;
   }
   return entry;
 }
@@ -205,13 +209,14 @@ Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
   return update;
 }
 
-std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream) {
+std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream,
+                                         const net::StreamDefaults& defaults) {
   using Response = DescribeConfigs::Response;
   std::vector<ConfigEntry> entries;
   for (const ConfigDef& def : config_defs()) {
     const auto stored = stream.config.find(def.name);
     auto entry = stored == stream.config.end()
-                     ? unset_entry(def, stream)
+                     ? unset_entry(def, stream, defaults)
                      : ConfigEntry{.name = stored->first, .value = stored->second};
     if (!entry) continue;
     entry->source = entry->is_default ? Response::kDefault : Response::kOfTopic;
@@ -239,7 +244,7 @@ std::vector<ConfigEntry> describe_broker_config(const net::RoutingTable& table,
                                    .retention_bytes = defaults.retention_bytes};
   for (const auto& [topic_name, broker_name] : kBrokerSynonyms) {
     const ConfigDef& def = *find_config_def(topic_name).value();
-    if (const auto entry = unset_entry(def, new_topic)) {
+    if (const auto entry = unset_entry(def, new_topic, defaults)) {
       add(broker_name, entry->value.value_or(""), def.type);
     }
   }

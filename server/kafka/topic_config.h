@@ -35,7 +35,7 @@ namespace lignum::server::kafka {
 
 // The current value and the source of each setting of `stream`, sorted by name.
 [[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_config(
-    const net::StreamRoute& stream);
+    const net::StreamRoute& stream, const net::StreamDefaults& defaults);
 
 // The settings of every broker, sorted by name: the defaults of topics under their broker names,
 // and the limits of consumer groups. All are read-only.

@@ -133,7 +133,7 @@ void describe_new_topic(const Job<CreateTopics>& job, const net::StreamRoute& st
   if (!reports_settings(job)) return;
   response.partitions = static_cast<std::int32_t>(stream.shards.size());
   response.replicas = replication_factor(job.table());
-  for (auto& entry : describe_config(stream)) {
+  for (auto& entry : describe_config(stream, job.broker().defaults)) {
     response.settings.push_back(
         {.name = std::move(entry.name), .value = std::move(entry.value), .source = entry.source});
   }
@@ -300,7 +300,7 @@ Checked<Entries> settings_of(const Job<DescribeConfigs>& job,
     entries = describe_broker_config(job.table(), job.broker().defaults);
   } else if (resource.type == kTopicResource) {
     TRY_ASSIGN(stream, job.find_stream(resource.name));
-    entries = describe_config(*stream);
+    entries = describe_config(*stream, job.broker().defaults);
   } else {
     return kafka_error(Code::kInvalidRequest, "only topics and brokers have settings");
   }

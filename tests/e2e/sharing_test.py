@@ -9,7 +9,7 @@ import subprocess
 
 from alerts_test import AlertsCase
 from node_case import main
-from admin import Admin
+from admin import DELETE, Admin
 
 DAY_MS = 86_400_000
 
@@ -47,15 +47,16 @@ class WithoutUsers(AlertsCase):
         for topic, days in {"brief-old": 7, "brief-new": 1, "year-new": 365, "year-own": 365}.items():
             self.assertEqual(kafka.replace(topic, {"max.message.bytes": "5000"})[0], 0)
             self.assertEqual(self.settings(topic), (1, days * DAY_MS), topic)
-            # A tool that reconciles topics would delete every further setting.
-            self.assertEqual(kafka.own_settings(topic), {"max.message.bytes": "5000"}, topic)
+            # A tool that reconciles topics deletes the overrides that it does not know.
+            self.assertEqual(kafka.change(topic, ("retention.ms", DELETE, None))[0], 0)
+            self.assertEqual(self.settings(topic), (1, days * DAY_MS), topic)
 
     def test_kafka_does_not_apply_a_later_policy_to_an_existing_topic(self):
         kafka = Admin(self.node.endpoint)
         self.logctl("policies", "add", "ledger*", "--retention", "365d")
         kafka.create("ledger-eu", {})
         self.logctl("policies", "add", "ledger-*", "--retention", "1d")
-        self.assertEqual(kafka.own_settings("ledger-eu"), {})
+        self.assertEqual(kafka.own_settings("ledger-eu"), {"retention.ms": str(365 * DAY_MS)})
         self.assertEqual(kafka.replace("ledger-eu", {"max.message.bytes": "5000"})[0], 0)
         self.assertEqual(self.settings("ledger-eu"), (1, 365 * DAY_MS))
 

@@ -117,7 +117,8 @@ class Settings(KafkaCase):
         self.create({"retention.ms": "3600000", "retention.bytes": "5000000"}, partitions=3)
         self.logctl("streams", "set", self.topic, "--retention", "2h", "--retention-bytes", "10MB")
         self.assertEqual(self.kafka.change(self.topic, ("flush.ms", SET, "6")), OK)
-        self.assertEqual(self.kafka.own_settings(self.topic), {"flush.ms": "6"})
+        self.assertEqual(self.kafka.own_settings(self.topic), {
+            "retention.ms": "7200000", "retention.bytes": "3333334", "flush.ms": "6"})
         # The limits are no topic settings now, so no reset changes them.
         self.assertEqual(self.kafka.replace(self.topic, {"flush.ms": "7"}), OK)
         self.assertEqual(self.kafka.change(self.topic, ("retention.ms", DELETE, None)), OK)
