@@ -258,9 +258,10 @@ class Retries(RulesCase):
     def test_first_batch_is_not_repeated_and_the_others_are_not_lost(self):
         path, headers, encode = PUSH_FORMATS["otlp-protobuf"]
         lines = timed("half", [f"{word} {number} {'x' * 400_000}" for number in range(2) for word in ("old", "new", "both")])
-        self.rule("half", "half", "old")
-        # These lines fill a batch, which has the same ID as in the whole request.
-        self.post(path, encode(lines[:3]), headers)
+        # Three lines fill a batch. This rule empties the second one, so it is never sent, as after a crash.
+        self.rule("half", "half", 'old OR "new 1" OR "both 1"')
+        self.post(path, encode(lines), headers)
+        self.assertEqual(self.count("half"), 2)
         self.rule("half", "half", "new")
         self.post(path, encode(lines), headers)
         self.assertEqual([text.rstrip("x ") for text in self.messages("half")], ["new 0", "both 0", "old 1", "both 1"])
