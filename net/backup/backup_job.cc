@@ -187,7 +187,7 @@ void BackupJob::adopt(const std::string& name, const schema::BackupRecord& last)
 }
 
 Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup open) {
-  open.set_format(kBackupFormat);
+  open.set_format(kFirstBackupFormat);
   open.set_cluster_key(info_.key);
   open.set_key_id(repository_.keys().writing_id());
   return repository_.put_open(name, open, sign_);
@@ -513,7 +513,7 @@ Result<void> BackupJob::copy_metadata() {
   TRY_ASSIGN(metadata, cluster_.state(kMetaGroup));
   TRY_ASSIGN(state, repository_.put_state(metadata.state));
   schema::BackupRecord& backup = outcome_.backup;
-  backup.set_format(kBackupFormat);
+  backup.set_format(kFirstBackupFormat);
   backup.set_cluster_id(info_.id);
   backup.set_cluster_key(info_.key);
   backup.set_key_id(repository_.keys().writing_id());

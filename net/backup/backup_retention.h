@@ -16,6 +16,7 @@
 #include "net/backup/repository.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/object/object_store.h"
 
 namespace lignum::net {
 
@@ -51,8 +52,13 @@ struct Expired {
 //
 // Deletes no object unless all retained backups could be read. Deletions that the store refuses are
 // retried on the next call. May run concurrently with backups.
+//
+// In a directory that holds a tier, nothing is deleted unless `newest` was published, and then only
+// objects in `listed_before`: the listing of data/ from before that backup read the groups' states.
+// No later publication can name such an object, unless this one does.
 [[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
-                                             const std::string& newest, Duration keep);
+                                             const std::string& newest, Duration keep,
+                                             const storage::StoredObjects& listed_before = {});
 
 // Deletes all backups of a cluster. If interrupted, the remaining backups are still complete.
 // `progress` is called after each object with the fraction done; an error aborts the removal.

@@ -1,7 +1,7 @@
 #pragma once
 
-// Writes and reads bundles. A bundle is an object in a backup that holds the record batches of one
-// Raft group, for any of the group's shards, in append time order. Its format is:
+// Writes and reads the bundles of format 1. A bundle is an object in a backup that holds the record
+// batches of one Raft group, for any of the group's shards, in append time order. Its format is:
 //
 //     "LGNB" | version u32 | group u32 | chunk | chunk | ... | index | position of the index u64
 //     chunk    length u32 | stored length u32 | CRC-32C of the stored bytes u32 | stored bytes
@@ -27,6 +27,8 @@ namespace lignum::net {
 inline constexpr std::size_t kBundleChunkBytes = std::size_t{1} << 20;
 // A bundle is closed once its batches reach this size.
 inline constexpr std::size_t kBundleBytes = std::size_t{16} << 20;
+// In format 2 (storage/log/column_bundle.h), it is closed once their frames reach this size.
+inline constexpr std::size_t kColumnBundleBytes = std::size_t{64} << 20;
 
 // The offset range of each shard in a bundle, as recorded in the backup's list of the group's
 // bundles.

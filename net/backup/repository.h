@@ -11,6 +11,9 @@
 //     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
 //     CLUSTER/open/TIME[-GROUP]      OpenBackup
 //
+// Format 2 is for clusters that offload records to the store, which is then called their tier. It
+// has other bundles, with sidecars (storage/log/column_bundle.h), and sublists (sublist.h).
+//
 // CLUSTER is the cluster ID and SHA256 the hash of the object's bytes, both in hexadecimal. TIME is
 // the backup's cutoff time (the append time up to which it has records) in UTC, adjusted to be
 // later than that of the previous backup.
@@ -32,6 +35,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -48,8 +52,9 @@
 
 namespace lignum::net {
 
-// The newest format that this version reads.
-inline constexpr std::uint32_t kBackupFormat = 1;
+// The format that version 1.0 reads, and the newest format that this version reads.
+inline constexpr std::uint32_t kFirstBackupFormat = 1;
+inline constexpr std::uint32_t kBackupFormat = 2;
 
 // Formats a time for use in a backup name, such as "20261222T115252123456Z".
 [[nodiscard]] std::string backup_time(WallTime moment);
@@ -93,6 +98,18 @@ class BackupRepository {
   [[nodiscard]] const std::string& cluster() const { return cluster_; }
   [[nodiscard]] const BackupKeys& keys() const { return keys_; }
 
+  // Calls `work` for each number below `count`, as ObjectStore::for_each() does: possibly on
+  // several threads. It must use only the repository that it is given.
+  [[nodiscard]] Result<void> for_each(
+      std::size_t count, const std::function<Result<void>(BackupRepository&, std::size_t)>& work);
+
+  // The marker says that the directory holds a tier. It must be written before the first object of
+  // the tier. It lies in backups/, where version 1.0 takes it for the newest backup, of a newer
+  // format, and therefore writes and deletes nothing. objects() and backups() leave it out.
+  [[nodiscard]] Result<bool> has_tier_marker();
+  [[nodiscard]] Result<void> put_tier_marker();
+  [[nodiscard]] Result<void> remove_tier_marker();
+
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();
   // Reads the manifest with this name, which comes from backups(). It is from a newer version if
@@ -130,9 +147,34 @@ class BackupRepository {
   // contiguous.
   [[nodiscard]] Result<schema::BundleList> list(const schema::GroupBackup& group);
   // Returns a bundle's batches in append time order, after checking them against the list entry
-  // `record`, which must name an object.
+  // `record`, which must name a bundle of either format.
   [[nodiscard]] Result<std::vector<Entry>> bundle(GroupId group,
                                                   const schema::BundleRecord& record);
+
+  using Bundles = std::vector<schema::BundleRecord>;
+  // Returns the bundles that an entry of a group's list stands for. A sublist is read from either
+  // copy, and checked against `record`. Any other entry stands for itself.
+  [[nodiscard]] Result<Bundles> bundles_of(GroupId group, const schema::BundleRecord& record);
+
+  // The next three write objects of format 2, and read them back; kIo if that finds them missing or
+  // corrupt. Each object contains the tier version, so that it never gets the name of one that an
+  // earlier backup may be deleting.
+  struct Origin {
+    GroupId group;
+    WallTime tier_version;
+  };
+  // Writes the batches of the period (after, until] as a bundle with its sidecar, or as several if
+  // one would exceed kBundleBytes in the store. Without batches, returns one record without an
+  // object. BundleShard::erased is left to the caller.
+  [[nodiscard]] Result<Bundles> put_bundles(Origin origin, std::span<const Entry> batches,
+                                            WallTime after, WallTime until);
+  // Writes a new sidecar for a bundle in the store.
+  [[nodiscard]] Result<schema::ObjectName> put_sidecar(Origin origin,
+                                                       const schema::ObjectName& bundle);
+  // Writes both copies of a sublist of at least one bundle, and returns its record. kCorrupt if the
+  // periods are not contiguous, or if an offset occurs twice.
+  [[nodiscard]] Result<schema::BundleRecord> put_sublist(
+      Origin origin, std::span<const schema::BundleRecord> bundles);
 
   // open_backup() reads the object `name` in open/, which describes an unfinished backup.
   // put_open() seals and writes such an object.
@@ -144,6 +186,7 @@ class BackupRepository {
   [[nodiscard]] Result<void> check_open_versions(const storage::StoredObjects& files);
 
  private:
+  [[nodiscard]] Result<schema::ObjectName> put_and_read_back(Bytes bytes);
   [[nodiscard]] std::string path_of(Part part) const;
   [[nodiscard]] std::string path_of(const schema::ObjectName& object) const;
 

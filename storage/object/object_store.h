@@ -91,6 +91,16 @@ class ObjectStore {
       const std::string& /*name*/, const std::function<bool(Bytes)>& /*is_intact*/) {
     return std::nullopt;
   }
+
+  // Calls `work` for each number below `count`, and returns when all calls have ended. After an
+  // error no more calls begin, and it is returned. A remote store makes up to 16 calls at once, on
+  // threads of its own, and gives each thread its own connection. So `work` must be thread-safe,
+  // and use only the store that it is given.
+  using Work = std::function<Result<void>(ObjectStore&, std::size_t)>;
+  [[nodiscard]] virtual Result<void> for_each(std::size_t count, const Work& work) {
+    for (std::size_t i = 0; i < count; ++i) TRY(work(*this, i));
+    return {};
+  }
 };
 
 }  // namespace lignum::storage
