@@ -30,6 +30,7 @@ lignum_library(lignum_state
     state/shard/retention.cc
     state/shard/shard_state_codec.cc
     state/shard/shard_state.cc
+    state/shard/tier_table.cc
   PUBLIC lignum_base lignum_raft lignum_formats lignum_routing lignum_schema lignum_tls fmt::fmt
   PRIVATE lignum_text)
 

@@ -57,6 +57,9 @@ struct StreamRoute {
   std::int64_t evict_after_ms = -1;
   // True if a Kafka client has created the stream at feature level 2 or above.
   bool from_kafka = false;
+  // Set if the stream is tiered, which it then remains: the age at which its records leave the
+  // disks and are read from the backup location. -1: never.
+  std::optional<std::int64_t> local_retention_ms{};
 
   // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
   // is the contiguous offset range of a shard that one group stores; each move starts a new one, so
@@ -82,6 +85,10 @@ struct StreamDefaults {
   std::int64_t retention_bytes = -1;
   // The eviction policy of streams that log inputs create. -1 means never.
   std::int64_t logs_evict_after_ms = -1;
+  // Applies from kTieringLevel on, to the streams that can be tiered.
+  std::optional<std::int64_t> local_retention_ms{};
+  // The node's backup.interval. Empty without a backup.url; no stream can become tiered then.
+  std::optional<Duration> backup_interval{};
 };
 
 // New values by name. An empty optional resets the setting to its default.
@@ -114,6 +121,7 @@ struct StreamSettings {
   std::optional<std::int64_t> retention_bytes{};
   ConfigChanges config{};
   std::optional<std::int64_t> evict_after_ms{};
+  std::optional<std::int64_t> local_retention_ms{};
   friend bool operator==(const StreamSettings&, const StreamSettings&) = default;
 };
 
@@ -130,6 +138,7 @@ struct StreamSettings {
     if (!message.has_retention_bytes()) settings.retention_bytes.reset();
   }
   if (message.has_evict_after_ms()) settings.evict_after_ms = message.evict_after_ms();
+  if (message.has_local_retention_ms()) settings.local_retention_ms = message.local_retention_ms();
   return settings;
 }
 void encode_settings(const StreamSettings& settings, auto& message) {
@@ -137,6 +146,7 @@ void encode_settings(const StreamSettings& settings, auto& message) {
   if (settings.retention_ms) message.set_retention_ms(*settings.retention_ms);
   if (settings.retention_bytes) message.set_retention_bytes(*settings.retention_bytes);
   if (settings.evict_after_ms) message.set_evict_after_ms(*settings.evict_after_ms);
+  if (settings.local_retention_ms) message.set_local_retention_ms(*settings.local_retention_ms);
   encode_config(settings.config, *message.mutable_config());
 }
 
@@ -146,6 +156,7 @@ void decode_current_settings(const auto& message, StreamRoute& stream) {
   stream.retention_ms = message.retention_ms();
   stream.retention_bytes = message.retention_bytes();
   if (message.has_evict_after_ms()) stream.evict_after_ms = message.evict_after_ms();
+  if (message.has_local_retention_ms()) stream.local_retention_ms = message.local_retention_ms();
   stream.from_kafka = message.from_kafka();
   for (const auto& entry : message.config()) stream.config.emplace(entry.name(), entry.value());
 }
@@ -153,6 +164,7 @@ void encode_current_settings(const StreamRoute& stream, auto& message) {
   message.set_retention_ms(stream.retention_ms);
   message.set_retention_bytes(stream.retention_bytes);
   if (stream.evict_after_ms >= 0) message.set_evict_after_ms(stream.evict_after_ms);
+  if (stream.local_retention_ms) message.set_local_retention_ms(*stream.local_retention_ms);
   message.set_from_kafka(stream.from_kafka);
   encode_config(stream.config, *message.mutable_config());
 }

@@ -980,7 +980,7 @@ void DataGroup::forget_below_start(ShardKey key) {
   const Shard* shard = state_->find(key);
   if (shard == nullptr) sizes_.forget(key);
   if (shard != nullptr && shard->compaction) forget_below_start(net::compacted_log_of(key));
-  if (shard != nullptr && shard->stored_from() == Offset(0)) return;
+  if (shard != nullptr && shard->local_from() == Offset(0)) return;
   replica_.log().set_shard_start(key, first_needed(shard), replica_.applied().index);
   maintenance_.on_deleted();
 }

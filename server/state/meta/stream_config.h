@@ -31,6 +31,9 @@ inline constexpr std::string_view kTimestampAfterMaxMs = "message.timestamp.afte
 inline constexpr std::string_view kTimestampBeforeMaxMs = "message.timestamp.before.max.ms";
 // Before KIP-937, one limit for both directions.
 inline constexpr std::string_view kTimestampDifferenceMaxMs = "message.timestamp.difference.max.ms";
+// These two (KIP-405) set net::StreamRoute::local_retention_ms. A tiered stream stores neither.
+inline constexpr std::string_view kRemoteStorageEnable = "remote.storage.enable";
+inline constexpr std::string_view kLocalRetentionMs = "local.retention.ms";
 
 // With the numbers of Kafka's DescribeConfigs response.
 enum class ConfigType : std::uint8_t {
@@ -108,6 +111,10 @@ struct SettingText {
 
 // True if the cleanup policy is "compact" alone. Only compaction deletes its records.
 [[nodiscard]] bool is_compacted(const net::StreamRoute& stream);
+// True if the backup location may have the only copy of the stream's old records.
+[[nodiscard]] inline bool is_tiered(const net::StreamRoute& stream) {
+  return stream.local_retention_ms.has_value();
+}
 // True if the cleanup policy includes "compact", so that every record must have a key.
 [[nodiscard]] bool requires_keys(const net::StreamRoute& stream);
 // The value of an integer setting. Empty unless it was set explicitly.

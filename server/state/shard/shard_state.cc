@@ -29,6 +29,7 @@
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/format/checksums.h"
 #include "storage/format/event_time_lead.h"
 #include "storage/format/offset_set.h"
@@ -56,6 +57,7 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
     return std::nullopt;
   }
   if (command.has_trim()) return key_of(command.trim());
+  if (command.has_offload()) return key_of(command.offload());
   if (command.has_drop()) return key_of(command.drop());
   if (command.has_seal()) return key_of(command.seal());
   if (command.has_grow()) return key_of(command.grow());
@@ -154,20 +156,16 @@ Result<void> ShardState::apply_command(const Entry& entry) {
     case schema::ShardCommand::kDrop:
       drop(key_of(command.drop()));
       return {};
-    case schema::ShardCommand::kTrim: {
-      const auto found = shards_.find(key_of(command.trim()));
-      if (found == shards_.end()) return {};
-      Shard& shard = found->second;
-      // It was proposed before the stream became compacted, or recovered metadata has forgotten
-      // that.
-      if (shard.compaction || net::is_compacted_log(found->first)) return {};
-      if (Offset(command.trim().start()) > shard.start) {
-        shard.last_trimmed = wall_time(command.trim().last_trimmed_us());
-      }
-      shard.start = std::max(shard.start, std::min(Offset(command.trim().start()), shard.next));
-      changed_shards_.insert(found->first);
+    case schema::ShardCommand::kTrim:
+      trim(command.trim());
       return {};
-    }
+    case schema::ShardCommand::kPublish:
+      if (auto next = published(command.publish(), entry.header.append_time))
+        tier_ = *std::move(next);
+      return {};
+    case schema::ShardCommand::kOffload:
+      offload(command.offload());
+      return {};
     case schema::ShardCommand::kErase:
       return erase(command.erase());
     case schema::ShardCommand::kBeginCompaction:
@@ -254,6 +252,57 @@ void ShardState::drop(ShardKey key) {
   shards_.erase(found);
 }
 
+void ShardState::trim(const schema::TrimShard& body) {
+  const auto found = shards_.find(key_of(body));
+  if (found == shards_.end()) return;
+  Shard& shard = found->second;
+  // It was proposed before the stream became compacted, or recovered metadata has forgotten
+  // that.
+  if (shard.compaction || net::is_compacted_log(found->first)) return;
+  if (body.evicts() && shard.has_offloaded()) return;
+  if (Offset(body.start()) > shard.start) {
+    shard.last_trimmed = wall_time(body.last_trimmed_us());
+  }
+  shard.start = std::max(shard.start, std::min(Offset(body.start()), shard.next));
+  changed_shards_.insert(found->first);
+}
+
+Result<TierTable> ShardState::published(const schema::PublishBundles& body, WallTime now) const {
+  TRY_ASSIGN(next, tier_.with(body, now));
+  for (const auto& [key, shard] : shards_) {
+    const bool drops = next.covered_until(key, shard.start) < shard.local_start;
+    if (!drops && next.ranges(key, shard.next).empty()) continue;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the publication {} of shard {}/{}",
+                            drops ? "leaves out offloaded records" : "has records beyond the end",
+                            key.stream.value(), key.shard.value()));
+  }
+  return next;
+}
+
+Result<void> ShardState::check_publish(const schema::PublishBundles& body) const {
+  TRY(published(body, WallTime()));
+  return {};
+}
+
+Offset ShardState::offloadable_until(ShardKey key) const {
+  const Shard& shard = shards_.at(key);
+  if (shard.compaction || net::is_compacted_log(key)) return shard.local_from();
+  return std::min(tier_.intact_until(key, shard.local_from()), shard.next);
+}
+
+void ShardState::offload(const schema::OffloadShard& body) {
+  const auto found = shards_.find(key_of(body));
+  if (found == shards_.end()) return;
+  Shard& shard = found->second;
+  const Offset local_start(body.local_start());
+  // The offset is not clamped, because the append time would then belong to another record.
+  if (local_start <= shard.local_from() || local_start > offloadable_until(found->first)) return;
+  shard.local_start = local_start;
+  shard.last_offloaded = wall_time(body.last_offloaded_us());
+  changed_shards_.insert(found->first);
+}
+
 Result<void> ShardState::erase(const schema::EraseRecords& body) {
   const auto offsets = OffsetSet::decode({body.offsets().begin(), body.offsets().end()});
   if (!offsets) return fail(Errc::kCorrupt, offsets.error().message());
@@ -297,6 +346,9 @@ void ShardState::begin_compaction(const schema::BeginCompaction& body) {
   const auto found = shards_.find(key_of(body));
   if (found == shards_.end()) return;
   Shard& shard = found->second;
+  // A compaction reads only the log. Recovered metadata may have forgotten that the stream is
+  // tiered.
+  if (shard.has_offloaded()) return;
   const ShardKey log_key = net::compacted_log_of(found->first);
   const Shard* const log = find(log_key);
   const CompactedRange range = decode_compacted_range(body.run());
@@ -460,6 +512,7 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
                                    : std::optional(encode_producer_record(*session))});
   }
   consumers_.take_changes(writes);
+  tier_.take_changes(writes);
   return writes;
 }
 
@@ -474,6 +527,7 @@ void ShardState::for_each(
     }
   }
   consumers_.for_each(visit);
+  tier_.for_each(visit);
 }
 
 Result<void> ShardState::restore_consumers(ShardKey home, std::string_view key,
@@ -498,6 +552,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
     return fail(Errc::kCorrupt, "the number of a recovery cannot be read");
   }
   if (const auto home = ConsumerTable::home_of(key)) return restore_consumers(*home, key, value);
+  if (TierTable::owns_key(key)) return tier_.restore(key, value);
   TRY_ASSIGN(parsed, parse_state_key(key));
   const auto found = shards_.find(parsed.shard);
   if (!parsed.producer) {
@@ -524,6 +579,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
 void ShardState::reset() {
   shards_.clear();
   consumers_ = {};
+  tier_ = {};
   ages_ = {};
   ages_changed_ = false;
   compared_ = 0;

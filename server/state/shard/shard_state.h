@@ -10,6 +10,7 @@
 // group applies SealShard, and the new one TakeShard. An append time is the time at which the
 // leader accepted an entry. A shard's hash chain is a running hash over its batches.
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -32,6 +33,7 @@
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/format/offset_set.h"
 #include "storage/node/state_store.h"
 
@@ -41,9 +43,12 @@ class EndCompaction;
 class EraseRecords;
 class GrowStream;
 class NoteAge;
+class OffloadShard;
+class PublishBundles;
 class SealShard;
 class ShardCommand;
 class TakeShard;
+class TrimShard;
 }  // namespace lignum::schema
 
 namespace lignum::server {
@@ -99,18 +104,25 @@ struct Shard {
   std::optional<CompactionState> compaction{};
   // Append time of the last record that a trim has deleted from this section; 0 if it is unknown.
   WallTime last_trimmed{};
+  // The records from `start` up to this offset, if any, are offloaded: only the tier has them. A
+  // batch begins here, and the one before has the append time `last_offloaded`.
+  Offset local_start{};
+  WallTime last_offloaded{};
 
-  // The first offset that the log stores under this shard's own key. The earlier ones are in its
-  // compacted log.
+  // The first offset that is stored under this shard's own key, in the log or in the tier. The
+  // earlier ones are in its compacted log.
   [[nodiscard]] Offset stored_from() const {
     return compaction ? compaction->current.below : start;
   }
+  // The first of those offsets that the log has.
+  [[nodiscard]] Offset local_from() const { return std::max(stored_from(), local_start); }
+  [[nodiscard]] bool has_offloaded() const { return local_start > start; }
   friend bool operator==(const Shard&, const Shard&) = default;
 };
 
 // Returns the offset from which the log must keep a shard. `shard` is null if it was dropped.
 [[nodiscard]] inline Offset first_needed(const Shard* shard) {
-  return shard == nullptr ? Offset(UINT64_MAX) : shard->stored_from();
+  return shard == nullptr ? Offset(UINT64_MAX) : shard->local_from();
 }
 
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
@@ -119,8 +131,14 @@ struct Shard {
 // Deletes the shard from this group.
 [[nodiscard]] Payload encode_drop_shard(ShardKey shard);
 // Trims the shard, which deletes its records below `start`. `last_trimmed` is the append time of
-// the last of them, and needs kTrimTimesLevel.
-[[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start, WallTime last_trimmed = {});
+// the last of them, and needs kTrimTimesLevel. `evicts` spares a shard with offloaded records,
+// and needs kTieringLevel.
+[[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start, WallTime last_trimmed = {},
+                                        bool evicts = false);
+// These two change the tier, as net/proto/commands.proto describes. They need kTieringLevel.
+[[nodiscard]] Payload encode_publish_bundles(const schema::PublishBundles& publication);
+[[nodiscard]] Payload encode_offload_shard(ShardKey shard, Offset local_start,
+                                           WallTime last_offloaded);
 // Erases the shard's records with these offsets, unless that exceeds ShardState::kErasedRangesMax.
 [[nodiscard]] Payload encode_erase_records(ShardKey shard, const OffsetSet& offsets);
 // Begins a compaction that copies `range` and removes the tombstones below `tombstones_below`.
@@ -152,8 +170,8 @@ struct Shard {
 [[nodiscard]] Payload encode_note_gap(const AgeNote& note);
 // Ends the gap. Its length is the amount by which `wall_ahead` has grown across the outage.
 [[nodiscard]] Payload encode_close_gap(Duration wall_ahead);
-// Returns the shard that this payload trims, drops, seals, takes, erases records of, announces more
-// shards in, or begins or ends a compaction of. Returns nullopt for other commands.
+// Returns the shard that this payload trims, offloads, drops, seals, takes, erases records of,
+// announces more shards in, or begins or ends a compaction of. Returns nullopt for other commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
 
 // The state machine of a data group: the applied state of its shards.
@@ -165,7 +183,7 @@ struct Shard {
 // with kCorrupt and the replica halts (invariant A1).
 //
 // The state is saved as these key-value pairs (shard_state_codec.h), plus those of the consumer
-// groups (consumer_table.h):
+// groups (consumer_table.h) and of the tier (tier_table.h):
 //
 //     "ages"                            AgeRecord
 //     "compared"                        a decimal number
@@ -203,6 +221,14 @@ class ShardState final : public StateMachine {
   [[nodiscard]] const RecordAgeTracker& ages() const { return ages_; }
   // Returns the offsets and members of the Kafka consumer groups that this group stores.
   [[nodiscard]] const ConsumerTable& consumers() const { return consumers_; }
+  [[nodiscard]] const TierTable& tier() const { return tier_; }
+  // Returns why apply() would ignore the publication now: kOtherHistory if it names another tier
+  // version, kTooLarge at TierTable::kRangesMax, and kInvalidArgument if it is malformed, leaves
+  // out offloaded records, or has records that their shard has yet to get.
+  [[nodiscard]] Result<void> check_publish(const schema::PublishBundles& body) const;
+  // Returns the highest `local_start` that the open shard `key` can get now; local_from() if none
+  // of its local records can be offloaded.
+  [[nodiscard]] Offset offloadable_until(ShardKey key) const;
   // Forced recoveries from a lost quorum are numbered, and each may lose a seal. Returns the number
   // of the last recovery after which the group has compared its sections with the cluster metadata
   // to restore such seals.
@@ -223,6 +249,9 @@ class ShardState final : public StateMachine {
   void note_age(const schema::NoteAge& body);
   void open(const schema::ShardCommand& command);
   void drop(ShardKey key);
+  void trim(const schema::TrimShard& body);
+  [[nodiscard]] Result<TierTable> published(const schema::PublishBundles& body, WallTime now) const;
+  void offload(const schema::OffloadShard& body);
   Result<void> erase(const schema::EraseRecords& body);
   [[nodiscard]] std::size_t erased_ranges() const;
   void merge_trimmed_erasures();
@@ -241,6 +270,7 @@ class ShardState final : public StateMachine {
   const std::size_t sessions_max_;
   std::map<ShardKey, Shard> shards_;
   ConsumerTable consumers_;
+  TierTable tier_;
   RecordAgeTracker ages_;
   bool ages_changed_ = false;
   std::uint64_t compared_ = 0;

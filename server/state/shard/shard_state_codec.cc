@@ -81,10 +81,24 @@ Payload encode_drop_shard(ShardKey shard) {
   return encode(command);
 }
 
-Payload encode_trim_shard(ShardKey shard, Offset start, WallTime last_trimmed) {
+Payload encode_trim_shard(ShardKey shard, Offset start, WallTime last_trimmed, bool evicts) {
   schema::ShardCommand command;
   name(shard, *command.mutable_trim()).set_start(start.value());
   command.mutable_trim()->set_last_trimmed_us(to_micros(last_trimmed));
+  command.mutable_trim()->set_evicts(evicts);
+  return encode(command);
+}
+
+Payload encode_publish_bundles(const schema::PublishBundles& publication) {
+  schema::ShardCommand command;
+  *command.mutable_publish() = publication;
+  return encode(command);
+}
+
+Payload encode_offload_shard(ShardKey shard, Offset local_start, WallTime last_offloaded) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_offload()).set_local_start(local_start.value());
+  command.mutable_offload()->set_last_offloaded_us(to_micros(last_offloaded));
   return encode(command);
 }
 
@@ -224,6 +238,8 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_first(shard.first.value());
   record.set_after_us(to_micros(shard.after));
   record.set_last_trimmed_us(to_micros(shard.last_trimmed));
+  record.set_local_start(shard.local_start.value());
+  record.set_last_offloaded_us(to_micros(shard.last_offloaded));
   record.set_before_first_us(to_micros(shard.before_first));
   record.set_event_lead_us(to_micros(shard.event_time_lead));
   if (!shard.announced.groups.empty())
@@ -239,7 +255,7 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   if (!parse_proto(record, bytes)) {
     return fail(Errc::kCorrupt, "a shard's record cannot be read");
   }
-  if (record.start() > record.next()) {
+  if (record.start() > record.next() || record.local_start() > record.next()) {
     return fail(Errc::kCorrupt, "a shard's record begins after its end");
   }
   if (record.has_evicted_producer() && record.evicted_producer() < 0) {
@@ -263,6 +279,8 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   shard.after = wall_time(record.after_us());
   shard.event_time_lead = Duration(record.event_lead_us());
   shard.last_trimmed = wall_time(record.last_trimmed_us());
+  shard.local_start = Offset(record.local_start());
+  shard.last_offloaded = wall_time(record.last_offloaded_us());
   shard.before_first = wall_time(record.before_first_us());
   shard.announced = decode_announced(record.announced());
   if (record.has_successor()) shard.successor = decode_section(record.successor());
