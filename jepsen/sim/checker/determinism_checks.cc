@@ -10,6 +10,7 @@
 
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "net/proto/backup.pb.h"
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/time.h"
@@ -56,10 +57,17 @@ class Digest {
 // Does not use the encoding of checkpoints and snapshot files, because that might omit a field.
 std::uint64_t digest_shards(const server::ShardState& state) {
   Digest digest;
+  digest.add(state.tier().version());
+  for (const auto& sublist : state.tier().sublists()) {
+    digest.add(std::string_view(sublist->object().sha256()));
+    digest.add(static_cast<std::uint64_t>(sublist->damaged()));
+  }
   for (const auto& [key, shard] : state.shards()) {
     digest.add(key.stream.value());
     digest.add(std::uint64_t{key.shard.value()});
     digest.add(shard.start.value());
+    digest.add(shard.local_start.value());
+    digest.add(shard.last_offloaded);
     digest.add(shard.next.value());
     digest.add(shard.chain);
     digest.add(shard.last_append);
@@ -118,6 +126,7 @@ std::uint64_t digest_metadata(const server::Router& router) {
     digest.add(stream->retention_ms);
     digest.add(stream->retention_bytes);
     digest.add(stream->evict_after_ms);
+    digest.add(stream->local_retention_ms.value_or(INT64_MIN));
     digest.add(stream->created);
     for (const auto& [shard, moved] : stream->moved) {
       for (const net::Section& section : moved.sections) digest.add(section.after);

@@ -145,7 +145,7 @@ std::uint64_t SpaceChecker::live_bytes_max(SimNode& node) {
       if (stream == streams_.end() || net::is_compacted_log(key)) continue;
       const std::uint64_t compacted = shard.compaction ? shard.compaction->current.records : 0;
       record_bytes[group] +=
-          (shard.next - shard.stored_from() + compacted) * stream->second.record_bytes;
+          (shard.next - shard.local_from() + compacted) * stream->second.record_bytes;
     }
   }
   for (const auto& [group, hosted] : *groups) bytes += record_bytes[group];
@@ -185,8 +185,11 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
     for (const auto& [key, shard] : hosted->data()->state().shards()) {
       const auto* const route = table->find(key.stream);
       if (route == nullptr || route->evict_after_ms < 0) continue;
+      // The records of a tiered stream are offloaded instead, and only once they are published.
+      const Offset end =
+          streams_[key.stream].tiered ? hosted->data()->state().offloadable_until(key) : shard.next;
       for (const auto& [offset, record] : appended_[net::shard_of(key)]) {
-        if (offset >= shard.start && offset < shard.next && record.append_time <= *horizon)
+        if (offset >= shard.local_from() && offset < end && record.append_time <= *horizon)
           bytes += streams_[key.stream].record_bytes;
       }
     }
@@ -242,6 +245,8 @@ void SpaceChecker::check_start(ShardKey shard, Offset start, MonotonicTime propo
   const std::int64_t age_ms = to_millis(world_.now() - last.sent);
   const auto size = static_cast<std::int64_t>(size_after_trim(shard, start));
   const bool below_horizon = last.append_time <= horizon_;
+  // The disk limit is never a cause for deleting records of a tiered stream.
+  const bool evictable = below_horizon && !streams_.at(shard.stream).tiered;
   const auto reaches = [](std::int64_t value, std::int64_t limit) {
     return limit >= 0 && value >= limit;
   };
@@ -249,7 +254,7 @@ void SpaceChecker::check_start(ShardKey shard, Offset start, MonotonicTime propo
   std::string settings;
   for (const auto& [policy, until] : policies_[shard.stream]) {
     if (until < proposed - kEvictionDelayMax) continue;
-    if (below_horizon && reaches(age_ms, policy.evict_after_ms)) return;
+    if (evictable && reaches(age_ms, policy.evict_after_ms)) return;
     settings += fmt::format(" [minimum age {} ms]", policy.evict_after_ms);
     if (until < proposed - kRetentionDelayMax) continue;
     if (reaches(age_ms, policy.retention_ms)) return;

@@ -36,6 +36,8 @@ class SpaceChecker {
     std::uint64_t record_bytes = 0;
     std::uint64_t plain_record_bytes = 0;
     std::uint64_t batch_records_max = 0;
+    // Whether the stream has been tiered since its creation.
+    bool tiered = false;
   };
 
   explicit SpaceChecker(World& world) : world_(world) {}

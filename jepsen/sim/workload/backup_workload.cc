@@ -16,6 +16,7 @@
 
 #include "jepsen/check/history.h"
 #include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"

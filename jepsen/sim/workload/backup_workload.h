@@ -1,8 +1,8 @@
 #pragma once
 
-// The backup and restore workload of the simulator, and the in-memory object store that it uses. A
-// Run (one simulation of a cluster) uses the workload to check that backups taken during faults
-// restore correctly. A shard is Kafka's partition, and a group is a Raft group that stores shards.
+// The backup and restore workload of the simulator. A Run (one simulation of a cluster) uses the
+// workload to check that backups taken during faults restore correctly. A shard is Kafka's
+// partition, and a group is a Raft group that stores shards.
 
 #include <cstddef>
 #include <cstdint>
@@ -12,10 +12,10 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
@@ -27,89 +27,11 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/object/object_store.h"
 
 namespace lignum::jepsen {
-
-// An in-memory object store whose objects, clock and faults a test controls.
-class MemoryStore final : public storage::ObjectStore {
- public:
-  // The contents of each object, by its full name. A repository is a top-level directory of names.
-  std::map<std::string, std::vector<std::byte>> objects;
-  // When each object was last written.
-  std::map<std::string, WallTime> written;
-  // The store's current time. It advances only when the test changes it.
-  WallTime clock = wall_time(1);
-  // If true, list() omits objects that were written at the current value of `clock`.
-  bool lists_late = false;
-
-  // The operation for which `fault` is asked. kRead stands for both get() and find().
-  enum class Call : std::uint8_t { kList, kRead, kPut, kRemove };
-  // With kFails a call has no effect and fails with kUnavailable. With kRefused it has no effect
-  // and fails with kPermissionDenied. With kReplyIsLost the call takes effect and then fails with
-  // kUnavailable.
-  enum class Fault : std::uint8_t { kNone, kFails, kReplyIsLost, kRefused };
-  // If set, chooses the fault for each call. It is called at the start of the call, with the name
-  // of the object or directory, and may use the store.
-  std::function<Fault(Call, const std::string&)> fault;
-
-  [[nodiscard]] Result<storage::StoredObjects> list(std::string_view repository) override {
-    const std::string start = std::string(repository) + "/";
-    TRY(outcome_of(fault_of(Call::kList, start)));
-    storage::StoredObjects found;
-    for (const auto& [name, bytes] : objects) {
-      if (!name.starts_with(start) || (lists_late && written[name] == clock)) continue;
-      found[name.substr(start.size())] = {.bytes = bytes.size(), .written = written[name]};
-    }
-    return found;
-  }
-  [[nodiscard]] Result<std::vector<std::string>> directories() override {
-    std::set<std::string> names;
-    for (const auto& [name, bytes] : objects) names.insert(name.substr(0, name.find('/')));
-    return std::vector<std::string>(names.begin(), names.end());
-  }
-  [[nodiscard]] Result<storage::StoredObject> find(const std::string& name) override {
-    TRY_ASSIGN(bytes, get(name));
-    return storage::StoredObject{.bytes = bytes.size(), .written = written[name]};
-  }
-  [[nodiscard]] Result<std::vector<std::byte>> get(const std::string& name) override {
-    TRY(outcome_of(fault_of(Call::kRead, name)));
-    const auto found = objects.find(name);
-    if (found == objects.end()) return fail(Errc::kNotFound, name + " is missing");
-    return found->second;
-  }
-  [[nodiscard]] Result<void> put(const std::string& name, Bytes bytes) override {
-    const Fault injected = fault_of(Call::kPut, name);
-    if (happens(injected)) {
-      objects[name].assign(bytes.begin(), bytes.end());
-      written[name] = clock;
-    }
-    return outcome_of(injected);
-  }
-  [[nodiscard]] Result<void> remove(const std::string& name) override {
-    const Fault injected = fault_of(Call::kRemove, name);
-    if (happens(injected)) objects.erase(name);
-    return outcome_of(injected);
-  }
-  [[nodiscard]] Result<WallTime> now() override { return clock; }
-
- private:
-  [[nodiscard]] Fault fault_of(Call call, const std::string& name) const {
-    return fault ? fault(call, name) : Fault::kNone;
-  }
-  static bool happens(Fault injected) {
-    return injected == Fault::kNone || injected == Fault::kReplyIsLost;
-  }
-  static Result<void> outcome_of(Fault injected) {
-    if (injected == Fault::kNone) return {};
-    if (injected == Fault::kRefused) return fail(Errc::kPermissionDenied, "the store refuses");
-    return fail(Errc::kUnavailable, "the store failed");
-  }
-};
 
 // Takes backups of the cluster during faults, expires old ones, and restores each new one.
 //

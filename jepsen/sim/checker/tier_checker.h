@@ -1,0 +1,106 @@
+#pragma once
+
+// Checks that the object store keeps the records that have left the disks of a simulated cluster
+// (docs/design/0057-tiering.md).
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "jepsen/sim/env/memory_store.h"
+#include "jepsen/sim/env/world.h"
+#include "net/backup/backup_crypto.h"
+#include "net/backup/repository.h"
+#include "net/proto/backup.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/state/shard/shard_state.h"
+#include "server/state/shard/tier_table.h"
+#include "storage/format/offset_set.h"
+
+namespace lignum::jepsen {
+
+// Each violation names its check:
+//
+//   coverage  every object that a committed state names exists, and the bundles among them contain
+//             every offloaded offset
+//   deletion  no request deletes an object that a committed state or a retained backup names
+//   garbage   once the earlier backups have expired, no other object remains
+//
+// The checker keeps a mirror of the store, which only put() and remove() change. An object that a
+// fault has destroyed is still in the mirror, so whatever the mirror lacks was deleted, or never
+// written, by the code under test. Offsets are taken from the decoded bundles, not from the lists.
+class TierChecker {
+ public:
+  // `store` must be empty, and outlive this object. `cluster` is the name of the directory.
+  TierChecker(World& world, MemoryStore& store, std::string cluster, net::BackupKeys keys);
+  TierChecker(const TierChecker&) = delete;
+  TierChecker& operator=(const TierChecker&) = delete;
+
+  // Checks the state of a replica that has applied the entries up to `applied`. A lagging replica
+  // is ignored, because it may rightly name objects that have since been deleted.
+  void observe(GroupId group, Index applied, const server::TierTable& tier,
+               const std::map<ShardKey, server::Shard>& shards);
+  // Protects the objects of a finished backup for as long as its file exists.
+  void on_backup(const std::string& name, const schema::BackupRecord& backup);
+  // From now on, the ranges that a backup has flagged as lost count as covered.
+  void accept_loss() { loss_accepted_ = true; }
+
+  // Describes an object that was written before the store's current time and that nothing names, or
+  // returns an empty text.
+  [[nodiscard]] std::string find_garbage() const;
+  // Returns the batches of all published bundles.
+  [[nodiscard]] Result<std::vector<Entry>> published_batches();
+  [[nodiscard]] const MemoryStore& mirror() const { return mirror_; }
+  // Reads from the mirror.
+  [[nodiscard]] net::BackupRepository& repository() { return repository_; }
+
+ private:
+  // Full names of objects in the store.
+  using Names = std::set<std::string>;
+  struct Contents {
+    Names names{};
+    // In the order of the batches.
+    std::map<ShardKey, std::vector<OffsetRange>> offsets{};
+    void add(ShardKey key, OffsetRange range);
+    void add(const Contents& later);
+  };
+  struct Group {
+    Index applied{};
+    std::vector<server::SublistPtr> sublists{};
+    Contents contents{};
+  };
+
+  [[nodiscard]] std::string path_of(const schema::ObjectName& object) const;
+  // Adds a bundle, or a sublist with its bundles.
+  [[nodiscard]] Result<void> collect(GroupId group, const schema::BundleRecord& record,
+                                     Contents& out);
+  [[nodiscard]] Result<Contents> decode(GroupId group, const schema::BundleRecord& record);
+  [[nodiscard]] Result<void> load_published(GroupId id, Group& group);
+  // Each describes what names the object, or returns an empty text.
+  [[nodiscard]] std::string state_naming(const std::string& object) const;
+  [[nodiscard]] std::string anything_naming(const std::string& object) const;
+  void on_event(MemoryStore::Event event, const std::string& object);
+
+  World& world_;
+  const MemoryStore& store_;
+  MemoryStore mirror_;
+  net::BackupRepository repository_;
+  std::map<GroupId, Group> groups_;
+  // By the full name of the backup's file.
+  std::map<std::string, Names> backups_;
+  // The results of decode(). An object's name is its hash, so they never become stale.
+  std::map<std::string, Contents> decoded_;
+  bool loss_accepted_ = false;
+};
+
+// Returns the batches with the offloaded records of a shard, without the erased ones. It shares no
+// code with the readers of a node.
+[[nodiscard]] Result<std::vector<Entry>> read_offloaded(net::BackupRepository& repository,
+                                                        GroupId group,
+                                                        const server::TierTable& tier, ShardKey key,
+                                                        const server::Shard& shard);
+
+}  // namespace lignum::jepsen
