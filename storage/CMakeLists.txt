@@ -88,6 +88,7 @@ lignum_library(lignum_columns
 lignum_library(lignum_log
   SOURCES
     log/retained_entry_reader.cc
+    log/column_bundle.cc
     log/log_cleaner.cc
     log/log_read_path.cc
     log/log_recovery.cc

@@ -1,6 +1,7 @@
 // `logctl backups`: creates, lists, verifies and deletes backups of a cluster.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
@@ -35,6 +36,7 @@
 #include "net/backup/encryption_key_file.h"
 #include "net/backup/repository.h"
 #include "net/backup/runner.h"
+#include "net/backup/sublist.h"
 #include "net/backup/verify.h"
 #include "net/client/client.h"
 #include "net/proto/backup.pb.h"
@@ -109,6 +111,7 @@ struct BackupDeleteOptions {
   std::string url;
   std::string cluster;
   bool yes = false;
+  bool including_tier = false;
 };
 
 namespace json = boost::json;
@@ -179,6 +182,8 @@ json::object to_json(const std::string& name, const schema::BackupRecord& backup
       {"missing", net::is_complete(backup) ? json::value() : json::value(net::missing_in(backup))},
       {"cluster_key", backup.cluster_key()},
       {"key_id", backup.key_id().empty() ? json::value() : json::value(backup.key_id())},
+      {"other_key_ids", json::array(backup.other_key_ids().begin(), backup.other_key_ids().end())},
+      {"tier", backup.published()},
       {"locked_until",
        backup.locked_until_us() == 0
            ? json::value()
@@ -215,7 +220,9 @@ class RestoreSpeed {
     for (const schema::GroupBackup& group : backup.groups()) {
       if (!group.has_list() || seconds_ >= kSampleSeconds) continue;
       const auto list = repository.list(group);
-      if (list) sample(repository, *list);
+      if (list)
+        sample(repository, GroupId(group.group()),
+               {list->bundles().begin(), list->bundles().end()});
     }
   }
 
@@ -229,14 +236,19 @@ class RestoreSpeed {
   static constexpr double kSampleSeconds = 0.5;
   static constexpr double kDiskBytesPerSecond = 300e6;
 
-  void sample(net::BackupRepository& repository, const schema::BundleList& list) {
+  void sample(net::BackupRepository& repository, GroupId group,
+              std::vector<schema::BundleRecord> bundles) {
     // Samples the largest bundles first, because they hold most of the bytes.
-    std::vector<schema::BundleRecord> bundles(list.bundles().begin(), list.bundles().end());
     std::ranges::sort(bundles, std::greater(), [](const auto& it) { return it.object().bytes(); });
     for (const schema::BundleRecord& bundle : bundles) {
       if (!bundle.has_object() || seconds_ >= kSampleSeconds) return;
+      if (net::is_sublist(bundle)) {
+        if (auto inner = repository.bundles_of(group, bundle))
+          sample(repository, group, *std::move(inner));
+        continue;
+      }
       const auto start = std::chrono::steady_clock::now();
-      if (!repository.bundle(GroupId(list.group()), bundle)) return;
+      if (!repository.bundle(group, bundle)) return;
       seconds_ += std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
       for (const schema::BundleShard& shard : bundle.shards())
         bytes_ += static_cast<double>(shard.bytes());
@@ -262,7 +274,22 @@ std::string backup_state(const storage::StoredObject& file, const schema::Backup
   const std::string missing = net::missing_in(backup);
   return (file.deleted ? "deleted, but its versions are " : "") +
          (missing.empty() ? "complete" : "INCOMPLETE: " + missing) +
-         (backup.key_id().empty() ? "" : ", encrypted with key " + backup.key_id());
+         (backup.key_id().empty() ? "" : ", encrypted with key " + backup.key_id()) +
+         (backup.other_key_ids().empty()
+              ? ""
+              : fmt::format(" and {}", fmt::join(backup.other_key_ids(), " and "))) +
+         (backup.published() ? ", holds the tier" : "");
+}
+
+// Lists a directory without backups, if it holds a tier: that of a restore, or of an interrupted
+// deletion.
+Result<void> list_bare_tier(net::BackupRepository& repository, Listing& listing) {
+  TRY_ASSIGN(has_tier, repository.has_tier_marker());
+  if (!has_tier) return {};
+  listing.table.add({"-", "-", "-", "-", "-", repository.cluster(), "a tier without a backup"});
+  const json::object line{{"cluster", repository.cluster()}, {"name", nullptr}, {"tier", true}};
+  listing.lines += json::serialize(line) + "\n";
+  return {};
 }
 
 // Lists a backup that cannot be verified with the given keys. Its objects are not read.
@@ -324,6 +351,7 @@ void warn_if_incomplete(const net::BackupRepository& repository, const schema::B
 
 Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing& listing) {
   TRY_ASSIGN(files, repository.objects(net::BackupRepository::Part::kBackups));
+  if (files.empty()) return list_bare_tier(repository, listing);
   std::optional<RestoreSpeed> speed;
   net::PresenceCheck presence(repository);
   for (const auto& [name, file] : files | std::views::reverse) {
@@ -369,6 +397,7 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
         {"bytes", found.bytes},
         {"authenticated", !keys.empty() && found.unverified.empty() && found.unsupported.empty()},
         {"corruption", json::array(found.corruption.begin(), found.corruption.end())},
+        {"damaged", json::array(found.damaged.begin(), found.damaged.end())},
         {"unverified", json::array(found.unverified.begin(), found.unverified.end())},
         {"unsupported", json::array(found.unsupported.begin(), found.unsupported.end())},
         {"incomplete", json::array(found.incomplete.begin(), found.incomplete.end())}};
@@ -376,6 +405,7 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
   }
   for (const std::string& corruption : found.corruption)
     terminal.data("CORRUPT: " + visible(corruption) + "\n");
+  for (const std::string& why : found.damaged) terminal.data("DAMAGED: " + visible(why) + "\n");
   for (const std::string& why : found.unverified)
     terminal.data("UNVERIFIED: " + visible(why) + "\n");
   for (const std::string& why : found.unsupported)
@@ -474,13 +504,19 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
         "encrypted backups need --key-file. Those of another cluster or an earlier token need "
         "--cluster-key with the key from your own records; any other backup may be forged");
   }
-  if (!found->corruption.empty()) {
+  if (!found->damaged.empty()) {
+    terminal.status(
+        "a damaged file may be the only copy of offloaded records: put an intact copy in its "
+        "place. If there is none, move it elsewhere and create a new backup, which rebuilds what "
+        "it can and lists the records that are lost");
+  } else if (!found->corruption.empty()) {
     terminal.status(
         "if a file may be forged, keep a copy as evidence. Delete the corrupt files, except "
         "archived ones, and create a new backup; it copies the records again if the cluster still "
         "has them");
   }
-  if (!found->corruption.empty() || !found->unverified.empty() || !found->unsupported.empty()) {
+  if (!found->corruption.empty() || !found->damaged.empty() || !found->unverified.empty() ||
+      !found->unsupported.empty()) {
     return ExitCode::kLocal;
   }
   return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
@@ -506,17 +542,20 @@ Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions
   }
   net::BackupRepository repository(*store, options.cluster);
   if (!options.yes) {
+    TRY(net::check_removable(repository, options.including_tier));
     TRY_ASSIGN(names, repository.backups());
     TRY(confirm(
         terminal,
-        fmt::format("This deletes all {} backups of cluster {}", names.size(), options.cluster),
+        fmt::format("This deletes all {} backups of cluster {}{}", names.size(), options.cluster,
+                    options.including_tier ? ", and its offloaded records" : ""),
         options.cluster));
   }
   net::ProgressMeter meter = meter_on(terminal, "deleted");
-  TRY_ASSIGN(removed, net::remove_backups(repository, [&](const net::Expired& so_far, double part) {
-               meter.update(so_far.bytes, part);
-               return check_interrupted(interrupted);
-             }));
+  const auto progress = [&](const net::Expired& so_far, double part) {
+    meter.update(so_far.bytes, part);
+    return check_interrupted(interrupted);
+  };
+  TRY_ASSIGN(removed, net::remove_backups(repository, progress, options.including_tier));
   terminal.status(fmt::format("deleted {} backup{} ({})", removed.backups,
                               removed.backups == 1 ? "" : "s", human_bytes(removed.bytes)));
   return ExitCode::kOk;
@@ -542,6 +581,7 @@ struct BackupArguments {
   BackupReadKeys keys;
   std::string cluster;
   bool yes = false;
+  bool including_tier = false;
 
   // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
@@ -582,6 +622,8 @@ void BackupArguments::declare(CLI::App& app) {
   CLI::App* remove = add_command("delete", "Delete all backups of one cluster");
   remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backups ls'")
       ->required();
+  remove->add_flag("--including-tier", including_tier,
+                   "Also delete the only copy of its offloaded records");
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
 }
 
@@ -598,7 +640,8 @@ Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
     return [](Runtime& runtime) -> Outcome { return run_backup_create_key(runtime.terminal); };
   }
   if (name == "delete") {
-    const BackupDeleteOptions options{.url = url, .cluster = cluster, .yes = yes};
+    const BackupDeleteOptions options{
+        .url = url, .cluster = cluster, .yes = yes, .including_tier = including_tier};
     return [options](Runtime& runtime) {
       return run_backup_delete(runtime.terminal, options, runtime.interrupted);
     };

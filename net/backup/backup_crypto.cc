@@ -201,6 +201,7 @@ Result<void> BackupKeys::check(const schema::BackupRecord& backup) const {
     return fail(Errc::kUnauthenticated,
                 "it is not encrypted, so the backup key cannot authenticate it");
   }
+  for (const std::string& id : backup.other_key_ids()) TRY(find(id));
   return {};
 }
 

@@ -1,17 +1,22 @@
 #include "net/backup/backup_retention.h"
 
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "net/backup/repository.h"
+#include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::net {
@@ -24,14 +29,17 @@ constexpr Duration kStoreSkew = kMinute;
 
 class Expiry {
  public:
-  Expiry(BackupRepository& repository, std::string newest, WallTime now)
-      : repository_(repository), newest_(std::move(newest)), now_(now) {}
+  Expiry(BackupRepository& repository, std::string newest, const schema::BackupRecord& backup)
+      : repository_(repository),
+        newest_(std::move(newest)),
+        now_(backup_start_time(backup)),
+        published_(backup.published()) {}
 
-  Result<Expired> run(Duration keep) {
+  // Only objects in `data` are deleted.
+  Result<Expired> run(Duration keep, const storage::StoredObjects& data) {
     TRY_ASSIGN(open, repository_.objects(Part::kOpen));
     TRY(repository_.check_open_versions(open));
     TRY(remove_backups_before(now_ - keep));
-    TRY_ASSIGN(data, repository_.objects(Part::kData));
     for (const auto& [name, object] : data) {
       if (!is_recent(object)) unneeded_.insert(name);
     }
@@ -56,9 +64,8 @@ class Expiry {
     return object.written + storage::kUnfinishedExpiry > now_;
   }
 
-  // False if the store refuses, as Object Lock does.
-  Result<bool> remove(Part part, const std::string& name) {
-    const auto removed = repository_.remove(part, name);
+  // Interprets the result of a deletion. False if the store refuses, as Object Lock does.
+  Result<bool> is_removed(const Result<void>& removed) {
     if (removed) return true;
     if (removed.error().code() != Errc::kPermissionDenied) return std::unexpected(removed.error());
     expired_.error = removed.error().message();
@@ -66,6 +73,8 @@ class Expiry {
   }
 
   Result<void> remove_backups_before(WallTime limit) {
+    // This follows the listing of data/, so without a marker that has no object of a tier.
+    TRY_ASSIGN(has_tier, repository_.has_tier_marker());
     TRY_ASSIGN(backups, repository_.objects(Part::kBackups));
     // Nothing is deleted until it is known that no backup is from a newer version.
     std::vector<std::string> old;
@@ -74,18 +83,36 @@ class Expiry {
       const auto backup = repository_.backup(name);
       if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
       if ((backup ? backup_start_time(*backup) : object.written) < limit) old.push_back(name);
+      // The marker may have been lost.
+      if (backup && backup->published()) has_tier = true;
+    }
+    if (has_tier && !published_) {
+      return fail(Errc::kUnavailable,
+                  "the location holds offloaded records, and this backup does not list them; the "
+                  "next scheduled backup deletes the old ones");
     }
     for (const std::string& name : old) {
-      TRY_ASSIGN(removed, remove(Part::kBackups, name));
+      TRY_ASSIGN(removed, is_removed(repository_.remove(Part::kBackups, name)));
       if (removed) ++expired_.backups;
     }
     return {};
   }
 
-  void keep(const schema::BundleList& list) {
-    for (const schema::BundleRecord& bundle : list.bundles()) {
-      unneeded_.erase(BackupRepository::name_of(bundle.object()));
+  void keep(const schema::BundleRecord& record) {
+    for (const schema::ObjectName& object : objects_of(record)) {
+      unneeded_.erase(BackupRepository::name_of(object));
     }
+  }
+
+  Result<void> keep(const schema::BundleList& list) {
+    for (const schema::BundleRecord& record : list.bundles()) {
+      keep(record);
+      if (!is_sublist(record) || lists_read_.contains(record.object().sha256())) continue;
+      TRY_ASSIGN(bundles, repository_.bundles_of(GroupId(list.group()), record));
+      for (const schema::BundleRecord& bundle : bundles) keep(bundle);
+      lists_read_.insert(record.object().sha256());
+    }
+    return {};
   }
 
   Result<void> keep(const schema::GroupBackup& group) {
@@ -94,12 +121,20 @@ class Expiry {
     if (!group.has_list() || unneeded_.empty()) return {};
     if (lists_read_.contains(group.list().sha256())) return {};
     TRY_ASSIGN(list, repository_.list(group));
-    keep(list);
+    TRY(keep(list));
     lists_read_.insert(group.list().sha256());
     return {};
   }
 
   // Corruption is ignored here, because a backup copies again whatever it cannot reuse.
+  template <class Lists>
+  Result<void> keep_readable(const Lists& lists) {
+    for (const auto& list : lists) {
+      if (auto kept = keep(list); !kept && !is_corruption(kept.error())) return kept;
+    }
+    return {};
+  }
+
   Result<void> retain_for_open_backups() {
     TRY_ASSIGN(files, repository_.objects(Part::kOpen));
     for (const auto& [name, object] : files) {
@@ -107,11 +142,8 @@ class Expiry {
       const auto open = repository_.open_backup(name);
       if (!open && !is_corruption(open.error())) return std::unexpected(open.error());
       if (!open) continue;
-      for (const schema::BundleList& list : open->lists()) keep(list);
-      for (const schema::GroupBackup& group : open->base()) {
-        if (auto retained = keep(group); !retained && !is_corruption(retained.error()))
-          return retained;
-      }
+      TRY(keep_readable(open->lists()));
+      TRY(keep_readable(open->base()));
     }
     return {};
   }
@@ -131,15 +163,30 @@ class Expiry {
   }
 
   Result<void> remove_objects() {
-    for (const std::string& name : unneeded_) {
+    struct Removal {
+      std::string name;
+      std::uint64_t bytes = 0;
+      // Empty if the object is spared, or already gone.
+      std::optional<Result<void>> result{};
+    };
+    std::vector<Removal> removals;
+    removals.reserve(unneeded_.size());
+    for (const std::string& name : unneeded_) removals.push_back({.name = name});
+    const auto remove = [&](BackupRepository& repository, std::size_t i) -> Result<void> {
+      Removal& removal = removals[i];
       // This process may have been paused, and a backup may have written the object again.
-      const auto object = repository_.find(Part::kData, name);
+      const auto object = repository.find(Part::kData, removal.name);
       if (!object && !is_corruption(object.error())) return std::unexpected(object.error());
-      if (!object || is_recent(*object)) continue;
-      TRY_ASSIGN(removed, remove(Part::kData, name));
-      if (!removed) continue;
+      if (!object || is_recent(*object)) return {};
+      removal.bytes = object->bytes;
+      const auto& result = removal.result.emplace(repository.remove(Part::kData, removal.name));
+      return result || result.error().code() == Errc::kPermissionDenied ? Result<void>() : result;
+    };
+    TRY(repository_.for_each(removals.size(), remove));
+    for (const Removal& removal : removals) {
+      if (!removal.result || !is_removed(*removal.result).value_or(false)) continue;
       ++expired_.objects;
-      expired_.bytes += object->bytes;
+      expired_.bytes += removal.bytes;
     }
     return {};
   }
@@ -147,8 +194,9 @@ class Expiry {
   BackupRepository& repository_;
   const std::string newest_;
   const WallTime now_;
+  const bool published_;
   std::set<std::string> unneeded_;
-  // Identified by hash.
+  // The hashes of the lists and sublists whose objects are kept.
   std::set<std::string> lists_read_;
   Expired expired_;
 };
@@ -182,36 +230,56 @@ Result<BackupAges> read_ages(BackupRepository& repository) {
 }
 
 Result<Expired> expire_backups(BackupRepository& repository, const std::string& newest,
-                               Duration keep) {
+                               Duration keep, const storage::StoredObjects& listed_before) {
   TRY_ASSIGN(backup, repository.backup(newest));
   if (!is_complete(backup)) return Expired();
-  return Expiry(repository, newest, backup_start_time(backup)).run(keep);
+  Expiry expiry(repository, newest, backup);
+  if (backup.published()) return expiry.run(keep, listed_before);
+  TRY_ASSIGN(data, repository.objects(BackupRepository::Part::kData));
+  return expiry.run(keep, data);
 }
 
-Result<Expired> remove_backups(
-    BackupRepository& repository,
-    const std::function<Result<void>(const Expired&, double)>& progress) {
-  using Part = BackupRepository::Part;
+Result<void> check_removable(BackupRepository& repository, bool including_tier) {
+  TRY_ASSIGN(has_tier, repository.has_tier_marker());
   TRY_ASSIGN(names, repository.backups());
   for (const std::string& name : names) {
     const auto backup = repository.backup(name);
     if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
+    if (backup && backup->published()) has_tier = true;
   }
-  TRY_ASSIGN(open, repository.objects(Part::kOpen));
+  TRY_ASSIGN(open, repository.objects(BackupRepository::Part::kOpen));
   TRY(repository.check_open_versions(open));
+  if (!has_tier || including_tier) return {};
+  return fail(Errc::kInvalidArgument, "the backups of cluster " + repository.cluster() +
+                                          " hold the only copy of its offloaded records; if that "
+                                          "cluster is no longer in use, add --including-tier");
+}
+
+Result<Expired> remove_backups(BackupRepository& repository,
+                               const std::function<Result<void>(const Expired&, double)>& progress,
+                               bool including_tier) {
+  using Part = BackupRepository::Part;
+  constexpr std::size_t kObjectsPerStep = 256;
+  TRY(check_removable(repository, including_tier));
   Expired removed;
   for (const Part part : {Part::kBackups, Part::kOpen, Part::kData}) {
-    TRY_ASSIGN(objects, repository.objects(part));
-    for (const auto& [name, object] : objects) {
-      TRY(repository.remove(part, name));
-      if (part == Part::kBackups) ++removed.backups;
+    TRY_ASSIGN(listed, repository.objects(part));
+    const std::vector objects(listed.begin(), listed.end());
+    for (std::size_t first = 0; first < objects.size(); first += kObjectsPerStep) {
+      const std::size_t count = std::min(kObjectsPerStep, objects.size() - first);
+      TRY(repository.for_each(count, [&](BackupRepository& each, std::size_t i) {
+        return each.remove(part, objects[first + i].first);
+      }));
+      if (part == Part::kBackups) removed.backups += count;
       if (part != Part::kData) continue;
-      ++removed.objects;
-      removed.bytes += object.bytes;
+      removed.objects += count;
+      for (std::size_t i = 0; i < count; ++i) removed.bytes += objects[first + i].second.bytes;
       TRY(progress(removed,
                    static_cast<double>(removed.objects) / static_cast<double>(objects.size())));
     }
   }
+  // The marker goes last, so that `logctl backups ls` shows what an interruption has left.
+  if (including_tier) TRY(repository.remove_tier_marker());
   return removed;
 }
 

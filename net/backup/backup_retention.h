@@ -53,17 +53,22 @@ struct Expired {
 // Deletes no object unless all retained backups could be read. Deletions that the store refuses are
 // retried on the next call. May run concurrently with backups.
 //
-// In a directory that holds a tier, nothing is deleted unless `newest` was published, and then only
+// In a directory that holds a tier, this fails unless `newest` was published. It then deletes only
 // objects in `listed_before`: the listing of data/ from before that backup read the groups' states.
 // No later publication can name such an object, unless this one does.
 [[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
                                              const std::string& newest, Duration keep,
                                              const storage::StoredObjects& listed_before = {});
 
+// Fails if remove_backups() would refuse: with kInvalidArgument if the directory holds a tier,
+// unless `including_tier` is set.
+[[nodiscard]] Result<void> check_removable(BackupRepository& repository, bool including_tier);
+
 // Deletes all backups of a cluster. If interrupted, the remaining backups are still complete.
-// `progress` is called after each object with the fraction done; an error aborts the removal.
+// `progress` is called regularly with the fraction done; an error aborts the removal.
 [[nodiscard]] Result<Expired> remove_backups(
     BackupRepository& repository,
-    const std::function<Result<void>(const Expired&, double part)>& progress);
+    const std::function<Result<void>(const Expired&, double part)>& progress,
+    bool including_tier = false);
 
 }  // namespace lignum::net

@@ -10,6 +10,8 @@
 #include <cstddef>
 #include <expected>
 #include <functional>
+#include <iterator>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -20,6 +22,7 @@
 #include <memory>
 #include "net/backup/backup_crypto.h"
 #include "net/backup/bundle.h"
+#include "net/backup/sublist.h"
 #include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/parse_proto.h"
@@ -31,7 +34,9 @@
 #include "raft/base/types.h"
 #include "raft/base/yield_point.h"
 #include "raft/entry.h"
+#include "storage/columns/search/filter_keys.h"
 #include "storage/format/record_batch.h"
+#include "storage/log/column_bundle.h"
 #include "storage/object/object_store.h"
 #include "storage/text/encoding.h"
 
@@ -48,6 +53,10 @@ constexpr std::size_t kSignatureBytes = 64;
 constexpr std::size_t kSealBytes = kSealStart.size() + kSignatureBytes + kHashBytes;
 // Distinguishes these errors from others with the code kUnsupported. read_bundle() uses it too.
 constexpr std::string_view kFromNewerVersion = "was written by a newer version of Lignum";
+// The tier marker is a BackupRecord with only `format = 2`. Its name ends with its hash.
+constexpr std::string_view kTierMarker = "\x08\x02";
+constexpr const char* kTierMarkerName =
+    "99991231T-tier-7a53cc5deb60512f3dacacc7695dd5072077c6f4984dbedbff76e27092393b1c";
 
 std::unexpected<Error> from_newer_version(std::string_view path, std::string_view version = {}) {
   const std::string target = version.empty() ? "" : fmt::format(" to {} or later", version);
@@ -161,15 +170,68 @@ Result<std::vector<std::byte>> get_checked(storage::ObjectStore& store, const st
   return std::unexpected(checked.error());
 }
 
-// True if `record` and `shards` describe the same range for every shard.
+// True if `record` and `shards` describe the same range for every shard, apart from lost records.
 bool are_same(const schema::BundleRecord& record, const BundleShards& shards) {
+  const auto is_stored = [](const schema::BundleShard& stated) {
+    return stated.first() + stated.lost() != stated.end();
+  };
   return std::ranges::equal(
-      record.shards(), shards,
+      record.shards() | std::views::filter(is_stored), shards,
       [](const schema::BundleShard& stated, const BundleShards::value_type& found) {
         const schema::BundleShard& shard = found.second;
-        return key_of(stated) == found.first && stated.first() == shard.first() &&
-               stated.end() == shard.end() && stated.bytes() == shard.bytes();
+        return key_of(stated) == found.first && stated.first() + stated.lost() == shard.first() &&
+               stated.end() == shard.end() &&
+               (stated.lost() > 0 || stated.bytes() == shard.bytes());
       });
+}
+
+// True if the periods of the list follow each other, from `at` on.
+bool is_contiguous(const schema::BundleList& list, WallTime at) {
+  for (const schema::BundleRecord& bundle : list.bundles()) {
+    if (wall_time(bundle.after_us()) != at || wall_time(bundle.until_us()) <= at) return false;
+    at = wall_time(bundle.until_us());
+  }
+  return true;
+}
+
+// True if `sublist` has the period of `record`, and each of its offsets exactly once.
+bool matches_record(const schema::BundleList& sublist, const schema::BundleRecord& record) {
+  ListCoverage covered;
+  for (const schema::BundleRecord& bundle : sublist.bundles()) cover(covered, bundle);
+  const auto is_covered = [&](const schema::BundleShard& shard) {
+    const ShardCoverage& found = covered[key_of(shard)];
+    return !found.doubled && found.first.value() <= shard.first() &&
+           found.end.value() == shard.end();
+  };
+  return !sublist.bundles().empty() && is_contiguous(sublist, wall_time(record.after_us())) &&
+         sublist.bundles().rbegin()->until_us() == record.until_us() &&
+         std::ranges::none_of(sublist.bundles(), is_sublist) &&
+         std::ranges::all_of(record.shards(), is_covered);
+}
+
+Result<std::vector<Entry>> decode_column_bundle(GroupId group, const Payload& bytes) {
+  TRY_ASSIGN(segment, storage::open_column_bundle(group, bytes, "corrupt bundle"));
+  return storage::read_column_bundle(*segment);
+}
+
+// Divides two or more batches, whose bundle has `stored_bytes`, into at least two parts that
+// probably stay below kBundleBytes.
+std::vector<std::span<const Entry>> split_batches(std::span<const Entry> batches,
+                                                  std::size_t stored_bytes) {
+  const std::size_t count = stored_bytes / (kBundleBytes / 8 * 7) + 1;
+  std::size_t total = 0;
+  for (const Entry& batch : batches) total += batch.payload.size();
+  std::vector<std::span<const Entry>> parts;
+  std::size_t first = 0;
+  std::size_t bytes = 0;
+  for (std::size_t i = 0; i < batches.size(); ++i) {
+    bytes += batches[i].payload.size();
+    if (i == first || bytes * count <= total * (parts.size() + 1)) continue;
+    parts.push_back(batches.subspan(first, i - first));
+    first = i;
+  }
+  parts.push_back(batches.subspan(first));
+  return parts;
 }
 
 }  // namespace
@@ -247,7 +309,8 @@ Result<storage::StoredObjects> BackupRepository::objects(Part part) {
   std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
     const std::string& name = each.first;
     if (part == Part::kData) return name.size() != 2 * kHashBytes || !is_lowercase_hex(name);
-    return name.find('T') != kDateDigits || !is_lowercase_hex(name.substr(0, kDateDigits));
+    return name == kTierMarkerName || name.find('T') != kDateDigits ||
+           !is_lowercase_hex(name.substr(0, kDateDigits));
   });
   return found;
 }
@@ -262,6 +325,29 @@ Result<void> BackupRepository::remove(Part part, const std::string& name) {
 
 Result<void> BackupRepository::lock(const schema::ObjectName& object, WallTime until) {
   return store_.lock(path_of(object), until);
+}
+
+Result<void> BackupRepository::for_each(
+    std::size_t count, const std::function<Result<void>(BackupRepository&, std::size_t)>& work) {
+  return store_.for_each(count, [&](storage::ObjectStore& store, std::size_t i) {
+    BackupRepository repository(store, cluster_, keys_);
+    return work(repository, i);
+  });
+}
+
+Result<bool> BackupRepository::has_tier_marker() {
+  const auto found = find(Part::kBackups, kTierMarkerName);
+  if (found || found.error().code() == Errc::kNotFound) return found.has_value();
+  return std::unexpected(found.error());
+}
+
+Result<void> BackupRepository::put_tier_marker() {
+  return store_.put(path_of(Part::kBackups) + "/" + kTierMarkerName,
+                    std::as_bytes(std::span(kTierMarker)));
+}
+
+Result<void> BackupRepository::remove_tier_marker() {
+  return remove(Part::kBackups, kTierMarkerName);
 }
 
 Result<std::vector<std::string>> BackupRepository::backups() {
@@ -381,21 +467,16 @@ Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& gro
   if (list.group() != group.group()) {
     return fail(Errc::kCorrupt, fmt::format("{} belongs to another group", name));
   }
-  WallTime at;
-  for (const schema::BundleRecord& bundle : list.bundles()) {
-    if (wall_time(bundle.after_us()) != at || wall_time(bundle.until_us()) <= at) {
-      return fail(Errc::kCorrupt, fmt::format("{}: its bundles are not contiguous", name));
-    }
-    at = wall_time(bundle.until_us());
-  }
-  return list;
+  if (is_contiguous(list, WallTime())) return list;
+  return fail(Errc::kCorrupt, fmt::format("{}: its bundles are not contiguous", name));
 }
 
 Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
                                                     const schema::BundleRecord& record) {
   const std::string name = path_of(record.object());
   TRY_ASSIGN(bytes, get_data(record.object()));
-  auto batches = read_bundle(group, bytes);
+  auto batches = record.has_sidecar() ? decode_column_bundle(group, Payload(std::move(bytes)))
+                                      : read_bundle(group, bytes);
   if (!batches) return std::unexpected(named(batches.error(), name));
   BundleShards shards;
   for (const Entry& batch : *batches) {
@@ -409,6 +490,87 @@ Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
                            batches->back().header.append_time <= wall_time(record.until_us()));
   if (in_time && are_same(record, shards)) return batches;
   return fail(Errc::kCorrupt, fmt::format("{} does not match its entry in the bundle list", name));
+}
+
+Result<BackupRepository::Bundles> BackupRepository::bundles_of(GroupId group,
+                                                               const schema::BundleRecord& record) {
+  if (!is_sublist(record)) return Bundles{record};
+  auto bytes = get_data(record.object());
+  if (!bytes && is_corruption(bytes.error())) bytes = get_data(record.copy());
+  TRY(bytes);
+  const std::string name = path_of(record.object());
+  TRY_ASSIGN(sublist, decode<schema::BundleList>(*bytes, name));
+  if (sublist.group() != group.value() || !matches_record(sublist, record)) {
+    return fail(Errc::kCorrupt,
+                fmt::format("{} does not match its entry in the bundle list", name));
+  }
+  return Bundles(std::make_move_iterator(sublist.mutable_bundles()->begin()),
+                 std::make_move_iterator(sublist.mutable_bundles()->end()));
+}
+
+Result<schema::ObjectName> BackupRepository::put_and_read_back(Bytes bytes) {
+  auto object = put_data(bytes);
+  const auto read = object ? get_data(*object) : std::unexpected(object.error());
+  if (read) return object;
+  // The caller must not conclude that an older object is damaged.
+  return fail(is_corruption(read.error()) ? Errc::kIo : read.error().code(),
+              read.error().message());
+}
+
+Result<BackupRepository::Bundles> BackupRepository::put_bundles(Origin origin,
+                                                                std::span<const Entry> batches,
+                                                                WallTime after, WallTime until) {
+  schema::BundleRecord record;
+  record.set_after_us(to_micros(after));
+  record.set_until_us(to_micros(until));
+  if (batches.empty()) return Bundles{record};
+  CHECK(batches.front().header.append_time > after && batches.back().header.append_time <= until);
+  TRY_ASSIGN(bundle, storage::write_column_bundle(origin.group, origin.tier_version, batches,
+                                                  columns::key_extractor()));
+  if (bundle.size() > kBundleBytes && batches.size() > 1) {
+    const auto parts = split_batches(batches, bundle.size());
+    bundle = {};
+    Bundles all;
+    for (const auto& part : parts) {
+      const WallTime end = &part == &parts.back() ? until : part.back().header.append_time;
+      TRY_ASSIGN(some, put_bundles(origin, part, std::exchange(after, end), end));
+      all.insert(all.end(), some.begin(), some.end());
+    }
+    return all;
+  }
+  TRY_ASSIGN(sidecar, storage::write_sidecar(bundle, origin.tier_version));
+  TRY_ASSIGN(bundle_name, put_and_read_back(bundle.bytes()));
+  TRY_ASSIGN(sidecar_name, put_and_read_back(sidecar.bytes()));
+  *record.mutable_object() = bundle_name;
+  *record.mutable_sidecar() = sidecar_name;
+  for (const auto& [key, range] : column_bundle_ranges(batches)) *record.add_shards() = range;
+  return Bundles{record};
+}
+
+Result<schema::ObjectName> BackupRepository::put_sidecar(Origin origin,
+                                                         const schema::ObjectName& bundle) {
+  TRY_ASSIGN(bytes, get_data(bundle));
+  TRY_ASSIGN(sidecar, storage::write_sidecar(Payload(std::move(bytes)), origin.tier_version));
+  return put_and_read_back(sidecar.bytes());
+}
+
+Result<schema::BundleRecord> BackupRepository::put_sublist(
+    Origin origin, std::span<const schema::BundleRecord> bundles) {
+  schema::BundleList sublist;
+  sublist.set_group(origin.group.value());
+  sublist.set_tier_version_us(to_micros(origin.tier_version));
+  sublist.mutable_bundles()->Add(bundles.begin(), bundles.end());
+  schema::BundleRecord record = merge_bundles(bundles);
+  if (!matches_record(sublist, record)) {
+    return fail(Errc::kCorrupt,
+                fmt::format("group {}: its bundles are not contiguous", sublist.group()));
+  }
+  TRY_ASSIGN(object, put_and_read_back(encode(sublist)));
+  sublist.set_is_copy(true);
+  TRY_ASSIGN(copy, put_and_read_back(encode(sublist)));
+  *record.mutable_object() = object;
+  *record.mutable_copy() = copy;
+  return record;
 }
 
 Result<schema::OpenBackup> BackupRepository::open_backup(const std::string& name) {

@@ -8,7 +8,9 @@
 #include <span>
 #include <vector>
 
+#include "net/backup/bundle.h"
 #include "net/proto/backup.pb.h"
+#include "raft/entry.h"
 
 namespace lignum::net {
 
@@ -24,6 +26,9 @@ inline constexpr std::size_t kSublistBytes = std::size_t{4} << 20;
 // Returns the objects that `record` itself names: a bundle and its sidecar, or both copies of a
 // sublist.
 [[nodiscard]] std::vector<schema::ObjectName> objects_of(const schema::BundleRecord& record);
+
+// Returns the ranges of a bundle of `batches`, with their event times and levels.
+[[nodiscard]] BundleShards column_bundle_ranges(std::span<const Entry> batches);
 
 // Returns the times and the merged ranges of consecutive `bundles`, as a record without objects.
 // There must be at least one. A shard's range begins after its last gap.

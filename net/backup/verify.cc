@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 #include "net/backup/backup_crypto.h"
 #include "net/backup/repository.h"
+#include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -41,8 +42,12 @@ class Checker {
     for (const std::string& cluster : clusters) {
       BackupRepository repository(store_, cluster, keys_);
       bundles_.clear();
+      tier_objects_.clear();
       TRY_ASSIGN(names, repository.backups());
-      for (const std::string& name : names) TRY(verifier(repository, name));
+      for (const std::string& name : names) {
+        is_newest_ = name == names.front();
+        TRY(verifier(repository, name));
+      }
     }
     return std::move(found_);
   }
@@ -81,22 +86,89 @@ class Checker {
 
   Result<void> check_backup(BackupRepository& repository, const schema::BackupRecord& backup) {
     TRY(check_record(backup));
+    first_loss_ = {};
     for (const schema::GroupBackup& group : backup.groups()) {
-      // The group could not be copied, which the backup records.
-      if (!group.has_state()) continue;
-      TRY_ASSIGN(state, repository.state(group));
-      TRY(count(group.state().bytes()));
-      if (GroupId(group.group()) == kMetaGroup) continue;
-      TRY_ASSIGN(list, repository.list(group));
-      TRY(count(group.list().bytes()));
-      TRY(check_coverage(list, state));
-      ShardChains chains;
-      for (const schema::BundleRecord& bundle : list.bundles()) {
-        if (bundle.has_object())
-          TRY(check_bundle(repository, GroupId(group.group()), bundle, chains));
-      }
-      TRY(chains.check(state));
+      // Without a state, the group could not be copied, which the backup records.
+      if (group.has_state()) TRY(check_group(repository, group));
     }
+    return first_loss_;
+  }
+
+  Result<void> check_group(BackupRepository& repository, const schema::GroupBackup& group) {
+    const GroupId id(group.group());
+    TRY_ASSIGN(state, repository.state(group));
+    TRY(count(group.state().bytes()));
+    if (id == kMetaGroup) return {};
+    TRY_ASSIGN(list, repository.list(group));
+    TRY(count(group.list().bytes()));
+    TRY(check_coverage(list, state));
+    ShardChains chains;
+    for (const schema::BundleRecord& record : list.bundles()) {
+      if (!record.has_object()) continue;
+      TRY(is_sublist(record) ? check_tier_object(repository, id, record, chains, first_loss_)
+                             : check_bundle(repository, id, record, chains));
+    }
+    return chains.check(state);
+  }
+
+  // Checks a sublist or a bundle of format 2. Corruption goes to `loss`, unless that already has an
+  // error, and does not end the check: reading a tier can take days, so one run must name all
+  // damaged objects.
+  //
+  // Remembering the chains of each bundle would take 100 MB per TB. They therefore end at an object
+  // that a newer backup has read, and only the newest backup has all of them checked.
+  Result<void> check_tier_object(BackupRepository& repository, GroupId group,
+                                 const schema::BundleRecord& record, ShardChains& chains,
+                                 Result<void>& loss) {
+    const auto [at, is_new] = tier_objects_.try_emplace(record.object().sha256());
+    Result<void>& outcome = at->second;
+    if (is_new) {
+      const auto read = is_sublist(record)
+                            ? read_sublist(repository, group, record, chains, outcome)
+                            : read_tier_bundle(repository, group, record, chains);
+      if (!read) outcome = read;
+      TRY(note_damage(read));
+      TRY(count(record.object().bytes()));
+      if (is_newest_) TRY(check_redundant_objects(repository, record));
+    }
+    if (loss) loss = outcome;
+    return {};
+  }
+
+  Result<void> read_sublist(BackupRepository& repository, GroupId group,
+                            const schema::BundleRecord& record, ShardChains& chains,
+                            Result<void>& loss) {
+    TRY_ASSIGN(bundles, repository.bundles_of(group, record));
+    for (const schema::BundleRecord& bundle : bundles) {
+      if (bundle.has_object()) TRY(check_tier_object(repository, group, bundle, chains, loss));
+    }
+    return {};
+  }
+
+  static Result<void> read_tier_bundle(BackupRepository& repository, GroupId group,
+                                       const schema::BundleRecord& bundle, ShardChains& chains) {
+    TRY_ASSIGN(batches, repository.bundle(group, bundle));
+    chains.pass(ShardChains::after(chains.before(bundle), batches));
+    return {};
+  }
+
+  // Reads the sidecar of a bundle, or both copies of a sublist.
+  Result<void> check_redundant_objects(BackupRepository& repository,
+                                       const schema::BundleRecord& record) {
+    const auto check = [&](const schema::ObjectName& object) {
+      const auto read = repository.get_data(object);
+      return read ? Result<void>() : note_damage(std::unexpected(read.error()));
+    };
+    if (is_sublist(record)) TRY(check(record.object()));
+    const schema::ObjectName& spare = is_sublist(record) ? record.copy() : record.sidecar();
+    TRY(check(spare));
+    return count(spare.bytes());
+  }
+
+  // Returns errors other than corruption.
+  Result<void> note_damage(const Result<void>& read) {
+    if (read || !is_corruption(read.error())) return read;
+    if (is_newest_) found_.damaged.insert(read.error().message());
     return {};
   }
 
@@ -133,6 +205,11 @@ class Checker {
   BackupVerification found_;
   // The chains after each bundle, by its record in the list and the chains before it.
   std::map<std::pair<std::string, ShardChains::Links>, Result<ShardChains::Links>> bundles_;
+  // The outcome for each sublist and bundle of format 2, by its hash.
+  std::map<std::string, Result<void>> tier_objects_;
+  // These two describe the backup that is being checked.
+  bool is_newest_ = false;
+  Result<void> first_loss_;
 };
 
 }  // namespace
@@ -167,8 +244,13 @@ Result<void> PresenceCheck::check_group(const schema::GroupBackup& group) {
   if (group.has_state()) TRY(check_object(group.state()));
   if (!group.has_list() || intact_lists_.contains(group.list().sha256())) return {};
   TRY_ASSIGN(list, repository_.list(group));
-  for (const schema::BundleRecord& bundle : list.bundles()) {
-    if (bundle.has_object()) TRY(check_object(bundle.object()));
+  for (const schema::BundleRecord& record : list.bundles()) {
+    if (intact_lists_.contains(record.object().sha256())) continue;
+    TRY_ASSIGN(bundles, repository_.bundles_of(GroupId(group.group()), record));
+    for (const schema::BundleRecord& bundle : bundles) {
+      if (bundle.has_object()) TRY(check_object(bundle.object()));
+    }
+    if (is_sublist(record)) intact_lists_.insert(record.object().sha256());
   }
   intact_lists_.insert(group.list().sha256());
   return {};
@@ -189,7 +271,7 @@ ShardChains::Links ShardChains::before(const schema::BundleRecord& bundle) const
     const auto known = links_.find(key_of(shard));
     const Link link = known == links_.end() ? Link() : known->second;
     // After a gap the chain is not known.
-    if (link.next.value() == shard.first()) links.emplace(key_of(shard), link);
+    if (link.next.value() == shard.first() && shard.lost() == 0) links.emplace(key_of(shard), link);
   }
   return links;
 }

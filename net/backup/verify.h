@@ -70,7 +70,7 @@ class PresenceCheck {
   BackupRepository& repository_;
   bool listed_ = false;
   storage::StoredObjects data_;
-  // Hashes of the lists whose bundles are all present.
+  // Hashes of the lists and sublists whose bundles are all present.
   std::set<std::string> intact_lists_;
 };
 
@@ -89,6 +89,10 @@ struct BackupVerification {
   std::vector<std::string> unverified;
   // One message for each backup that a newer version of Lignum wrote.
   std::vector<std::string> unsupported;
+  // One message for each corrupt or missing bundle, sidecar or sublist of a cluster's newest
+  // backup, if that has format 2. The loss of a sidecar or of one copy of a sublist is reported
+  // only here.
+  std::set<std::string> damaged;
 };
 
 // Reads every object of every backup in a store, and checks that each backup can be restored:

@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <variant>
@@ -79,6 +80,15 @@ void JobFailures::add(const Error& error, MonotonicTime now) {
   delay = std::clamp(2 * delay, 2 * kSecond, kHour);
   retry_at = now + delay;
 }
+
+Segment::Segment(SegmentOwner owner, const SegmentRecord& record, std::string path,
+                 std::shared_ptr<const columns::ColumnReader> reader)
+    : owner_(owner),
+      id_(record.id),
+      directory_(nullptr),
+      path_(std::move(path)),
+      record_(record),
+      file_(std::make_shared<columns::ColumnFile>(std::move(reader))) {}
 
 std::uint32_t Segment::interpolate(const Sample& low, const Sample& high, Offset offset) {
   if (offset <= low.end) return low.after;
@@ -184,10 +194,12 @@ Result<std::shared_ptr<const File>> Segment::open() const {
   std::shared_ptr<columns::ColumnCache> cache;
   {
     const MutexLock lock(mutex_);
+    // A shared ColumnFile would serialize the readers, and keep their batches in memory.
+    if (directory_ == nullptr) return std::make_shared<columns::ColumnFile>(columns_of(*file_));
     if (file_ != nullptr) return file_;
     cache = cache_;
   }
-  auto opened = open_segment(directory_, segment_file_name(id_), std::move(cache));
+  auto opened = open_segment(*directory_, segment_file_name(id_), std::move(cache));
   if (opened) return std::shared_ptr<const File>(std::move(*opened));
   if (opened.error().code() != Errc::kNotFound) return std::unexpected(opened.error());
   // The remover may have opened and deleted the file since the check above.
@@ -210,7 +222,7 @@ void Segment::set_compressed(std::uint64_t bytes, std::shared_ptr<columns::Colum
 }
 
 Result<std::unique_ptr<File>> Segment::open_search_index() const {
-  return directory_.open(search_index_file_name(id_), OpenMode::kRead);
+  return directory_->open(search_index_file_name(id_), OpenMode::kRead);
 }
 
 Result<void> Segment::hold_open() {
@@ -333,7 +345,7 @@ Result<std::vector<Entry>> Segment::read_intact(std::span<const Location> locati
 }
 
 Result<std::uint64_t> Segment::verify_compressed() {
-  auto opened = open_segment(directory_, segment_file_name(id_));
+  auto opened = open_segment(*directory_, segment_file_name(id_));
   // A segment that was removed meanwhile is still open.
   if (!opened && opened.error().code() == Errc::kNotFound) {
     TRY(open());
@@ -341,7 +353,7 @@ Result<std::uint64_t> Segment::verify_compressed() {
   }
   TRY_ASSIGN(file, std::move(opened));
   const auto columns = columns_of(*file);
-  const Segment uncached(owner_, record_, directory_, std::move(file));
+  const Segment uncached(owner_, record_, *directory_, std::move(file));
   if (columns && columns->key() == search_index_key(*this)) {
     TRY_ASSIGN(corrupt_ranges, columns->check());
     // A footer that differs from the frames is stored as it was, so it may have been corrupt before

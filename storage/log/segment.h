@@ -135,10 +135,13 @@ class Segment {
           std::shared_ptr<const File> file = nullptr)
       : owner_(owner),
         id_(record.id),
-        directory_(directory),
+        directory_(&directory),
         path_(directory.path() + "/" + segment_file_name(record.id)),
         record_(record),
         file_(std::move(file)) {}
+  // A compressed segment that is in no directory (column_bundle.h). It is only read and searched.
+  Segment(SegmentOwner owner, const SegmentRecord& record, std::string path,
+          std::shared_ptr<const columns::ColumnReader> reader);
 
   [[nodiscard]] const SegmentOwner& owner() const { return owner_; }
   [[nodiscard]] SegmentId id() const { return id_; }
@@ -255,7 +258,8 @@ class Segment {
 
   const SegmentOwner owner_;
   const SegmentId id_;
-  Directory& directory_;
+  // Null for a bundle.
+  Directory* const directory_;
   const std::string path_;
   SegmentRecord record_;
   std::map<ShardKey, ShardSummary> shards_;

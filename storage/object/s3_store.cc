@@ -23,6 +23,7 @@
 #include <sstream>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -221,6 +222,7 @@ class S3Store final : public ObjectStore {
   Result<void> include_old_versions() override;
   OldVersion get_old_version(const std::string& name,
                              const std::function<bool(Bytes)>& is_intact) override;
+  Result<void> for_each(std::size_t count, const Work& work) override;
 
  private:
   // "https://host", and the bucket where that is not a part of the host.
@@ -639,6 +641,29 @@ S3Store::OldVersion S3Store::get_old_version(const std::string& name,
   }
   if (unreadable) return std::unexpected(*unreadable);
   return std::nullopt;
+}
+
+Result<void> S3Store::for_each(std::size_t count, const Work& work) {
+  constexpr std::size_t kConnections = 16;
+  if (count == 1) return work(*this, 0);
+  std::atomic<std::size_t> next = 0;
+  const auto run = [&](Result<void>& outcome) {
+    S3Store connection(options_, stop_);
+    connection.reached_ = reached_;
+    connection.old_versions_ = old_versions_;
+    connection.lock_mode_ = lock_mode_;
+    for (std::size_t i = next++; i < count; i = next++) {
+      outcome = work(connection, i);
+      if (!outcome) next = count;
+    }
+  };
+  std::vector<Result<void>> outcomes(std::min(count, kConnections));
+  std::vector<std::thread> threads;
+  threads.reserve(outcomes.size());
+  for (Result<void>& outcome : outcomes) threads.emplace_back(run, std::ref(outcome));
+  for (std::thread& thread : threads) thread.join();
+  for (const Result<void>& outcome : outcomes) TRY(outcome);
+  return {};
 }
 
 }  // namespace

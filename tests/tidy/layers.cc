@@ -29,6 +29,15 @@ const Names kQuery = {"storage/parse/", "storage/query/", "storage/text/"};
 // The log and the files of a node.
 const Names kLog = {"storage/io/", "storage/log/", "storage/node/", "storage/columns/",
                     "storage/verify/"};
+// What all of net/ may use.
+const Names kNet = kBase + kFormats + kQuery +
+                   Names{"raft/entry.h",
+                         "raft/membership.h",
+                         "raft/messages.h",
+                         "storage/io/sleep.h",
+                         "storage/io/thread_name.h",
+                         "storage/object/",
+                         "net/"};
 // The deterministic parts of net/ that the server core may use.
 const Names kPureNet = {"net/routing/",
                         "net/proto/",
@@ -89,11 +98,14 @@ const std::vector<Layer> kLayers = {
      .files = {"net/client/logger/spdlog_sink.h"},
      .project = {"storage/format/level.h", "net/client/logger/"},
      .third_parties = {"spdlog/"}},
+    // Bundles are compressed segments.
+    {.name = "backups",
+     .files = {"net/backup/"},
+     .project = kNet + Names{"storage/columns/search/filter_keys.h", "storage/log/column_bundle.h"},
+     .third_parties = {"fmt/", "google/", "openssl/"}},
     {.name = "net",
      .files = {"net/"},
-     .project = kBase + kFormats + kQuery +
-                Names{"raft/entry.h", "raft/membership.h", "raft/messages.h", "storage/io/sleep.h",
-                      "storage/io/thread_name.h", "storage/object/", "net/"},
+     .project = kNet,
      .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
     {.name = "server core",
      .files = kServerCore,
