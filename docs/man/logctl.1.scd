@@ -759,11 +759,13 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *backups verify* _URL_
 	Read every backup and check that it can be restored. The exit status is 7 if a backup is corrupt,
 	has an untrusted signature, cannot be decrypted or was written by a newer version, and otherwise
-	10 if one is incomplete.
+	10 if one is incomplete. Each damaged object of a tier is named on a DAMAGED line, and also gives
+	status 7.
 *backups create-key*
 	Generate a key for encrypting backups. Encrypted backups cannot be restored without it.
-*backups delete* _URL_ _CLUSTER_ [*-y*, *--yes*]
-	Delete all backups of one cluster, after confirmation.
+*backups delete* _URL_ _CLUSTER_ [*--including-tier*] [*-y*, *--yes*]
+	Delete all backups of one cluster, after confirmation. If the cluster offloads records to this
+	location, they have no other copy, and *--including-tier* is required.
 
 # ENVIRONMENT
 

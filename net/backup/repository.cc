@@ -543,6 +543,7 @@ Result<BackupRepository::Bundles> BackupRepository::put_bundles(Origin origin,
   TRY_ASSIGN(sidecar_name, put_and_read_back(sidecar.bytes()));
   *record.mutable_object() = bundle_name;
   *record.mutable_sidecar() = sidecar_name;
+  record.set_batches(batches.size());
   for (const auto& [key, range] : column_bundle_ranges(batches)) *record.add_shards() = range;
   return Bundles{record};
 }
