@@ -54,9 +54,11 @@ lignum_library(lignum_group
     group/data/load_meter.cc
     group/data/log_maintenance.cc
     group/data/retention_manager.cc
+    group/data/shard_history.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc
     group/data/tail_pacer.cc
+    group/data/tier_reader.cc
     group/data/trimmer.cc
     group/compaction_queue.cc
     group/disk_limit.cc
@@ -80,6 +82,7 @@ lignum_library(lignum_group
     group/meta/size_retention_messenger.cc
     group/router.cc
     group/size_retention_state.cc
+    group/tier_cache.cc
     replica/catch_up_reader.cc
     replica/append_time_clocks.cc
     replica/disk_space_guard.cc
@@ -375,9 +378,10 @@ lignum_library(lignum_alert_service FRONT_END
   PUBLIC lignum_alerts lignum_outbound lignum_process lignum_rpc lignum_service
   PRIVATE lignum_client lignum_text Boost::json fmt::fmt)
 
-# Scheduled backups, and restoring a backup into a new data directory.
+# Reading offloaded records, and restoring a backup into a new data directory.
 lignum_library(lignum_restore FRONT_END
   SOURCES
+    backup/backup_tier_store.cc
     backup/restore.cc
   PUBLIC lignum_backup lignum_group)
 

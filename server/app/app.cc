@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/backup/encryption_key_file.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/rpc/event_loop_pool.h"
@@ -41,11 +42,13 @@
 #include "server/app/startup.h"
 #include "server/audit/audit_log.h"
 #include "server/backup/backup_schedule.h"
+#include "server/backup/backup_tier_store.h"
 #include "server/base/env.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/group_host.h"
 #include "server/group/host/hosted_group.h"
+#include "server/group/tier_cache.h"
 #include "server/http/authenticator.h"
 #include "server/http/http_server.h"
 #include "server/http/http_service.h"
@@ -75,6 +78,7 @@
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
+#include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
 
 namespace lignum::server {
@@ -126,6 +130,8 @@ class App::Impl {
   void open_startup_http();
   [[nodiscard]] http::HttpServerOptions http_options(const HostPort& address) const;
   Result<void> open_groups(const Joined& joined);
+  // Does nothing without backup.url. The store is not contacted until a reader needs it.
+  void open_tier(const SegmentStoreOptions& segments);
   // Apply limits.disk: at startup, and whenever the file system has grown.
   Result<void> start_disk_limit();
   void watch_disk_size();
@@ -164,6 +170,7 @@ class App::Impl {
   Latencies latencies_;
   http::UnauthenticatedClients unauthenticated_;
   NodeClock clock_;
+  std::atomic<bool> cancel_downloads_ = false;
   // In order of construction; stop() destroys them in reverse.
   std::unique_ptr<NodeStorage> storage_;
   std::unique_ptr<TokenFile> token_file_;
@@ -177,6 +184,7 @@ class App::Impl {
   std::unique_ptr<WorkPool> prepare_pool_;
   std::unique_ptr<WorkPool> idle_pool_;
   std::unique_ptr<WorkPool> search_pool_;
+  std::unique_ptr<WorkPool> store_pool_;
   std::unique_ptr<net::EventLoopPool> reactors_;
   std::unique_ptr<AsioEnv> boot_env_;
   std::unique_ptr<GroupHost> host_;
@@ -408,6 +416,12 @@ void App::Impl::start_threads() {
                       .nice = kRequestThreadNice,
                       .name = "search",
                       .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kSearch)});
+  store_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = TierCache::kDownloadsMax,
+                      .nice = kRequestThreadNice,
+                      .name = "store",
+                      .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly),
+                      .on_demand = true});
   // Leave one core for the flush threads and the kernel.
   reactors_ = std::make_unique<net::EventLoopPool>(
       net::ReactorsOptions{.count = options.reactors ? *options.reactors : cores - 1,
@@ -423,6 +437,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
                     .prepare = prepare_pool_.get(),
                     .idle = idle_pool_.get(),
                     .search = search_pool_.get(),
+                    .store = store_pool_.get(),
                     .flush_times = &latencies_.flush};
   boot_env_ = std::make_unique<AsioEnv>(reactors_->context(0), pools, clock_, logging_,
                                         [](const net::PeerMessage& /*message*/) {});
@@ -458,12 +473,27 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
   if (!options.peers.empty()) open_startup_http();
   TRY_ASSIGN(report, host_->open());
   report_ = report;
+  open_tier(segments);
   TRY(start_disk_limit());
   TRY(check_token());
   TRY(forget_joining(storage_->root()));
   TRY_ASSIGN(start, count_start(storage_->root(), generate_number()));
   TRY(connect_cluster(joined, start));
   return start_groups();
+}
+
+void App::Impl::open_tier(const SegmentStoreOptions& segments) {
+  if (settings_.options.backup_url.empty()) return;
+  const auto connect = [this]() -> Result<BackupTierStore::Connection> {
+    TRY_ASSIGN(keys, net::read_backup_keys(settings_.options.backup_key_file));
+    TRY_ASSIGN(store, storage::open_store(settings_.options.backup_url, cancel_downloads_));
+    return BackupTierStore::Connection{.store = std::move(store),
+                                       .keys = {.encryption = std::move(keys)}};
+  };
+  host_->router().set_tier_cache(std::make_shared<TierCache>(
+      std::make_unique<BackupTierStore>(connect, host_->identity().cluster.text(),
+                                        segments.column_cache),
+      budgets().memory, budgets().memory.options().units / 4));
 }
 
 Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber& start) {
@@ -723,6 +753,7 @@ bool App::Impl::stop() {
   bool in_time = true;
   port_file_.remove();
   if (backups_) backups_->stop();
+  cancel_downloads_ = true;
   if (alerts_) alerts_->begin_stop();
   startup_http_.reset();
   http_.reset();
@@ -757,6 +788,7 @@ bool App::Impl::stop() {
   prepare_pool_.reset();
   idle_pool_.reset();
   search_pool_.reset();
+  store_pool_.reset();
   cpu_limiter_.reset();
   server_.reset();
   backups_.reset();

@@ -40,6 +40,7 @@ enum class Pool : std::uint8_t {
   kPrepare,     // preallocates log files; one thread, in order. Appends may wait for it
   kIdle,        // compresses, indexes and rewrites segments; one thread, in order, low priority
   kSearch,      // searches of records; one thread per concurrent search (net::Budgets::searches)
+  kStore,       // downloads of offloaded records, which may hang without delaying other work
 };
 
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };

@@ -68,6 +68,8 @@ struct ShardBounds {
   std::optional<CompactedRange> compacted = std::nullopt;
   // Append time of the record before `start`; 0 if there is none, or it is unknown.
   WallTime last_trimmed{};
+  // The records below this offset are offloaded, unless they are trimmed.
+  Offset local_start{};
 
   // The first offset that is not compacted.
   [[nodiscard]] Offset dirty_from() const { return compacted ? compacted->below : start; }
@@ -87,6 +89,8 @@ struct Refusal {
   std::optional<NodeId> leader = std::nullopt;
   // If a read begins at records that cannot be read: the first offset after them.
   std::optional<Offset> readable_from = std::nullopt;
+  // For kUnavailable: offloaded records have not arrived in time, but nothing has failed yet.
+  bool awaits_store = false;
 };
 
 [[nodiscard]] inline std::unexpected<Refusal> refuse(Error error) {
@@ -190,6 +194,8 @@ struct ReadRequest {
   // Once the caller sets this flag, the read fails if it is still queued for a read thread. May be
   // null.
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
+  // A read of offloaded records waits for the store at most until this time.
+  MonotonicTime store_deadline = MonotonicTime::max();
 };
 
 struct ReadOutcome {

@@ -43,6 +43,7 @@ struct DocumentSet;
 class HostedGroup;
 class MetaGroup;
 struct RuleSet;
+class TierCache;
 
 // A deletion that a node has decided by itself, in the fields of its audit event.
 struct AutomaticDeletion {
@@ -216,6 +217,9 @@ class Router {
   // Shared by the data groups of this node.
   [[nodiscard]] CompactionQueue& compactions() { return compactions_; }
   [[nodiscard]] const CompactionQueue& compactions() const { return compactions_; }
+  // Null if the node has no backup location. Set before the groups start.
+  [[nodiscard]] TierCache* tier_cache() const { return tier_cache_.get(); }
+  void set_tier_cache(std::shared_ptr<TierCache> cache) { tier_cache_ = std::move(cache); }
   // Reads the wall clock and the monotonic clock.
   [[nodiscard]] Now now() const;
 
@@ -241,6 +245,7 @@ class Router {
   AppendCounters appended_;
   TrimCounters trimmed_;
   CompactionQueue compactions_;
+  std::shared_ptr<TierCache> tier_cache_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);
   // The sections from learn_section(), by net::stored_key() of shard and section number, until the

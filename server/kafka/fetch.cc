@@ -48,6 +48,9 @@ constexpr std::int32_t kNoMemoryMs = 200;
 // Shards that are read together.
 constexpr std::size_t kReadsAtOnceMax = 8;
 constexpr std::int32_t kWaitMaxMs = 60'000;
+// Offloaded records delay the other partitions of a request at most this long, which is also the
+// default of Kafka's remote.fetch.max.wait.ms.
+constexpr Duration kStoreWait = 500 * kMillisecond;
 // A group scans all its waiting reads at each deadline, so deadlines are rounded to this grid.
 constexpr Duration kDeadlineGrid = 50 * kMillisecond;
 
@@ -119,7 +122,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
             .close = std::nullopt,
             .confirm_by = job_.now() + Exchange::kCallTimeout,
             .account = job_.link().account,
-            .abandoned = job_.link().closed};
+            .abandoned = job_.link().closed,
+            .store_deadline = store_deadline_};
   }
 
   // Notes the bounds of the shard, or the error.
@@ -137,6 +141,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     complete_ = true;
     // Records that are already in the reply count. The next request meets the error again.
     if (!response.records.buffers.empty()) return;
+    // The download continues, and the next request gets its records.
+    if (read && read->error().awaits_store) return;
     response.error = read ? code_of(read->error().error.code()) : Code::kNotLeaderOrFollower;
     // Older clients do not know the code.
     if (response.error == Code::kKafkaStorageError && job_.header().version < 6) {
@@ -145,6 +151,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   }
 
   void start_polling() {
+    store_deadline_ = job_.now() + kStoreWait;
     limit_ = std::min(size_from(job_.request.bytes_max), kFetchBytesMax);
     const Duration wait = std::min(job_.request.wait_ms, kWaitMaxMs) * kMillisecond;
     std::size_t requested = 0;
@@ -354,6 +361,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   std::size_t limit_ = 0;
   // The epoch if it does not wait.
   MonotonicTime deadline_;
+  MonotonicTime store_deadline_;
   // For the current poll(): the number of shards that have not replied, and the flag that cancels
   // their wait.
   std::size_t polling_ = 0;

@@ -82,6 +82,8 @@ bool AsioEnv::submit(Pool pool, WorkPool::Item& item, const std::string& account
       return pools_.idle->submit(item, account);
     case Pool::kSearch:
       return pools_.search->submit(item, account);
+    case Pool::kStore:
+      return pools_.store->submit(item, account);
   }
   return false;
 }

@@ -38,6 +38,8 @@ struct Pools {
   WorkPool* idle = nullptr;
   // Runs searches.
   WorkPool* search = nullptr;
+  // Downloads offloaded records.
+  WorkPool* store = nullptr;
   // Records the duration of every flush.
   Histogram* flush_times = nullptr;
 };

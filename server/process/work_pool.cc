@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <system_error>
 #include <thread>
 #include <utility>
 
@@ -58,25 +59,30 @@ WorkPool::Item WorkPool::ItemQueue::pop() {
   return std::exchange(unused_.front(), nullptr);
 }
 
-WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_max) {
+WorkPool::WorkPool(const WorkPoolOptions& options) : options_(options) {
   idle_.reserve(options.threads);
+  workers_.reserve(options.threads);
   try {
-    for (std::size_t i = 0; i < options.threads; ++i) {
-      std::string name = options.name;
-      if (options.threads > 1) name += "-" + std::to_string(i);
-      Worker& worker = *workers_.emplace_back(std::make_unique<Worker>());
-      worker.start([this, &worker, name, options] {
-        set_thread_name(name);
-        if (options.nice != 0) lower_thread_priority(options.nice);
-        const auto handler = options.yield_handler ? options.yield_handler() : nullptr;
-        run_thread(worker);
-      });
-    }
+    const MutexLock lock(mutex_);
+    while (!options.on_demand && workers_.size() < options.threads) add_worker();
   } catch (...) {
     // Destroying a joinable thread would terminate the process.
     stop();
     throw;
   }
+}
+
+void WorkPool::add_worker() {
+  std::string name = options_.name;
+  if (options_.threads > 1) name += "-" + std::to_string(workers_.size());
+  auto worker = std::make_unique<Worker>();
+  worker->start([this, &self = *worker, name] {
+    set_thread_name(name);
+    if (options_.nice != 0) lower_thread_priority(options_.nice);
+    const auto handler = options_.yield_handler ? options_.yield_handler() : nullptr;
+    run_thread(self);
+  });
+  workers_.push_back(std::move(worker));
 }
 
 WorkPool::~WorkPool() { stop(); }
@@ -99,7 +105,14 @@ bool WorkPool::enqueue(Item& item, const std::string& account, PendingWake& wake
   const MutexLock lock(mutex_);
   const auto own = queues_.find(account);
   const std::size_t held = account.empty() || own == queues_.end() ? 0 : own->second.size();
-  if (queued_ + held >= queue_max_) return false;
+  if (queued_ + held >= options_.queue_max) return false;
+  if (idle_.empty() && workers_.size() < options_.threads && !stopping_) {
+    try {
+      add_worker();
+    } catch (const std::system_error&) {
+      if (workers_.empty()) return false;
+    }
+  }
   if (own == queues_.end()) {
     add_queue(account, std::move(item));
   } else {

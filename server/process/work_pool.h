@@ -32,6 +32,8 @@ struct WorkPoolOptions {
   const char* name = "worker";
   // If set, each thread calls it once, and keeps the result until it ends.
   YieldHandlerFactory yield_handler{};
+  // If true, a thread is started only when an item finds none idle.
+  bool on_demand = false;
 };
 
 // Adds `nice` to the nice value of the calling thread. Does nothing if the system forbids it.
@@ -90,13 +92,15 @@ class WorkPool {
   // Like submit(), but leaves the wake-up to `wake`.
   [[nodiscard]] bool enqueue(Item& item, const std::string& account, PendingWake& wake)
       EXCLUDES(mutex_);
+  // Throws std::system_error if the thread cannot be created.
+  void add_worker() REQUIRES(mutex_);
   void add_queue(const std::string& account, Item first) REQUIRES(mutex_);
   [[nodiscard]] bool has_backlog() EXCLUDES(mutex_);
   [[nodiscard]] Item take_next() REQUIRES(mutex_);
   void run_thread(Worker& worker) EXCLUDES(mutex_);
   void stop() EXCLUDES(mutex_);
 
-  const std::size_t queue_max_;
+  const WorkPoolOptions options_;
   Mutex mutex_;
   // By account. No queue is empty.
   Queues queues_ GUARDED_BY(mutex_);
@@ -109,6 +113,7 @@ class WorkPool {
   // The sleeping workers. The last one is woken first, because its stack and its malloc cache are
   // the most likely to be in a CPU cache.
   std::vector<Worker*> idle_ GUARDED_BY(mutex_);
+  // Grows under the mutex, until stopping_ is set.
   std::vector<std::unique_ptr<Worker>> workers_;
 };
 

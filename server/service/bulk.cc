@@ -33,6 +33,7 @@
 #include "server/base/env.h"
 #include "server/group/data/data_group.h"
 #include "server/group/data/shard_change_notifier.h"
+#include "server/group/data/shard_history.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
@@ -209,6 +210,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
       return;
     }
+    // A bulk request does not wait for the store, which would delay its other shards.
+    if (ShardHistory::finds_offloaded(*section->state, request)) return;
     const OffsetsOutcome outcome = group.offsets_now(*section->state, request, footers);
     if (footers.incomplete()) return;
     // As in add_next_time().
@@ -245,7 +248,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (from == state.next && shard.has_after_us() == (state.last_append != WallTime()) &&
           wall_time(shard.after_us()) == state.last_append) {
         result.set_unchanged(true);
-      } else if (from >= state.start && from <= state.next && !section->compacted &&
+      } else if (from >= state.local_from() && from <= state.next && !section->compacted &&
                  (!call_.search || searched.insert(section->stored).second)) {
         result.set_postponed(true);
         unread_.push_back({.index = i, .stored = section->stored});
@@ -411,7 +414,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     const Offset next(result.has_read() ? result.read().next_offset() : shard.from_offset());
     const Shard* const state = group.state().find(unread.stored);
     if (state == nullptr || next >= state->next) return;
-    const auto time = group.replica().log().append_time_at(unread.stored, next, footers);
+    const auto time = group.history().append_time_at(unread.stored, next, footers);
     // Footers are charged to no account, so the request must not hold one while it awaits the next.
     if (!footers.incomplete()) footers = {};
     if (time) result.set_next_time_us(to_micros(*time));

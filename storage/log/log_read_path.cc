@@ -276,6 +276,14 @@ ReadError ReadError::of_missing(Offsets offsets) {
           .missing = true};
 }
 
+std::unique_ptr<ReadPlan> read_sealed_segment(SegmentPtr segment, ShardKey shard,
+                                              const ShardReadOptions& options) {
+  auto plan = std::make_unique<DiskPlan>(ShardRange{.shard = shard, .options = options},
+                                         options.bytes_max, std::make_shared<FooterCache>());
+  plan->add_sealed(std::move(segment));
+  return plan;
+}
+
 void TailCache::add(const Entry& entry) {
   shards_[entry.header.shard].push_back(entry);
   order_.push_back(entry.header.shard);

@@ -57,6 +57,10 @@ class TailCache {
 // Memory that an entry is assumed to use in addition to its payload.
 inline constexpr std::size_t kCachedEntryBytes = 192;
 
+// Like Log::read_shard(), for a single sealed segment that need not belong to a log.
+[[nodiscard]] std::unique_ptr<ReadPlan> read_sealed_segment(SegmentPtr segment, ShardKey shard,
+                                                            const ShardReadOptions& options);
+
 // The segments of a log and the lookups in them. Each method implements the Log method of the same
 // name: it locates entries on the reactor thread, and returns them or a plan that reads them on any
 // thread.

@@ -259,7 +259,7 @@ Offset Compactor::first_younger(ShardKey key, const Shard& shard, std::int64_t a
   const std::optional<WallTime> until = deps_.ages.appended_before(age_ms, now);
   if (!until) return shard.stored_from();
   if (*until >= shard.last_append) return shard.next;
-  const auto first = deps_.replica.log().find_time(key, *until + Duration(1), footers);
+  const auto first = deps_.reader.history().find_time(key, *until + Duration(1), footers);
   return std::clamp(first.value_or(shard.stored_from()), shard.stored_from(), shard.next);
 }
 

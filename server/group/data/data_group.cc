@@ -29,9 +29,11 @@
 #include "raft/output.h"
 #include "server/base/env.h"
 #include "server/base/pending_request_counts.h"
+#include "server/base/tier_store.h"
 #include "server/base/waiters.h"
 #include "server/group/data/compacted_log_reader.h"
 #include "server/group/data/retention_manager.h"
+#include "server/group/data/shard_history.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
@@ -117,7 +119,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
       admission_(*state_),
-      reader_(replica_, env, std::bind_front(find_bounds, state_),
+      reader_(replica_, env, *state_, router, std::bind_front(find_bounds, state_),
               std::bind_front(is_listed_as_compacted, &router)),
       trimmer_({.group = replica_.group(),
                 .env = env,
@@ -535,24 +537,9 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
   outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
   if (request.with_bytes) outcome.bytes = shard_bytes(request.shard, shard);
   const Offset stored_from = shard.stored_from();
-  if (request.at) {
-    const auto found = replica_.log().find_time(request.shard, *request.at, footers);
-    // Exclude records that are not applied yet or already trimmed.
-    Offset first = std::max(found.value_or(shard.next), stored_from);
-    // If the preceding record's time is unknown, it may match too. Err on the early side.
-    if (found && first > stored_from) {
-      const auto before =
-          replica_.log().append_time_at(request.shard, Offset(first.value() - 1), footers);
-      if (!before || *before >= *request.at) first = stored_from;
-    }
-    // The log lacks a record that the state lists (Replica::may_lack_trimmed_records()).
-    if (!found && shard.last_append >= *request.at) first = stored_from;
-    if (first < shard.next) outcome.offset = first;
-  } else if (request.from && std::max(*request.from, shard.start) < shard.next) {
-    outcome.offset = std::max(*request.from, shard.start);
-  }
+  outcome.offset = history().find_local(shard, request, footers);
   if (outcome.offset) {
-    outcome.offset_time = replica_.log().append_time_at(request.shard, *outcome.offset, footers);
+    outcome.offset_time = history().append_time_at(request.shard, *outcome.offset, footers);
   }
   if (request.with_splits && (outcome.offset || !request.at)) {
     const Offset from = std::max(outcome.offset.value_or(stored_from), stored_from);
@@ -578,7 +565,8 @@ void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome
                              storage::FooterSet footers) {
   const Shard* shard = state_->find(request.shard);
   if (shard == nullptr) return reply(refuse(not_open(request.shard)));
-  if (!finds_compacted(*shard, request)) {
+  const bool offloaded = ShardHistory::finds_offloaded(*shard, request);
+  if (!offloaded && !finds_compacted(*shard, request)) {
     OffsetsOutcome found = offsets_now(*shard, request, footers);
     if (footers.incomplete()) {
       return footer_loader_.retry(std::move(footers), std::move(reply),
@@ -591,16 +579,25 @@ void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome
   rest.at.reset();
   rest.from.reset();
   const OffsetsOutcome outcome = offsets_now(*shard, rest, footers);
-  find_compacted(std::bind_front(&ShardReader::read, &reader_), request, outcome.bounds,
-                 [result = outcome, reply = std::move(reply)](
-                     const std::expected<TimePosition, Refusal>& found) mutable {
-                   if (!found) return reply(std::unexpected(found.error()));
-                   if (found->offset < result.bounds.next) {
-                     result.offset = found->offset;
-                     result.offset_time = found->time;
-                   }
-                   reply(std::move(result));
-                 });
+  auto finish = [result = outcome, reply = std::move(reply)](const auto& found) mutable {
+    if (!found) return reply(std::unexpected(found.error()));
+    if (found->offset < result.bounds.next) {
+      result.offset = found->offset;
+      result.offset_time = found->time;
+    }
+    std::erase_if(result.splits, [&](const SearchSplit& at) { return at.offset <= found->offset; });
+    reply(std::move(result));
+  };
+  if (!offloaded) {
+    return find_compacted(std::bind_front(&ShardReader::read, &reader_), request, outcome.bounds,
+                          std::move(finish));
+  }
+  const Offset from = request.at ? Offset() : request.from.value_or(Offset());
+  reader_.tier().find_record({.shard = request.shard,
+                              .from = std::max(from, shard->start),
+                              .at = request.at.value_or(WallTime::min())},
+                             TierObjectKind::kSidecar, {.account = request.account},
+                             std::move(finish));
 }
 
 void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
@@ -666,7 +663,7 @@ void DataGroup::trim(ShardKey key, Offset before, TrimCause cause, MonotonicTime
     return reply(std::unexpected(Refusal{.error = valid.error(), .bounds = bounds_of(*shard)}));
   }
   if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
-  const auto last_trimmed = replica_.log().append_time_at(key, Offset(before.value() - 1), footers);
+  const auto last_trimmed = history().append_time_at(key, Offset(before.value() - 1), footers);
   if (footers.incomplete()) {
     return footer_loader_.retry(
         std::move(footers), std::move(reply),
@@ -689,21 +686,13 @@ void DataGroup::erase(const EraseRequest& request, Reply<Done> reply) {
   when_confirmed(request.deadline, [this, request, reply = std::move(reply)](
                                        const std::expected<Done, Refusal>& confirmed) mutable {
     if (!confirmed) return reply(confirmed);
-    admit_erase(request, std::move(reply), {});
+    admit_erase(request, std::move(reply));
   });
 }
 
-void DataGroup::admit_erase(const EraseRequest& request, Reply<Done> reply,
-                            storage::FooterSet footers) {
+void DataGroup::admit_erase(const EraseRequest& request, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  Result<void> checked = check_erase(request);
-  if (checked) checked = check_history(request, footers);
-  if (footers.incomplete()) {
-    return footer_loader_.retry(std::move(footers), std::move(reply),
-                                std::bind_front(&DataGroup::admit_erase, this, request),
-                                request.account);
-  }
-  if (!checked) return reply(refuse(checked.error()));
+  if (const auto checked = check_erase(request); !checked) return reply(refuse(checked.error()));
   erase_admission_.admit(request, [this, alive = alive(), request,
                                    reply = std::move(reply)](const Result<void>& admitted) mutable {
     if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
@@ -729,23 +718,6 @@ Result<void> DataGroup::check_erase(const EraseRequest& request) const {
                             last.value(), shard->next.value()));
   }
   return {};
-}
-
-Result<void> DataGroup::check_history(const EraseRequest& request,
-                                      storage::FooterSet& footers) const {
-  const Offset last(request.offsets.end_offset().value() - 1);
-  // A trimmed record cannot be compared. Then all the offsets are trimmed, so none is readable.
-  if (!request.last_append || last < state_->find(request.shard)->start) return {};
-  const auto appended = replica_.log().append_time_at(request.shard, last, footers);
-  if (appended == request.last_append) return {};
-  if (!appended) {
-    return fail(Errc::kUnavailable,
-                fmt::format("cannot read offset {} from the log; retry", last.value()));
-  }
-  return fail(Errc::kOtherHistory,
-              fmt::format("offset {} is not the record that was read, because the shard was rolled "
-                          "back or recreated; search for the records again",
-                          last.value()));
 }
 
 void DataGroup::propose_erase(const EraseRequest& request, Reply<Done> reply) {
@@ -970,7 +942,7 @@ void DataGroup::forget_below_starts() {
   for (const ShardKey key : log.shards()) {
     // An unknown shard with unapplied batches was not dropped, but has yet to be opened.
     storage::FooterSet none;
-    if (state_->find(key) != nullptr || !log.find_time(key, unapplied, none))
+    if (state_->find(key) != nullptr || !reader_.history().find_time(key, unapplied, none))
       forget_below_start(key);
   }
   maintenance_.on_starts_known();

@@ -40,8 +40,10 @@
 #include "server/group/data/log_maintenance.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_change_notifier.h"
+#include "server/group/data/shard_history.h"
 #include "server/group/data/shard_mover.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/data/tier_reader.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/footer_loader.h"
@@ -137,11 +139,13 @@ class DataGroup final : public Group {
   // the first retained record at or after it.
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
   // Like offsets(), but returns immediately and never confirms leadership, so the result may be
-  // stale. `shard` is the shard named by the request, and finds_compacted() must be false. The
-  // result is valid only if `footers` stays complete.
+  // stale. `shard` is the shard named by the request, which must select no compacted or offloaded
+  // record. The result is valid only if `footers` stays complete.
   [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request,
                                            storage::FooterSet& footers) const;
   [[nodiscard]] const FooterLoader& footer_loader() const { return footer_loader_; }
+  [[nodiscard]] const ShardHistory& history() const { return reader_.history(); }
+  [[nodiscard]] TierReader& tier_reader() { return reader_.tier(); }
   // True if the request's time or offset lies in the compacted part of the shard, which must be
   // read from disk.
   [[nodiscard]] static bool finds_compacted(const Shard& shard, const OffsetsRequest& request);
@@ -260,11 +264,8 @@ class DataGroup final : public Group {
   [[nodiscard]] std::uint64_t shard_bytes(ShardKey key, const Shard& shard) const;
 
   // The steps of erase(), once the applied state is known to be current.
-  void admit_erase(const EraseRequest& request, Reply<Done> reply, storage::FooterSet footers);
+  void admit_erase(const EraseRequest& request, Reply<Done> reply);
   [[nodiscard]] Result<void> check_erase(const EraseRequest& request) const;
-  // Compares the last record with the one that the client has read. check_erase() must have passed.
-  [[nodiscard]] Result<void> check_history(const EraseRequest& request,
-                                           storage::FooterSet& footers) const;
   void propose_erase(const EraseRequest& request, Reply<Done> reply);
 
   // Fails with kUnsupported if a node does not understand the command, because its replica would

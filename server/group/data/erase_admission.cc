@@ -14,16 +14,19 @@
 
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/access/access_table.h"
 #include "server/base/env.h"
+#include "server/base/tier_store.h"
 #include "server/group/requests.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/format/record_erasure.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -75,7 +78,48 @@ struct EraseAdmission::Trial {
   bool has_large_batch = false;
 };
 
-void EraseAdmission::admit(const EraseRequest& request, Decided decided) {
+void EraseAdmission::admit(const EraseRequest& request, Decided decided,
+                           storage::FooterSet footers) {
+  const Shard* const shard = state_.find(request.shard);
+  const Offset last(request.offsets.end_offset().value() - 1);
+  // A trimmed record cannot be compared. Then all the offsets are trimmed, so none is readable.
+  if (!request.last_append || shard == nullptr || last < shard->start) {
+    return compare(request, request.last_append, std::move(decided));
+  }
+  if (last < shard->local_start) {
+    return reader_.tier().find_record(
+        {.shard = request.shard, .from = last}, TierObjectKind::kBundle,
+        {.account = request.account},
+        [this, request, decided = std::move(decided)](const auto& found) mutable {
+          if (!found) return decided(std::unexpected(found.error().error));
+          compare(request, found->time, std::move(decided));
+        });
+  }
+  const auto appended = reader_.history().append_time_at(request.shard, last, footers);
+  if (!footers.incomplete()) return compare(request, appended, std::move(decided));
+  footer_loader_.load(
+      std::move(footers),
+      [this, request, decided = std::move(decided)](Result<storage::FooterSet> loaded) mutable {
+        if (!loaded) return decided(std::unexpected(loaded.error()));
+        admit(request, std::move(decided), *std::move(loaded));
+      },
+      request.account);
+}
+
+void EraseAdmission::compare(const EraseRequest& request, std::optional<WallTime> appended,
+                             Decided decided) {
+  if (appended != request.last_append) {
+    const auto last = request.offsets.end_offset().value() - 1;
+    if (!appended) {
+      return decided(
+          fail(Errc::kUnavailable, fmt::format("cannot read offset {} from the log; retry", last)));
+    }
+    return decided(
+        fail(Errc::kOtherHistory,
+             fmt::format("offset {} is not the record that was read, because the shard was rolled "
+                         "back or recreated; search for the records again",
+                         last)));
+  }
   const Shard* const shard = state_.find(request.shard);
   if (shard == nullptr || shard->erased.includes(request.offsets)) return decided({});
   // A trial holds a batch of up to 8 MiB and occupies the read pool, so those of one account take

@@ -9,18 +9,22 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/footer_loader.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -37,8 +41,9 @@ class EraseAdmission {
   // Calls `decided` once, possibly after this object was destroyed. On success, the callback must
   // propose the erasure before it returns, or not at all. The error is kTooLarge if a batch could
   // not be rewritten or there are too many ranges, kTimeout at the request's deadline, kUnavailable
-  // after a concurrent erasure, or that of a failed read.
-  void admit(const EraseRequest& request, Decided decided);
+  // after a concurrent erasure, kOtherHistory if the last record is not the one that the client has
+  // read, or that of a failed read.
+  void admit(const EraseRequest& request, Decided decided, storage::FooterSet footers = {});
   // Notes that the erasure was proposed as the entry `index`.
   void proposed(const EraseRequest& request, Index index);
   // Forgets the proposals, because the replica no longer leads.
@@ -52,6 +57,8 @@ class EraseAdmission {
     std::size_t ranges = 0;
   };
 
+  // Continues admit() with the append time of the request's last record, if that was found.
+  void compare(const EraseRequest& request, std::optional<WallTime> appended, Decided decided);
   // Ends the first trial of the account.
   void start_next(const std::string& account);
   void read_next(const std::shared_ptr<Trial>& trial);
@@ -69,6 +76,7 @@ class EraseAdmission {
   std::vector<InFlight> in_flight_;
   // By account. Only the first trial of each is running.
   std::map<std::string, std::deque<std::shared_ptr<Trial>>> trials_;
+  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

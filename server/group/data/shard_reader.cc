@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/proto/backup.pb.h"
 #include "net/routing/shard_moves.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/buggify.h"
@@ -23,16 +24,21 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/base/tier_store.h"
 #include "server/group/data/compacted_log_reader.h"
 #include "server/group/data/search_job.h"
 #include "server/group/data/tail_pacer.h"
+#include "server/group/data/tier_reader.h"
 #include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/group/tier_cache.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
+#include "storage/log/log_read_path.h"
 
 namespace lignum::server {
 
@@ -136,6 +142,12 @@ CompactedRead::Batches read_compacted(const ReadRequest& request, CompactedRead&
   return is_read_abandoned(request) ? CompactedRead::Batches{} : read.read();
 }
 
+TierWait store_wait(const ReadRequest& request) {
+  return {.account = request.account,
+          .deadline = request.store_deadline,
+          .abandoned = request.abandoned};
+}
+
 Error no_memory_for_read() {
   return {Errc::kOverloaded,
           "the reply exceeds your share of this node's memory pool; retry later, or raise "
@@ -150,7 +162,8 @@ ShardBounds bounds_of(const Shard& shard) {
                      .successor = shard.successor,
                      .stream_shards = static_cast<std::uint32_t>(shard.announced.groups.size()),
                      .event_time_lead = shard.event_time_lead,
-                     .erased = shard.erased};
+                     .erased = shard.erased,
+                     .local_start = shard.local_start};
   if (shard.last_append != WallTime()) bounds.last_append = shard.last_append;
   if (shard.compaction) bounds.compacted = shard.compaction->current;
   if (shard.before_first != WallTime() && shard.start == shard.first) {
@@ -187,12 +200,18 @@ WallTime closed_time_request_max(const Replica& replica, const Now& now) {
   return std::max(now.wall + ShardReader::kSkewMax, replica.max_append_time());
 }
 
-ShardReader::ShardReader(Replica& replica, Env& env, BoundsOf bounds_of,
-                         std::function<bool(StreamId)> is_compacted)
+ShardReader::ShardReader(Replica& replica, Env& env, const ShardState& state, const Router& router,
+                         BoundsOf bounds_of, std::function<bool(StreamId)> is_compacted)
     : replica_(replica),
       env_(env),
       bounds_of_(std::move(bounds_of)),
-      is_compacted_(std::move(is_compacted)) {}
+      is_compacted_(std::move(is_compacted)),
+      tier_({.group = replica.group(),
+             .env = env,
+             .table = state.tier(),
+             .cache = std::bind_front(&Router::tier_cache, &router),
+             .wake_by = std::bind_front(&Replica::wake_by, &replica)}),
+      history_([&replica]() -> const storage::Log& { return replica.log(); }, env, state, tier_) {}
 
 void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   const MonotonicTime now = env_.now().monotonic;
@@ -269,6 +288,9 @@ void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
     return footer_loader_.retry(std::move(footers), std::move(reply),
                                 std::bind_front(&ShardReader::try_read, this, request),
                                 request.account);
+  }
+  if (request.after && request.from > bounds->start && request.from < bounds->local_start) {
+    return compare_offloaded(request, *bounds, std::move(reply));
   }
   if (request.from > bounds->next) {
     return reply(std::unexpected(Refusal{
@@ -350,8 +372,22 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
     return !bounds.before_start || bounds.before_start == request.after;
   }
   const auto time =
-      replica_.log().append_time_at(request.shard, Offset(request.from.value() - 1), footers);
+      history_.append_time_at(request.shard, Offset(request.from.value() - 1), footers);
   return !time || time == request.after;
+}
+
+void ShardReader::compare_offloaded(const ReadRequest& request, const ShardBounds& bounds,
+                                    Reply<ReadOutcome> reply) {
+  auto compare = [this, rest = request, bounds,
+                  reply = std::move(reply)](const auto& found) mutable {
+    if (!found) return reply(std::unexpected(found.error()));
+    if (found->time && found->time != rest.after) return reply(other_history(bounds));
+    rest.after.reset();
+    try_read(rest, std::move(reply), {});
+  };
+  tier_.find_record({.shard = request.shard, .from = Offset(request.from.value() - 1)},
+                    request.search ? TierObjectKind::kSidecar : TierObjectKind::kBundle,
+                    store_wait(request), std::move(compare));
 }
 
 void ShardReader::read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply) {
@@ -383,29 +419,75 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                         Reply<ReadOutcome> reply) {
   if (request.search) return fetch_matches(request, std::move(reply));
   if (request.from < bounds.dirty_from()) return fetch_compacted(request, bounds, std::move(reply));
-  storage::ShardReadOptions options = read_options(request, bounds);
-  std::size_t reserved = 0;
-  std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
+  if (request.from < bounds.local_start) {
+    return tier_.find_bundle({.shard = request.shard, .from = request.from}, store_wait(request),
+                             [this, request, reply = std::move(reply)](const auto& bundle) mutable {
+                               if (!bundle) return reply(std::unexpected(bundle.error()));
+                               fetch_offloaded(request, *bundle, nullptr, std::move(reply));
+                             });
+  }
+  auto plan = replica_.log().read_shard(request.shard, read_options(request, bounds));
   if (plan->in_memory()) {
     Fetched fetched = run(*plan, request, bounds.next);
+    // Decompressing and compressing batches would take too long on the reactor.
     if (!has_any_of(fetched.entries, bounds.erased)) {
       return finish(request, bounds, std::move(fetched), std::move(reply));
     }
-    // Decompressing and compressing batches would take too long on the reactor.
-    plan = replica_.log().read_shard(request.shard, options);
+    plan.reset();
   }
+  fetch_cold(request, bounds, std::move(plan), nullptr, std::move(reply));
+}
+
+void ShardReader::fetch_offloaded(const ReadRequest& request, const TierReader::Bundle& bundle,
+                                  TierObjectPtr object, Reply<ReadOutcome> reply) {
+  // Records may have been trimmed or erased during a download.
+  auto bounds = bounds_of_(request.shard);
+  if (!bounds || request.from < bounds->start) return try_read(request, std::move(reply), {});
+  const schema::BundleShard& part = *bundle.part;
+  const Offset intact = std::min(Offset(part.first() + part.lost()), bounds->local_start);
+  if (part.lost() > 0 && request.from < intact) {
+    return reply(std::unexpected(Refusal{
+        .error =
+            Error(Errc::kCorrupt, fmt::format("offsets {} to {} were lost in the backup location",
+                                              request.from.value(), intact.value() - 1)),
+        .readable_from = intact}));
+  }
+  bounds->next = Offset(part.end());
+  bounds->last_append = last_append_of(part);
+  if (request.level_mask != kLevelMaskAll && (request.level_mask & part.level_mask()) == 0) {
+    return finish(request, *bounds, {}, std::move(reply));
+  }
+  if (object) return fetch_cold(request, *bounds, nullptr, std::move(object), std::move(reply));
+  tier_.load({.kind = TierObjectKind::kBundle, .record = bundle.record}, store_wait(request),
+             [this, request, bundle, reply = std::move(reply)](auto loaded) mutable {
+               if (!loaded) return reply(std::unexpected(loaded.error()));
+               fetch_offloaded(request, bundle, *std::move(loaded), std::move(reply));
+             });
+  // Once per bundle: in a full cache, a prefetch at every step would displace other readers.
+  if (bundle.next && request.from == intact && bounds->next < bounds->local_start) {
+    tier_.prefetch(*bundle.next, request.account);
+  }
+}
+
+void ShardReader::fetch_cold(const ReadRequest& request, const ShardBounds& bounds,
+                             std::unique_ptr<storage::ReadPlan> plan, TierObjectPtr bundle,
+                             Reply<ReadOutcome> reply) {
+  storage::ShardReadOptions options = read_options(request, bounds);
+  std::size_t reserved = 0;
   if (request.memory) {
     const std::size_t expected = expected_read_bytes(options);
     reserved = request.memory->grow_up_to(expected);
     if (reserved == 0) return reply(refuse(no_memory_for_read()));
     if (reserved < expected) {
       options.bytes_max = reserved;
-      plan = replica_.log().read_shard(request.shard, options);
+      plan.reset();
     }
   }
+  if (bundle) plan = storage::read_sealed_segment(bundle->segment, request.shard, options);
+  if (!plan) plan = replica_.log().read_shard(request.shard, options);
   env_.run<Fetched>(
       Pool::kRead,
-      [plan = std::move(plan), request, bounds] {
+      [plan = std::move(plan), pinned = std::move(bundle), request, bounds] {
         if (is_read_abandoned(request)) return Fetched{};
         Fetched fetched = run(*plan, request, bounds.next);
         hide_erased(bounds.erased, fetched);
@@ -552,7 +634,7 @@ storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
     storage::SearchedShard shard = parts[index].shard;
     // The shard may have changed while the job was waiting.
     const auto bounds = bounds_of_(shard.key);
-    if (!bounds || shard.from < bounds->start) continue;
+    if (!bounds || shard.from < std::max(bounds->start, bounds->local_start)) continue;
     shard.below = std::min(shard.below, bounds->next);
     shard.erased = bounds->erased;
     const bool compacted = shard.from < bounds->dirty_from();
@@ -652,10 +734,18 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
 
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
+  // A bad object says nothing about this replica, and no reader may skip its records.
+  if (fetched.error && request.from < planned.local_start &&
+      fetched.error->error.code() != Errc::kTooLarge) {
+    if (!fetched.entries)
+      return reply(std::unexpected(tier_unavailable(fetched.error->error.message())));
+    fetched.error.reset();
+  }
   // The replica may have applied the trim and become the leader since the read was planned.
   const auto was_trimmed = [&] {
     const auto now = replica_.halted() ? planned : bounds_of_(request.shard);
-    return !now || now->start != planned.start || now->dirty_from() != planned.dirty_from();
+    return !now || now->start != planned.start || now->dirty_from() != planned.dirty_from() ||
+           now->local_start != planned.local_start;
   };
   if (fetched.error && fetched.error->missing &&
       (replica_.may_lack_trimmed_records() || was_trimmed())) {
@@ -717,6 +807,7 @@ void ShardReader::on_applied(const Entry& entry) {
 }
 
 void ShardReader::on_bounds_changed(ShardKey shard) {
+  if (!bounds_of_(shard)) history_.forget(shard);
   if (!parked_.contains(shard)) return;
   ready_.push_back(shard);
   schedule_wake();
@@ -807,6 +898,7 @@ std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
   }
   if (requested_closed_time_ && next_close_at_ <= now.monotonic) try_advance_closed_time(now);
   std::optional<MonotonicTime> next = pacer_.on_timer(now.monotonic);
+  if (const auto poll = tier_.on_timer(now.monotonic)) next = std::min(next.value_or(*poll), *poll);
   if (parked_count_ > 0) next = next ? std::min(*next, earliest_deadline_) : earliest_deadline_;
   if (requested_closed_time_) next = next ? std::min(*next, next_close_at_) : next_close_at_;
   return next;
@@ -846,6 +938,7 @@ void ShardReader::try_advance_closed_time(const Now& now) {
 
 void ShardReader::stop() {
   stopping_ = true;
+  tier_.stop();
   for (const auto& [ticket, queued] : std::exchange(queued_searches_, {})) admit_search(queued);
   for (const ShardKey shard : parked_shards()) wake(shard, any_read);
   pacer_.resume_if([](const TailPacer::Poll& /*poll*/) { return true; });

@@ -28,9 +28,13 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
+#include "server/group/data/shard_history.h"
 #include "server/group/data/tail_pacer.h"
+#include "server/group/data/tier_reader.h"
 #include "server/group/footer_loader.h"
 #include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/group/tier_cache.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
@@ -89,8 +93,8 @@ class ShardReader {
   using BoundsOf = std::function<std::optional<ShardBounds>(ShardKey)>;
 
   // `is_compacted` tells whether the cluster metadata calls a stream compacted.
-  ShardReader(Replica& replica, Env& env, BoundsOf bounds_of,
-              std::function<bool(StreamId)> is_compacted);
+  ShardReader(Replica& replica, Env& env, const ShardState& state, const Router& router,
+              BoundsOf bounds_of, std::function<bool(StreamId)> is_compacted);
 
   // Reads batches from offset `request.from` on, and passes them to `reply`, now or later. For a
   // linearizable request, call read_when_confirmed() instead. `from` and `after` below are fields
@@ -101,7 +105,7 @@ class ShardReader {
   //   kOffsetOutOfRange  `from` is above the bounds, which are returned
   //   kSkew              the requested closed time is later than closed_time_request_max()
   //   kNotLeader         the section is sealed, and `from` belongs to the next one
-  //   kUnavailable       this group does not serve the shard
+  //   kUnavailable       this group does not serve the shard, or offloaded records cannot be read
   //   kHalted            a closed time was requested, but the group accepts no more entries
   //   kCorrupt, kIo      the first record cannot be read; the reader may continue at
   //                      Refusal::readable_from
@@ -139,10 +143,15 @@ class ShardReader {
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all parked reads and waiting searches.
   void stop();
-  // The number of parked reads, and of the polls that the pacer holds.
-  [[nodiscard]] std::size_t parked() const { return parked_count_ + pacer_.size(); }
+  // The number of reads that are parked, held by the pacer, or waiting for the store.
+  [[nodiscard]] std::size_t parked() const {
+    return parked_count_ + pacer_.size() + tier_.waiting();
+  }
   // Also paces the group's watches. on_timer() and stop() drive it.
   [[nodiscard]] TailPacer& pacer() { return pacer_; }
+  [[nodiscard]] TierReader& tier() { return tier_; }
+  [[nodiscard]] ShardHistory& history() { return history_; }
+  [[nodiscard]] const ShardHistory& history() const { return history_; }
 
  private:
   struct ParkedRead {
@@ -168,11 +177,23 @@ class ShardReader {
   // Replies to a read that has caught up with its shard, or parks it until something changes.
   void read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
                          Reply<ReadOutcome> reply);
-  // Returns false if the record before `from` is not the one that the reader knows.
+  // Returns false if the record before `from` is not the one that the reader knows. An offloaded
+  // record may pass unseen, so it also needs compare_offloaded().
   [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds,
                                storage::FooterSet& footers) const;
+  // Looks up the record before `from` in the tier, and repeats the read if it is the right one.
+  void compare_offloaded(const ReadRequest& request, const ShardBounds& bounds,
+                         Reply<ReadOutcome> reply);
   void park(const ReadRequest& request, Reply<ReadOutcome> reply, net::Grant slot);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  // Reads on Pool::kRead: from `bundle`, or from the log if that is null. `plan` is an unused plan
+  // for the whole request, or null.
+  void fetch_cold(const ReadRequest& request, const ShardBounds& bounds,
+                  std::unique_ptr<storage::ReadPlan> plan, TierObjectPtr bundle,
+                  Reply<ReadOutcome> reply);
+  // Reads from the one bundle that has `request.from`. Downloads it if `object` is null.
+  void fetch_offloaded(const ReadRequest& request, const TierReader::Bundle& bundle,
+                       TierObjectPtr object, Reply<ReadOutcome> reply);
   void fetch_compacted(const ReadRequest& request, const ShardBounds& bounds,
                        Reply<ReadOutcome> reply);
   // True if the replica must confirm that it is up to date before it returns records.
@@ -245,6 +266,8 @@ class ShardReader {
   MonotonicTime close_budget_until_;
   TailPacer pacer_{env_, [this](MonotonicTime time) { replica_.wake_by(time); }};
   FooterLoader footer_loader_{replica_, env_};
+  TierReader tier_;
+  ShardHistory history_;
   Lifetime lifetime_;
 };
 

@@ -1,0 +1,69 @@
+#include "server/backup/backup_tier_store.h"
+
+#include <memory>
+#include <utility>
+
+#include "net/backup/repository.h"
+#include "net/proto/backup.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/base/tier_store.h"
+#include "storage/log/column_bundle.h"
+
+namespace lignum::server {
+
+Result<TierObject> BackupTierStore::load(GroupId group, const TierObjectRef& object) {
+  auto connection = take_connection();
+  if (!connection) return fail(Errc::kUnavailable, connection.error().message());
+  auto loaded = read(*connection, group, object);
+  // Old versions take another request and further permissions, so they are only a last resort.
+  if (!loaded && net::is_corruption(loaded.error()) && connection->store->include_old_versions()) {
+    loaded = read(*connection, group, object);
+  }
+  const MutexLock lock(mutex_);
+  if (loaded) {
+    idle_.push_back(*std::move(connection));
+    return loaded;
+  }
+  // New connections read the credentials and keys again, so the remedy needs no restart.
+  idle_.clear();
+  return fail(net::is_corruption(loaded.error()) ? Errc::kCorrupt : Errc::kUnavailable,
+              loaded.error().message());
+}
+
+Result<BackupTierStore::Connection> BackupTierStore::take_connection() {
+  {
+    const MutexLock lock(mutex_);
+    if (!idle_.empty()) {
+      Connection connection = std::move(idle_.back());
+      idle_.pop_back();
+      return connection;
+    }
+  }
+  return connect_();
+}
+
+Result<TierObject> BackupTierStore::read(const Connection& connection, GroupId group,
+                                         const TierObjectRef& object) const {
+  net::BackupRepository repository(*connection.store, cluster_, connection.keys);
+  if (object.kind == TierObjectKind::kSublist) {
+    TRY_ASSIGN(bundles, repository.bundles_of(group, *object.record));
+    TierObject sublist;
+    for (schema::BundleRecord& bundle : bundles) {
+      sublist.bundles.push_back(std::make_shared<schema::BundleRecord>(std::move(bundle)));
+    }
+    return sublist;
+  }
+  const schema::ObjectName& name =
+      object.kind == TierObjectKind::kSidecar ? object.record->sidecar() : object.record->object();
+  TRY_ASSIGN(bytes, repository.get_data(name));
+  // The buffer has grown by doubling, but the cache has reserved only the size of the object.
+  bytes.shrink_to_fit();
+  TRY_ASSIGN(segment, storage::open_column_bundle(group, Payload(std::move(bytes)),
+                                                  net::BackupRepository::name_of(name), columns_));
+  return TierObject{.segment = std::move(segment)};
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,197 @@
+#include "server/group/tier_cache.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <expected>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/proto/backup.pb.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/base/tier_store.h"
+#include "storage/format/segment_index.h"
+
+namespace lignum::server {
+
+namespace {
+
+const schema::ObjectName& stored_name(const TierObjectRef& object) {
+  return object.kind == TierObjectKind::kSidecar ? object.record->sidecar()
+                                                 : object.record->object();
+}
+
+// Estimates the memory of the decoded object.
+std::size_t cached_bytes(const TierObjectRef& object) {
+  constexpr std::size_t kSublistExpansion = 3;
+  constexpr std::size_t kBytesPerShard = 256;
+  const std::size_t stored = stored_name(object).bytes();
+  if (object.kind == TierObjectKind::kSublist) return kSublistExpansion * stored;
+  return stored + static_cast<std::size_t>(object.record->shards_size()) * kBytesPerShard +
+         object.record->batches() * (sizeof(storage::IndexEntry) + sizeof(storage::ShardEntry));
+}
+
+}  // namespace
+
+// Guarded by the cache's mutex, except that `loaded` never changes once it is set.
+struct TierCache::Slot {
+  schema::ObjectName name;
+  // The memory of the object, and what its decryption needs in addition.
+  std::size_t bytes = 0;
+  std::size_t scratch_bytes = 0;
+  // False as long as it was only prefetched.
+  bool demanded = false;
+  bool used = false;
+  // When it arrived or failed, or was last used.
+  MonotonicTime touched{};
+  net::Grant memory{};
+  net::Grant download{};
+  std::vector<Wake> wakes{};
+  std::optional<Result<TierObject>> loaded{};
+};
+
+TierCache::TierCache(std::unique_ptr<TierStore> store, net::Budget memory, std::size_t bytes_max)
+    : store_(std::move(store)),
+      memory_(std::move(memory)),
+      bytes_max_(bytes_max),
+      downloads_({.name = "download", .units = std::max(bytes_max, kDownloadsMax)}) {}
+
+TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRef& object,
+                                     const std::string& account, const Wake& wake) {
+  const schema::ObjectName& name = stored_name(object);
+  Ticket slot;
+  {
+    const MutexLock lock(mutex_);
+    if (const auto known = by_hash_.find(name.sha256()); known != by_hash_.end()) {
+      slot = *known->second;
+      if (!wake) return slot;
+      slot->demanded = true;
+      if (!slot->loaded && std::ranges::count(slot->wakes, wake) == 0) slot->wakes.push_back(wake);
+      return slot;
+    }
+    const std::size_t bytes = cached_bytes(object);
+    auto share = downloads_.try_acquire(
+        {.name = account},
+        std::clamp(bytes, downloads_.options().units / kDownloadsMax, downloads_.largest_grant()));
+    if (!share) return nullptr;
+    slot = std::make_shared<Slot>(Slot{.name = name,
+                                       .bytes = bytes,
+                                       .scratch_bytes = name.key_id().empty() ? 0 : name.bytes(),
+                                       .demanded = wake != nullptr,
+                                       .download = *std::move(share)});
+    if (!reserve(*slot, env.now().monotonic)) return nullptr;
+    if (wake) slot->wakes.push_back(wake);
+    by_hash_.emplace(name.sha256(), slots_.insert(slots_.end(), slot));
+    ++stats_.downloads;
+  }
+  // The completion refers to no group, because others may be waiting after this one has stopped.
+  env.run<Result<TierObject>>(
+      Pool::kStore,
+      [self = shared_from_this(), group, object] { return self->store_->load(group, object); },
+      [self = shared_from_this(), &env, slot](Result<Result<TierObject>> ran) {
+        self->complete(env, *slot, ran ? *std::move(ran) : std::unexpected(ran.error()));
+      },
+      account);
+  return slot;
+}
+
+bool TierCache::reserve(Slot& slot, MonotonicTime now) {
+  const std::size_t bytes = slot.bytes + slot.scratch_bytes;
+  const auto is_evictable = [&](const Ticket& other) {
+    if (other.use_count() > 1 || !other->loaded || !*other->loaded) return false;
+    return other->used || now >= other->touched + kGrace || (slot.demanded && !other->demanded);
+  };
+  for (auto victim = slots_.begin();; victim = erase(victim)) {
+    if (stats_.bytes == 0 || stats_.bytes + bytes <= bytes_max_) {
+      // No user can have this name.
+      if (auto grant = memory_.try_acquire({.name = "(tier cache)"}, bytes)) {
+        slot.memory = *std::move(grant);
+        stats_.bytes += bytes;
+        return true;
+      }
+    }
+    victim = std::find_if(victim, slots_.end(), is_evictable);
+    if (victim == slots_.end()) return false;
+  }
+}
+
+void TierCache::complete(Env& env, Slot& slot, Result<TierObject> loaded) {
+  const MonotonicTime now = env.now().monotonic;
+  std::vector<Wake> wakes;
+  std::string warning;
+  {
+    const MutexLock lock(mutex_);
+    if (loaded) {
+      stats_.downloaded_bytes += slot.name.bytes();
+    } else {
+      ++stats_.failures;
+    }
+    // Kafka's error codes carry no text, so the operator must find the reason in the log.
+    if (!loaded && now >= next_warning_) {
+      next_warning_ = now + kMinute;
+      warning = "cannot read from the backup location: " + loaded.error().message();
+    }
+    const std::size_t unneeded = loaded ? slot.scratch_bytes : slot.memory.units();
+    slot.memory.shrink(unneeded);
+    stats_.bytes -= unneeded;
+    slot.download = {};
+    slot.touched = now;
+    slot.loaded = std::move(loaded);
+    wakes.swap(slot.wakes);
+  }
+  if (!warning.empty()) env.report(Severity::kWarn, std::move(warning));
+  for (const Wake& wake : wakes) (*wake)();
+}
+
+Result<TierObjectPtr> TierCache::take(const Ticket& ticket, MonotonicTime now) {
+  const MutexLock lock(mutex_);
+  const auto& loaded = ticket->loaded;
+  if (!loaded) return nullptr;
+  if (!*loaded) return std::unexpected(loaded->error());
+  if (std::exchange(ticket->used, true)) ++stats_.hits;
+  ticket->touched = now;
+  slots_.splice(slots_.end(), slots_, by_hash_.at(ticket->name.sha256()));
+  return TierObjectPtr(ticket, &**loaded);
+}
+
+TierObjectPtr TierCache::find(const TierObjectRef& object, MonotonicTime now) {
+  Ticket ticket;
+  {
+    const MutexLock lock(mutex_);
+    const auto known = by_hash_.find(stored_name(object).sha256());
+    if (known == by_hash_.end()) return nullptr;
+    ticket = *known->second;
+  }
+  return take(ticket, now).value_or(nullptr);
+}
+
+void TierCache::expire(MonotonicTime now) {
+  const MutexLock lock(mutex_);
+  for (auto at = slots_.begin(); at != slots_.end();) {
+    const Slot& slot = **at;
+    const bool expired = at->use_count() == 1 && slot.loaded &&
+                         now >= slot.touched + (*slot.loaded ? kExpiry : kGrace);
+    at = expired ? erase(at) : std::next(at);
+  }
+}
+
+TierCache::Position TierCache::erase(Position position) {
+  stats_.bytes -= (*position)->memory.units();
+  by_hash_.erase((*position)->name.sha256());
+  return slots_.erase(position);
+}
+
+TierCache::Stats TierCache::stats() const {
+  const MutexLock lock(mutex_);
+  return stats_;
+}
+
+}  // namespace lignum::server
