@@ -115,6 +115,8 @@ bool StackTrace::continues_state(std::string_view line) {
     state_ = State::kFrames;
     return true;
   }
+  // A bracket ends an indented block, such as the properties of an error of Node.js.
+  if (state_ != State::kNone && begins_with_any(line, {"}", "]", ")"})) return true;
   return begins_with_any(line, {"Caused by: ", "Suppressed: ", "--- End of "});
 }
 

@@ -28,8 +28,8 @@ enum class LineRelation : std::uint8_t {
   kPerhaps,    // belongs to the record only if the next line does, too
 };
 
-// Recognizes indented lines, the stack traces of Java, Python, Go and .NET, and the lines that
-// PostgreSQL adds to a message, such as DETAIL and STATEMENT.
+// Recognizes indented lines and their closing bracket, the stack traces of Java, Python, Go and
+// .NET, and the lines that PostgreSQL adds to a message, such as DETAIL and STATEMENT.
 //
 // A trace belongs to the preceding line, which is usually the log message. A trace that follows
 // another trace starts a new record. The caller passes the lines of one file in order.

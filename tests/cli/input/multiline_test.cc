@@ -54,6 +54,13 @@ TEST(Join, JoinsJavaTraceWithItsMessage) {
   EXPECT_THAT(records(first + "\n" + second), ElementsAre(first, second));
 }
 
+TEST(Join, JoinsTheBracketThatEndsAnIndentedBlock) {
+  const std::string error = "Error: refused\n    at connect (node:net:16:5) {\n  errno: -111\n}";
+  const std::string values = "got [\n  1\n] and {\n  a: 2\n}";
+  EXPECT_THAT(records(error + "\n" + values + "\nnext\n}"),
+              ElementsAre(error, values, "next", "}"));
+}
+
 TEST(Join, JoinsThePartsOfAPostgresMessage) {
   // The prefixes of Debian, of Amazon RDS, and of a server that logs to the journal.
   for (const std::string prefix : {"2026-11-23 10:00:00.123 UTC [42] ada@shop ",
