@@ -60,10 +60,10 @@ class MatchGuard {
   [[nodiscard]] std::uint64_t work() const { return work_; }
 
   // Used by the free functions below. add_work() counts work, runs the check when it is due, and
-  // returns false if the guard has failed. reject() fails the guard because `pattern` is too
+  // returns false if the guard has failed. reject() fails the guard because a pattern is too
   // expensive for a text of this size, and returns false.
   bool add_work(std::uint64_t work);
-  bool reject(const re2::RE2& pattern, std::size_t text_bytes);
+  bool reject(std::uint64_t steps_per_byte, std::size_t text_bytes);
 
  private:
   const std::function<Result<void>()> check_;
@@ -82,7 +82,7 @@ enum class RegexScope : std::uint8_t { kAnywhere, kWholeText };
 // False if the pattern certainly matches nowhere. Returns true if that is too expensive to decide.
 [[nodiscard]] bool regex_may_match(const re2::RE2& pattern, std::string_view text);
 // Call it before RE2::Match() with capturing groups, which may always need the NFA. Returns false,
-// and fails the guard, if that could exceed kNfaStepsMax.
+// and fails the guard, if that could exceed kNfaStepsMax. Each step counts once per 64 groups.
 [[nodiscard]] bool may_capture(const re2::RE2& pattern, std::size_t text_bytes);
 
 }  // namespace lignum::query

@@ -4,6 +4,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <re2/re2.h>
 
 #include <cstddef>
 #include <span>
@@ -51,6 +52,17 @@ TEST(MatchGuard, AllowsAnOrdinaryPatternForALongText) {
   EXPECT_TRUE(text_matches(R"(~"x[0-9]{100}y")", text + "x" + std::string(100, '7') + "y"));
   EXPECT_FALSE(text_matches(R"(~"x[0-9]{100}y$")", text));
   EXPECT_TRUE(guard.status());
+}
+
+TEST(MatchGuard, CountsManyGroupsOnlyIfTheyAreCaptured) {
+  std::string groups;
+  for (int i = 0; i < 1300; ++i) groups += "(a)";
+  const re2::RE2 pattern("a*" + groups + "b");
+  const MatchGuard guard(never_stop);
+  EXPECT_FALSE(regex_matches(pattern, std::string(100'000, 'x'), RegexScope::kAnywhere));
+  EXPECT_TRUE(may_capture(pattern, 100));
+  EXPECT_FALSE(may_capture(pattern, 10'000));
+  EXPECT_FALSE(guard.status());
 }
 
 TEST(MatchGuard, InterruptsWithinOneRecord) {
