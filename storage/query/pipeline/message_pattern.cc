@@ -378,8 +378,11 @@ std::string PatternClusterer::regex(std::size_t pattern, bool has_header) const 
   const bool continues = encoded.contains(kRest);
   // Without the flag, a query would ignore case if the pattern has no capital letter.
   if (!status.empty()) {
-    return fmt::format(R"((?-i)^.*\] +\x22\s*{}{}.*\x22 *{} )", regex_of_tokens(encoded),
-                       continues ? "" : R"([?\s])", regex_of_tokens(status));
+    // The status follows the quote that ends the request; ingress-nginx writes a length after a
+    // later one. A long template may end between a backslash and its quote.
+    return fmt::format(R"((?-i)^.*\] +\x22\s*{}{}(?:[^\x22]|\x5c\x22)*\x22 *{} )",
+                       regex_of_tokens(encoded), continues ? R"(\x22?)" : R"([?\s])",
+                       regex_of_tokens(status));
   }
   const std::string_view before = has_header ? R"((?:.*[^a-z\d\s]\s)?)" : "";
   return fmt::format(R"((?-i)^{}\s*{}{})", before, regex_of_tokens(encoded),

@@ -137,6 +137,12 @@ TEST(PatternsStage, ReducesRequestToMethodPathAndStatus) {
   expect_exact_queries(with_messages(lines));
 }
 
+TEST(PatternsStage, QueryDoesNotTakeALaterNumberForTheStatus) {
+  expect_exact_queries(with_messages(
+      {R"(::1 - - [23/Nov/2026:10:00:00] "GET /a HTTP/1.1" 200 5 "-" "curl" 404 0.005 [web] [])",
+       R"(::1 - - [23/Nov/2026:10:00:00] "GET /a?\"b HTTP/1.1" 404 5 "-" "curl" 200 0.005)"}));
+}
+
 TEST(PatternsStage, RareErrorHasItsOwnPatternAndTrend) {
   const std::vector<TestRecord> records = {
       {.message = "job 1 ended well", .level = Level::kInfo, .time = -1},
