@@ -10,6 +10,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -604,17 +605,54 @@ class BlockStages::Pass {
     const bool are_labels =
         next_ == plan_.stages_.size() && objects_.empty() && !may_collide(inputs);
     const auto compute = [&](std::size_t position) {
-      return are_labels ? visit(inputs, position) : finish(row_of(inputs, position));
+      if (are_labels) return visit(inputs, position);
+      LokiRow row = row_of(inputs, position);
+      return finish(row);
     };
     const auto use = [&](std::size_t position, const Line& line) {
       lines_[rows[position]].series = line.series;
       if (sets_number) lines_[rows[position]].number = line.number;
     };
-    TRY(Combinations(inputs, rows.size(), !are_labels).map<Line>(compute, use));
+    const bool shares_members = !objects_.empty() && next_ < plan_.line_until_;
+    TRY(shares_members ? finish_by_labels(inputs, rows.size(), use)
+                       : Combinations(inputs, rows.size(), !are_labels).map<Line>(compute, use));
     if (!plan_.output_.measures_bytes || next_ < plan_.line_until_) return {};
     TRY_ASSIGN(messages, block_.messages(rows));
     for (std::size_t i = 0; i < rows.size(); ++i) {
       lines_[rows[i]].number = static_cast<double>(messages.entries[messages.codes[i]].size());
+    }
+    return {};
+  }
+
+  // Expands objects once for all lines with the same labels, because that costs more than most
+  // stages. The first input is the line. In this order, only one set of labels is in memory.
+  Result<void> finish_by_labels(std::span<const Input> inputs, std::size_t rows, const auto& use) {
+    const Input& lines = inputs.front();
+    const std::span<const Input> labels = inputs.subspan(1);
+    // The first position with the same labels, the code of the line, and the position.
+    std::vector<std::tuple<std::size_t, std::uint32_t, std::size_t>> order;
+    order.reserve(rows);
+    const auto identity = [](std::size_t position) -> Result<std::size_t> { return position; };
+    const auto add = [&](std::size_t position, std::size_t first) {
+      order.emplace_back(first, lines.values.codes[position], position);
+    };
+    TRY(Combinations(labels, rows, true).map<std::size_t>(identity, add));
+    std::ranges::sort(order);
+    LokiRow shared;
+    LokiRow row;
+    Line line;
+    for (std::size_t i = 0; i < rows; ++i) {
+      const auto [first, code, position] = order[i];
+      const bool has_new_labels = i == 0 || first != std::get<0>(order[i - 1]);
+      if (has_new_labels) shared = row_of(labels, first);
+      if (has_new_labels || code != std::get<1>(order[i - 1])) {
+        row = shared;
+        row.line = lines.at(position);
+        TRY(row.labels.add_bytes(shared.labels.bytes() + row.line.size()));
+        TRY_ASSIGN(finished, finish(row));
+        line = finished;
+      }
+      use(position, line);
     }
     return {};
   }
@@ -635,7 +673,7 @@ class BlockStages::Pass {
     return Line{.series = series};
   }
 
-  Result<Line> finish(LokiRow row) {
+  Result<Line> finish(LokiRow& row) {
     row.number = 1;
     const bool passes = run_stages(plan_.stages_.subspan(next_), row);
     TRY(check(row));
@@ -649,7 +687,8 @@ class BlockStages::Pass {
   Result<void> run_records(query::Selection rows) {
     for (const query::Row row : rows) {
       TRY_ASSIGN(record, block_.record(row));
-      TRY_ASSIGN(line, finish(row_of(record, LokiLabels::Members::kAdd)));
+      LokiRow whole = row_of(record, LokiLabels::Members::kAdd);
+      TRY_ASSIGN(line, finish(whole));
       lines_[row] = line;
     }
     return {};

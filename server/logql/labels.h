@@ -117,6 +117,11 @@ class LokiLabels {
   void erase(std::string_view name);
   // Charges the labels, their line, and `bytes` that a stage needs in addition.
   [[nodiscard]] Result<void> reserve(std::size_t bytes) const;
+  // The same for memory that lasts as long as the labels.
+  [[nodiscard]] Result<void> add_bytes(std::size_t bytes) {
+    bytes_ += bytes;
+    return reserve(0);
+  }
 
  private:
   void add(std::string_view name, std::string_view value, LokiLabel::Origin origin);

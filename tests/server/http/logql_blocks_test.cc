@@ -333,6 +333,20 @@ TEST(LogqlBlocks, KeepingAllMembersOfAFieldRebuildsNoRecord) {
   EXPECT_EQ(file.search.stats().records_rebuilt, 0U);
 }
 
+TEST(LogqlBlocks, LinesWithTheSameObjectShareOnlyItsMembers) {
+  std::vector<fixture::TestRecord> records;
+  for (const char* line : {"n=1 x=y", "n=2", "n=4", "n=2", "n=8"}) {
+    const char* const object = records.size() % 2 == 0 ? R"({"pod":"a"})" : R"({"pod":"b"})";
+    records.push_back({.time = 5000, .value = line, .headers = {{.key = "k8s", .value = object}}});
+  }
+  StoredLines file(records, 0);
+  const auto found = must(file.search.select(file.runs));
+  const LokiQuery metric = must(read_logql(
+      "sum without (k8s, stream, detected_level) (sum_over_time({} | logfmt | unwrap n [10s]))"));
+  EXPECT_EQ(by_blocks(metric, *found.block, found.rows),
+            "k8s_pod=a 12@10000 \nk8s_pod=a x=y 1@10000 \nk8s_pod=b 4@10000 \n");
+}
+
 TEST(LogqlBlocks, UniformBlockNeedsNoTimesOrShapes) {
   std::vector<fixture::TestRecord> records = access_log();
   records.front().headers.push_back({.key = "level", .value = "17"});
