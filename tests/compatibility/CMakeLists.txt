@@ -24,6 +24,9 @@ if(PYTHON3)
       COST 60 FAIL_REGULAR_EXPRESSION "Ran 0 tests")
   endforeach()
   set_tests_properties(golden.1.0.0-amd64 PROPERTIES LABELS e2e)
+  add_test(NAME golden.line_formats COMMAND ${PYTHON3} -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/line_formats_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(golden.line_formats PROPERTIES LABELS e2e TIMEOUT 300)
   add_test(NAME upgrade COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/upgrade_test.py
     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --new-logd logd_next)
   set_tests_properties(upgrade PROPERTIES LABELS e2e TIMEOUT 900)
