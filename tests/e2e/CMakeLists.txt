@@ -195,5 +195,7 @@ if(TARGET logd AND TARGET logctl)
 
   add_test(NAME demo COMMAND ${PROJECT_SOURCE_DIR}/tests/e2e/demo.sh
     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --fast WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(demo PROPERTIES LABELS e2e TIMEOUT 400)
+  add_test(NAME demo_keep COMMAND ${PROJECT_SOURCE_DIR}/tests/e2e/demo_keep_test.sh
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+  set_tests_properties(demo demo_keep PROPERTIES LABELS e2e TIMEOUT 400)
 endif()

@@ -40,7 +40,7 @@ set_tests_properties(
   large_search operations_FollowAfterLoss operations_Membership peers pipelines search_progress
   sso_Expiry sso_People sso_Programs syslog.Outages syslog.Rsyslog syslog.SyslogNg units upgrade
   receivers_LikeAlertmanager receivers_Places scale wide_read
-  sso_keycloak sso_provider append_cost
+  sso_keycloak sso_provider append_cost demo_keep
   PROPERTIES LABELS slow)
 
 # Most tests with real processes wait for timeouts and elections, so ./dev gives ctest two slots for
@@ -51,7 +51,7 @@ set_tests_properties(
   Memory.SurvivesOverloadInSmallContainer SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
   backup_s3 compaction demo disk_limit_load follow_namespaces http_console http_console_features
   http_memory http_page http_reference http_search_limits peers scale search_progress upgrade
-  alerts_missed_records http_counts
+  alerts_missed_records http_counts demo_keep
   PROPERTIES PROCESSORS 2)
 
 # ctest starts the longest tests first, but a new build directory has no timings yet.
