@@ -194,16 +194,29 @@ Checked<net::ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& 
 
 Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
                                             net::ConfigChanges changes,
-                                            const net::StreamDefaults& defaults) {
+                                            const RetentionReset& reset) {
   net::StreamSettings update{.config = std::move(changes)};
-  // AlterConfigs resets all that it does not list. A limit from logctl, a policy or an earlier
-  // default is no topic setting, and replacing it could delete records.
-  const auto resets = [&update, &stream](std::string_view name) {
+  const auto limit_after = [&](std::string_view name, std::int64_t current, std::int64_t of_topic,
+                               std::int64_t of_node) -> Checked<std::optional<std::int64_t>> {
     const auto found = update.config.find(name);
-    return found != update.config.end() && !found->second && stream.config.contains(name);
+    if (found == update.config.end() || found->second) return std::nullopt;
+    if (stream.config.contains(name)) return of_topic;
+    if (!reset.is_explicit || is_compacted(stream) || current == of_node) return std::nullopt;
+    // The limit is from logctl, a policy or an earlier default. Tools that reconcile topics delete
+    // every override that they do not know, which must not delete records.
+    if (of_topic < 0 || (current >= 0 && of_topic >= current)) return of_topic;
+    return kafka_error(
+        Code::kInvalidConfig,
+        fmt::format("{} was not set as a topic setting, and its default would keep fewer records; "
+                    "set the value that you want instead of deleting it",
+                    name));
   };
-  if (resets(kRetentionMs)) update.retention_ms = defaults.retention_ms;
-  if (resets(kRetentionBytes)) update.retention_bytes = defaults.retention_bytes;
+  TRY_ASSIGN(ms, limit_after(kRetentionMs, stream.retention_ms, reset.of_topic.retention_ms,
+                             reset.of_node.retention_ms));
+  TRY_ASSIGN(bytes, limit_after(kRetentionBytes, stream.retention_bytes,
+                                reset.of_topic.retention_bytes, reset.of_node.retention_bytes));
+  update.retention_ms = ms;
+  update.retention_bytes = bytes;
   const auto updated = update_stream(stream, update);
   if (!updated) return kafka_error(Code::kInvalidConfig, updated.error().message());
   return update;

@@ -26,12 +26,19 @@ namespace lignum::server::kafka {
 [[nodiscard]] Checked<net::ConfigChanges> changes_in(
     const IncrementalAlterConfigs::Resource& resource, const net::StreamRoute& stream);
 
-// Returns the update that applies `changes` to `stream`. A retention that is reset comes from
-// `defaults` if it was a topic setting, and otherwise stays. Fails with kInvalidConfig if the Raft
-// group that stores the cluster metadata would reject the update.
+struct RetentionReset {
+  // The limits after a reset, and those that describe_config() reports as no override.
+  net::StreamDefaults of_topic, of_node;
+  // The request names the settings to reset, whereas AlterConfigs only omits them.
+  bool is_explicit = false;
+};
+
+// Returns the update that applies `changes` to `stream`. A retention that is no topic setting is
+// only reset explicitly. Fails with kInvalidConfig if that would lower it, or if the Raft group
+// that stores the cluster metadata would reject the update.
 [[nodiscard]] Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
                                                           net::ConfigChanges changes,
-                                                          const net::StreamDefaults& defaults);
+                                                          const RetentionReset& reset);
 
 // The current value and the source of each setting of `stream`, sorted by name.
 [[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_config(

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -237,8 +238,11 @@ Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_
   }
   TRY_ASSIGN(stream, exchange.find_stream(response.name));
   TRY_ASSIGN(changes, changes_in(resource, *stream));
-  const net::StreamDefaults defaults = topic_defaults(exchange, *stream, changes);
-  TRY_ASSIGN(update, checked_update(*stream, std::move(changes), defaults));
+  const RetentionReset reset{
+      .of_topic = topic_defaults(exchange, *stream, changes),
+      .of_node = exchange.broker().defaults,
+      .is_explicit = std::is_same_v<Resource, IncrementalAlterConfigs::Resource>};
+  TRY_ASSIGN(update, checked_update(*stream, std::move(changes), reset));
   if (validate_only || update.config.empty()) return {};
   net::Call call;
   wire::ChangeStreamRequest& params = *call.request.mutable_change_stream();

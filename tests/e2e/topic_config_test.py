@@ -119,12 +119,20 @@ class Settings(KafkaCase):
         self.assertEqual(self.kafka.change(self.topic, ("flush.ms", SET, "6")), OK)
         self.assertEqual(self.kafka.own_settings(self.topic), {
             "retention.ms": "7200000", "retention.bytes": "3333334", "flush.ms": "6"})
-        # The limits are no topic settings now, so no reset changes them.
+        # The limits are no topic settings now, so omitting them changes nothing.
         self.assertEqual(self.kafka.replace(self.topic, {"flush.ms": "7"}), OK)
-        self.assertEqual(self.kafka.change(self.topic, ("retention.ms", DELETE, None)), OK)
         settings = self.kafka.settings(self.topic)
         self.assertEqual((settings["retention.ms"][0], settings["retention.bytes"][0]), ("7200000", "3333334"))
         self.assertEqual(self.described()["retention_bytes"], 10_000_000)
+
+    def test_deleting_a_retention_from_logctl_never_lowers_it(self):
+        self.create({})
+        both = ("retention.ms", DELETE, None), ("retention.bytes", DELETE, None)
+        for retention, error in ("30d", INVALID_CONFIG), ("forever", INVALID_CONFIG), ("2h", 0):
+            self.logctl("streams", "set", self.topic, "--retention", retention, "--retention-bytes", "10MB")
+            before = self.kafka.own_settings(self.topic)
+            self.assertEqual(self.kafka.change(self.topic, *both)[0], error)
+            self.assertEqual(self.kafka.own_settings(self.topic), before if error else {})
 
     def test_max_message_bytes_limits_a_batch(self):
         size = len(batch_of(b"x" * 1000))
