@@ -217,6 +217,12 @@ class Users(RulesCase):
     def flags(cls):
         return [*super().flags(), "--syslog-user", "relay"]
 
+    def test_failed_request_pays_for_its_rules(self):
+        self.rule("paid", "paid", MASK)
+        key = self.add_user("payer", "--write", "paid", "--write-rate", "1KiB/s")
+        statuses = [self.call("/v1/streams/paid/records?create=false", LONG, key=key).status for _ in range(2)]
+        self.assertEqual(statuses, [404, 429])
+
     def test_redirected_syslog_message_passes_the_rules_of_both_streams(self):
         self.add_user("relay", "--write", "in-unknown")
         self.rule("fallback", "in-unknown", MASK)

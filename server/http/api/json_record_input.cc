@@ -163,6 +163,12 @@ struct ParsedBody {
   std::deque<std::vector<FieldView>> fields;
   // The number of items that an ingest rule has dropped.
   std::uint64_t dropped = 0;
+
+  [[nodiscard]] std::uint64_t quota_bytes() const {
+    std::uint64_t bytes = 0;
+    for (const BorrowedRecord& record : records) bytes += ingest::quota_bytes(record);
+    return bytes;
+  }
 };
 
 // Collects the records of a body, and charges their memory.
@@ -364,14 +370,20 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
     }
     return read_body(request, options, tenant, backend.memory);
   };
-  TRY_ASSIGN(body, backend.parse_body(parse));
+  Result<ParsedBody> parsed = backend.parse_body(parse);
+  // The rules have run, so the sender pays for them even if the request fails.
+  if (runner) {
+    if (auto refusal = backend.admit_write(runner->received_bytes())) return refusal;
+  }
+  TRY_ASSIGN(body, std::move(parsed));
   const std::vector<BorrowedRecord>& records = body.records;
   TRY(backend.streams.find(stream, create, backend.client));
   if (records.empty() && body.dropped == 0) return acknowledged(0, {}, false);
-  std::uint64_t bytes = 0;
-  for (const BorrowedRecord& record : records) bytes += ingest::quota_bytes(record);
-  if (auto refusal = backend.admit_write(runner ? runner->received_bytes() : bytes)) return refusal;
-  if (runner) backend.node.ingest_rules->add_counts(*runner);
+  if (runner) {
+    backend.node.ingest_rules->add_counts(*runner);
+  } else if (auto refusal = backend.admit_write(body.quota_bytes())) {
+    return refusal;
+  }
   if (idempotency_key) {
     TRY_ASSIGN(ack, append_idempotent(backend.client, stream, *idempotency_key, records));
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
