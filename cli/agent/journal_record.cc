@@ -275,7 +275,7 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
     record.fields.push_back(position);
   }
   if (options.input.rules != nullptr) {
-    static constexpr std::array<std::string_view, 1> kFixed = {"host"};
+    static constexpr std::array<std::string_view, 2> kFixed = {"host", kPositionField};
     const auto outcome =
         options.input.rules->apply(record, {.fixed_fields = kFixed, .fixed_key = true});
     // An agent's runner has no limit on its memory.

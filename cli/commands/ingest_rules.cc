@@ -43,6 +43,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/mask.h"
 #include "storage/query/matching.h"
 #include "storage/text/units.h"
@@ -191,7 +192,8 @@ class RuleTrial {
     runner_.select(stored.stream);
     const std::vector before(runner_.counts().begin(), runner_.counts().end());
     const auto started = std::chrono::steady_clock::now();
-    TRY_ASSIGN(outcome, runner_.apply(record, {}));
+    // A stored position normally comes from an agent, whose rules do not see it.
+    TRY_ASSIGN(outcome, runner_.apply(record, {.fixed_fields = {&kPositionField, 1}}));
     took_ += std::chrono::steady_clock::now() - started;
     ++records_;
     ++outcomes_[outcome];

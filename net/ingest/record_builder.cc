@@ -176,7 +176,7 @@ void RecordBuilder::complete(Record& record, const LineTimeHint& age) {
 
 Result<bool> RecordBuilder::apply_rules(Record& record, const Item& item) {
   if (options_.rules == nullptr) return true;
-  static constexpr std::array<std::string_view, 2> kAgentFields = {"host", "file"};
+  static constexpr std::array<std::string_view, 3> kAgentFields = {"host", "file", kPositionField};
   RuleRunner::Options options{.fixed_key = options_.from_agent, .continues = item.continues};
   if (options_.from_agent) options.fixed_fields = kAgentFields;
   if (item.continues || in_fragments_) options.fragments = &rule_fragments_;

@@ -50,6 +50,7 @@ std::string_view as_chars(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
+// A protected field with such a name is not part of the record that a rule sees.
 bool is_hidden_from_rules(std::string_view name) {
   return name == kNanosHeader || name == kPositionField;
 }
@@ -75,8 +76,8 @@ std::vector<const Field*> protected_fields(const Record& record,
   std::vector<const Field*> found;
   for (const Field& field : record.fields) {
     // A later field with the same name comes from the line, and may contain a secret.
-    if ((is_hidden_from_rules(field.name) || field.name == kTenantField ||
-         std::ranges::count(options.fixed_fields, field.name) > 0) &&
+    if ((nanos_in({.key = field.name, .value = std::as_bytes(std::span(field.value))}) ||
+         field.name == kTenantField || std::ranges::count(options.fixed_fields, field.name) > 0) &&
         std::ranges::count(found, field.name, &Field::name) == 0) {
       found.push_back(&field);
     }
@@ -90,15 +91,19 @@ void restore_protected(const Record& received, const RuleRunner::Options& option
   std::vector<Field>& fields = result.fields;
   for (const Field* const field : wanted) {
     const auto found = std::ranges::find(fields, field->name, &Field::name);
-    if (found == fields.end()) continue;
+    if (found == fields.end() || is_hidden_from_rules(field->name)) continue;
     if (found->value == field->value || found->value.contains(storage::Mask::kReplacement)) {
       fields.erase(found);
     } else {
       found->name.insert(0, "extracted_");
     }
   }
+  const bool has_senders_position =
+      std::ranges::count(wanted, kPositionField, &Field::name) == 0 &&
+      std::ranges::count(received.fields, kPositionField, &Field::name) > 0;
   // Otherwise the text of a line could claim a tenant, or a position in another file.
   for (Field& field : fields) {
+    if (has_senders_position && field.name == kPositionField) continue;
     if (is_reserved_field(field.name)) field.name.insert(0, "extracted_");
   }
   for (const Field* const field : wanted) {
@@ -247,7 +252,7 @@ Result<RuleRunner::Outcome> RuleRunner::apply(Record& record, const Options& opt
     state.held.clear();
     if (state.omits_rest) record.value.clear();
     std::vector<std::string> unfinished;
-    if (options.continues) unfinished = hold_back(record, state);
+    if (options.continues) unfinished = hold_back(record, options);
     TRY(memory_->check());
     TRY_ASSIGN(result, run_selected(record, options));
     outcome = result;
@@ -259,7 +264,8 @@ Result<RuleRunner::Outcome> RuleRunner::apply(Record& record, const Options& opt
   return outcome;
 }
 
-std::vector<std::string> RuleRunner::hold_back(Record& record, FragmentState& state) {
+std::vector<std::string> RuleRunner::hold_back(Record& record, const Options& options) {
+  FragmentState& state = *options.fragments;
   const std::string_view text = as_chars(record.value);
   std::size_t cut = utf8_boundary(
       text, text.size() - std::min(text.size(), storage::FragmentMasker::kOverlapBytes));
@@ -287,7 +293,7 @@ std::vector<std::string> RuleRunner::hold_back(Record& record, FragmentState& st
     if (match.range.match_end == text.size()) {
       unfinished.push_back(match.rule->definition.name);
       // If the rule does not apply, the other masks still need the overlap.
-      if (!rule_matches(*match.rule, view_of(record), &state)) continue;
+      if (!rule_matches(*match.rule, view_of(record, options), &state)) continue;
     }
     cut = std::max(cut, match.range.match_end);
   }
@@ -303,7 +309,7 @@ Result<RuleRunner::Outcome> RuleRunner::run_selected(Record& record, const Optio
     const IngestRules::Rule& rule = rules_->all()[index];
     // The failed rule may have been meant to produce the field that exempts this record.
     if (rule.definition.drop && overall == Outcome::kFailed) continue;
-    const ReadRecord view = view_of(record);
+    const ReadRecord view = view_of(record, options);
     // The filter may parse the record, and the result of the stages is a copy of it.
     TRY(memory_->scratch(query::matching_bytes(view) + quota_bytes(record) +
                          2 * record.fields.size() * sizeof(Field)));
@@ -328,16 +334,11 @@ Result<RuleRunner::Outcome> RuleRunner::run_selected(Record& record, const Optio
   return overall;
 }
 
-ReadRecord RuleRunner::view_of(const Record& record) {
+ReadRecord RuleRunner::view_of(const Record& record, const Options& options) {
   fields_.clear();
-  bool has_nanos = false;
-  bool has_position = false;
+  const std::vector<const Field*> own = protected_fields(record, options);
   for (const Field& field : record.fields) {
-    // Only the first field with such a name is Lignum's own.
-    if (is_hidden_from_rules(field.name) &&
-        !std::exchange(field.name == kNanosHeader ? has_nanos : has_position, true)) {
-      continue;
-    }
+    if (is_hidden_from_rules(field.name) && std::ranges::count(own, &field) > 0) continue;
     fields_.push_back({.name = field.name, .value = field.value, .null_value = field.null_value});
   }
   // A record without a time gets that of its append.

@@ -44,8 +44,8 @@ class RuleRunner {
   enum class Outcome : std::uint8_t { kUnchanged, kChanged, kFailed, kDropped };
 
   struct Options {
-    // No rule changes the first field with each of these names. The fields that Lignum reserves for
-    // the tenant, the nanoseconds and the agent's position are always protected.
+    // No rule changes the first field with each of these names. The tenant and valid nanoseconds
+    // are always protected.
     std::span<const std::string_view> fixed_fields = {};
     // No rule changes the key, and so the shard.
     bool fixed_key = false;
@@ -83,12 +83,12 @@ class RuleRunner {
 
  private:
   [[nodiscard]] Result<Outcome> run_selected(Record& record, const Options& options);
-  // Moves the end of a fragment to `state.held`. Returns the names of the rules with a mask that
-  // matches up to that end.
-  [[nodiscard]] std::vector<std::string> hold_back(Record& record, FragmentState& state);
+  // Moves the end of a fragment to FragmentState::held. Returns the names of the rules with a mask
+  // that matches up to that end.
+  [[nodiscard]] std::vector<std::string> hold_back(Record& record, const Options& options);
   // Returns the record as a query sees it. It is valid until the next call, or a change of
   // `record`.
-  [[nodiscard]] ReadRecord view_of(const Record& record);
+  [[nodiscard]] ReadRecord view_of(const Record& record, const Options& options);
   // Passes `view`, the view of `record`, through the stages of a rule.
   [[nodiscard]] Result<Record> run_stages(std::size_t rule, const ReadRecord& view,
                                           const Record& record, const Options& options);

@@ -123,6 +123,14 @@ TEST(IngestRules, LineCannotClaimATenantOrAPosition) {
   EXPECT_EQ(after_rules({"7", "| fields -_*"}, "m", tags), "m; __ns=7 __tenant_id__=a");
 }
 
+TEST(IngestRules, ReservedNameDoesNotExemptASendersFieldFromMasks) {
+  EXPECT_EQ(
+      after_rules({kPasswordRule}, "m", {{"__ns", "password=x"}, {"file_position", "password=x"}}),
+      "m; extracted___ns=password=*** file_position=password=***");
+  EXPECT_EQ(after_rules({kPasswordRule}, "m", {{"__ns", "7"}, {"__ns", "a password=x"}}),
+            "m; __ns=7 extracted___ns=a password=***");
+}
+
 TEST(IngestRules, AgentKeepsWhatItsRecoveryNeeds) {
   RuleRunner runner = runner_for({R"(| mask "\d+" | rename host as node | fields -file_*, -key)"});
   const InputOptions options{.format = InputFormat::kJson,
