@@ -83,8 +83,9 @@ int phase_of_step(const PlanStep& step) {
   const std::string_view list = step.kind->list;
   // A new stream would keep the limits of a policy that is pruned after its creation.
   if (list == "policies") return 0;
-  // Other deletions come last, so that a renamed mask or alert is never missing.
-  if (!step.after) return 5;
+  // Other deletions come last, so that a renamed mask or alert is never missing. A drop rule
+  // goes before the rules that mark the records which it must keep.
+  if (!step.after) return step.before && step.before->contains("drop") ? 5 : 6;
   if (list != "ingest_rules") return 4;
   // A drop rule may rely on another rule that marks the records to keep.
   if (step.after->contains("drop")) return 3;

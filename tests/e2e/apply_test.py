@@ -240,6 +240,13 @@ class Apply(NodeCase):
             {**mask, "streams": ["m1"]}, {**mask, "name": "new", "streams": ["m2"]}]}, *FORCE)
         self.assertEqual(re.findall(r"ingest rule (\w+)", output), ["new", "narrowed", "probes"])
 
+    def test_drop_rule_is_pruned_before_the_rule_that_exempts_records(self):
+        self.apply({"ingest_rules": [{"name": "keep", "streams": ["pay"], "query": "payment | set keep=yes"},
+                                     {"name": "rest", "streams": ["pay"], "query": "-keep:*", "drop": True}]},
+                   "--set", "pay", *FORCE)
+        output = self.apply("streams: [{name: pay}]", "--set", "pay", "--prune", *FORCE)
+        self.assertEqual(re.findall(r"ingest rule (\w+)", output), ["rest", "keep"])
+
     def test_added_shards_and_the_size_limit_of_a_topic(self):
         self.logctl("streams", "create", "sized", "--shards", "1", "--config", f"retention.bytes={1 << 30}")
         self.assertIn("1GiB -> 2GiB", self.apply("streams: [{name: sized, shard_count: 2}]"))
