@@ -45,17 +45,27 @@ std::vector<std::string> pattern_tokens(const std::string& pattern) {
   return tokens;
 }
 
+// True if `rest`, the tokens after a position inside `depth` groups, only closes those groups
+// before the pattern or an outermost alternative ends.
+bool ends_match(std::span<const std::string> rest, std::size_t depth) {
+  for (; !rest.empty() && rest.front() == ")"; rest = rest.subspan(1)) --depth;
+  return rest.empty() || (depth == 0 && rest.front() == "|");
+}
+
 // False if finding all matches certainly takes linear time. It is quadratic if each search follows
 // a loop across many later matches, and then gives that attempt up, as in a.*b|a. This cannot
 // happen if every loop repeats one character and no match can bypass it: the attempt could then
-// leave the loop where a later match does, and would succeed.
+// leave the loop where a later match does, and would succeed. An attempt that reaches a loop at the
+// end of the pattern, or of an outermost alternative, has succeeded already.
 bool may_rescan(const std::string& pattern) {
   struct Group {
     bool has_loop = false;
     bool has_choice = false;
   };
   std::vector<Group> open(1);
-  for (const std::string& token : pattern_tokens(pattern)) {
+  const std::vector<std::string> tokens = pattern_tokens(pattern);
+  for (std::size_t i = 0; i < tokens.size(); ++i) {
+    const std::string& token = tokens[i];
     const bool closes = token.starts_with(')') && open.size() > 1;
     const std::string_view repetition = std::string_view(token).substr(closes ? 1 : 0);
     bool has_loop = repetition == "*" || repetition == "+" || repetition.ends_with(",}");
@@ -65,7 +75,8 @@ bool may_rescan(const std::string& pattern) {
       if (has_loop && !repetition.empty()) return true;
       open.pop_back();
     }
-    open.back().has_loop |= has_loop;
+    open.back().has_loop |=
+        has_loop && (closes || !ends_match(std::span(tokens).subspan(i + 1), open.size() - 1));
     open.back().has_choice |= token == "|";
     if (open.back().has_loop && open.back().has_choice) return true;
   }
@@ -293,12 +304,19 @@ void Mask::add_matches(const re2::RE2& pattern, std::string_view text,
     return static_cast<std::size_t>(group.data() - text.data());
   };
   std::size_t matches = 0;
+  // The bytes that the searches so far have read in the worst case.
+  std::size_t scanned = 0;
+  bool is_limited = check_ != nullptr;
   for (std::size_t from = 0; from < text.size() && may_search(from);) {
     if (!pattern.Match(subject, from, text.size(), re2::RE2::UNANCHORED, groups.data(), count)) {
       return;
     }
     const std::size_t begin = offset(groups[0]);
-    if (matches++ == kRescansMax && check_ && may_rescan(pattern.pattern())) {
+    ++matches;
+    scanned += text.size() - from;
+    const bool is_costly =
+        matches > kRescansMax || (matches > kRescansMin && scanned > kRescannedBytesMax);
+    if (is_costly && std::exchange(is_limited, false) && may_rescan(pattern.pattern())) {
       ranges.push_back({.begin = begin,
                         .end = text.size(),
                         .match_begin = begin,

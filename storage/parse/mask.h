@@ -37,6 +37,9 @@ class Mask {
   using Check =
       std::function<bool(const re2::RE2& pattern, std::size_t text_bytes, std::size_t memory)>;
   static constexpr std::size_t kRescansMax = 1000;
+  // A long text reaches the limit after fewer matches, because each can cost more.
+  static constexpr std::size_t kRescansMin = 100;
+  static constexpr std::size_t kRescannedBytesMax = std::size_t{16} << 20;
   // Returns a copy for patterns or texts that are not trusted. A pattern such as a.*b|a reads the
   // rest of the text again for each match. After kRescansMax matches of a pattern that may do so,
   // the copy masks all that remains, and appends a note. It is as thread-safe as `check`.

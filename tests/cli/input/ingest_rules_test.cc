@@ -223,18 +223,20 @@ TEST(IngestRules, LimitsOnlyTheMasksThatMayTakeQuadraticTime) {
     return std::vector{fmt::format("| mask '{}'", pattern)};
   };
   const std::string cut = masked + "[too many matches; the rest is masked]";
-  for (const char* pattern :
-       {"a.*b|a", "a(?:.+b)?", "a(?:.{2,}b){0,1}", "(?:(?:a.*)b|a)", "a(?:(?:..)*b|)"}) {
+  for (const char* pattern : {"a.*b|a", "a(?:.+b)?", "a(?:.{2,}b){0,1}", "(?:(?:a.*)b|a)",
+                              "a(?:(?:..)*b|)", "(a.*|c)b|a"}) {
     EXPECT_TRUE(after_rules(rule(pattern), line + "z") == cut + ";") << pattern;
     EXPECT_TRUE(after_rules(rule(pattern), line.substr(2) + "z") == masked.substr(4) + "z;")
         << pattern;
   }
-  for (const char* pattern : {"a", R"((?i)((?:a|b)\S*))", "a+(?:bc){0,3}", R"(a|[*]|\+)"}) {
+  for (const char* pattern :
+       {"a", R"(b=(\S+)|a\S*)", R"((?i)((?:a|b)\S*))", "a+(?:bc){0,3}", R"(a|[*]|\+)"}) {
     EXPECT_TRUE(after_rules(rule(pattern), line + "z") == masked + "z;") << pattern;
   }
   EXPECT_TRUE(after_rules(rule("a.*b|a"), "", {{"f", line}}) == "; f=" + cut);
-  const std::string pad(storage::FragmentMasker::kOverlapBytes, ' ');
-  EXPECT_TRUE(after_fragments(rule("a.*b|a"), {line + pad, "z"}) == cut + "|next");
+  const std::string pad(200'000, ' ');
+  EXPECT_EQ(after_fragments(rule("a.*b|a"), {line + pad, "z"}),
+            cut.substr(4 * (storage::Mask::kRescansMax - storage::Mask::kRescansMin)) + "|next");
 }
 
 TEST(IngestRules, NegatedFilterDropsNoLineInFragments) {
