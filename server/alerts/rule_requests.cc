@@ -300,15 +300,21 @@ class RuleRequest {
     return change_rule(base, request_.json(), now_);
   }
 
-  // The viewers and samples that one owner chose must not reveal what another may read, unless the
-  // request names that owner. `before` is null for a new rule.
-  [[nodiscard]] static Result<void> check_implied_owner(const schema::AlertRule& rule,
-                                                        const schema::AlertRule* before) {
+  // The viewers, receivers and samples that one owner chose must not reveal what another may read,
+  // unless the request names that owner. `before` is null for a new rule.
+  [[nodiscard]] Result<void> check_implied_owner(const schema::AlertRule& rule,
+                                                 const schema::AlertRule* before) const {
     if (before == nullptr || rule.owner() == before->owner()) return {};
-    if (rule.viewers().empty() && rule.samples() == 0) return {};
+    if (rule.viewers().empty() && rule.receivers().empty() && rule.samples() == 0) return {};
+    // A rule that could read everything gains nothing.
+    const auto previous = users_->find(before->owner());
+    if (before->owner().empty() ||
+        (previous != users_->end() && previous->second.may(Permission::kAdmin, {}))) {
+      return {};
+    }
     return fail(Errc::kInvalidArgument,
                 "owner: this change would give the rule your permissions, and its viewers or "
-                "samples could reveal what you may read; name the owner, for example with --owner");
+                "receivers could see what you may read; name the owner, for example with --owner");
   }
 
   // Returns the changed rule, if it is valid.

@@ -135,14 +135,17 @@ class Team(AlertsCase):
         self.assertEqual(audience("errors"), ["owner", "all+"])
         self.refused(2, "no user or role", "alerts", "set", "errors", "--viewers", "nobody")
 
-    def test_rule_with_viewers_or_samples_gets_no_new_owner_by_accident(self):
+    def test_rule_with_an_audience_gets_no_new_owner_by_accident(self):
         self.add_user("mallory", "--read", "bait")
+        self.add_user("boss", "--admin")
         self.append("bait", {"msg": "x"})
-        for name, value in ("viewers", "mallory"), ("samples", "3"):
+        for name, value in ("viewers", "mallory"), ("samples", "3"), ("notify", self.hook("hers")):
             self.logctl("alerts", "add", name, "bait*", "--owner", "mallory", "--" + name, value)
             self.refused(2, "name the owner", "alerts", "set", name, "--query", "x")
             self.logctl("alerts", "set", name, "--above", "5")
             self.logctl("alerts", "set", name, "--query", "x", "--owner", "mallory")
+            self.logctl("alerts", "set", name, "--owner", "boss")
+            self.logctl("alerts", "set", name, "--query", "y")
             self.logctl("alerts", "rm", name, "--yes")
 
     def test_viewer_sees_no_labels_from_the_former_streams_of_a_rule(self):
