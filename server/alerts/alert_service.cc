@@ -20,8 +20,10 @@
 #include <vector>
 
 #include "net/proto/alerts.pb.h"
+#include "net/proto/rules.pb.h"
 #include "net/rpc/stall_watch.h"
 #include "net/wire/operation.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
@@ -82,14 +84,20 @@ class AlertService::Impl {
   void start_scans(std::vector<Scan> scans);
   void start_sample_read(SampleRead read);
   void start_delivery(Delivery delivery, std::uint64_t generation);
+  // Queues the requests for their receiver. Without `compiled`, its thread compiles the rule.
+  void start_requests(std::shared_ptr<const Delivery> delivery,
+                      std::optional<Result<CompiledRule>> compiled, std::uint64_t generation);
+  [[nodiscard]] Result<net::Grant> notification_memory(const std::string& owner) const;
+  // If the rule may have patterns, waits briefly for the quota of its owner.
+  [[nodiscard]] Result<CompiledRule> compile(const schema::AlertRule& rule);
   // Passes results to the evaluator, unless it was replaced since it asked for them.
   void post(std::uint64_t generation, Evaluator::Inputs results) EXCLUDES(mutex_);
   void publish(EvaluatorStatus status) EXCLUDES(mutex_);
   [[nodiscard]] EvaluatorStatus published() const EXCLUDES(mutex_);
-  [[nodiscard]] Result<void> send_requests(const Delivery& delivery,
+  [[nodiscard]] Result<void> send_requests(const Delivery& delivery, const CompiledRule& compiled,
                                            const std::function<bool()>& canceled);
   // Calls send_requests(), and counts the outcome.
-  [[nodiscard]] Result<void> deliver(const Delivery& delivery,
+  [[nodiscard]] Result<void> deliver(const Delivery& delivery, const Result<CompiledRule>& compiled,
                                      const std::function<bool()>& canceled);
   [[nodiscard]] Result<void> check_request(const Call& call) const;
   // Passes the text to the evaluator's thread, which calls run_erasures(), and waits for that.
@@ -330,27 +338,70 @@ void AlertService::Impl::start_sample_read(SampleRead read) {
 }
 
 void AlertService::Impl::start_delivery(Delivery delivery, std::uint64_t generation) {
-  const DeliveryResult sent{.rule = delivery.notification.rule().name(),
-                            .receiver = delivery.receiver->name(),
-                            .number = delivery.notification.number()};
-  const auto finish = [this, generation, sent](const Result<void>& outcome) {
+  const auto shared = std::make_shared<const Delivery>(std::move(delivery));
+  const schema::AlertRule& rule = shared->notification.rule();
+  if (!may_have_patterns(rule)) return start_requests(shared, std::nullopt, generation);
+  post(generation,
+       {.now = {},
+        .deliveries = {
+            {.rule = rule.name(), .receiver = shared->receiver->name(), .steps_aside = true}}});
+  const bool submitted = scan_pool_.submit(rule.owner() + " (notifications)", [=, this] {
+    if (stopping_ || generation != generation_) return;
+    start_requests(shared, compile(shared->notification.rule()), generation);
+  });
+  if (!submitted)
+    start_requests(shared, fail(Errc::kUnavailable, "cannot start a thread"), generation);
+}
+
+void AlertService::Impl::start_requests(std::shared_ptr<const Delivery> delivery,
+                                        std::optional<Result<CompiledRule>> compiled,
+                                        std::uint64_t generation) {
+  const DeliveryResult sent{.rule = delivery->notification.rule().name(),
+                            .receiver = delivery->receiver->name(),
+                            .number = delivery->notification.number()};
+  const auto finish = [this, generation, sent](const Result<void>& outcome, MonotonicTime began) {
     DeliveryResult result = sent;
     if (!outcome) result.error = outcome.error();
+    result.held = now().monotonic - began;
     post(generation, {.now = {}, .deliveries = {std::move(result)}});
   };
-  const bool submitted = delivery_pool_.submit(
-      sent.receiver, [this, generation, finish, delivery = std::move(delivery)] {
-        // A former leader must not overtake the notifications of the new one.
-        const auto canceled = [this, generation] {
-          return stopping_ || generation != generation_ || !store_.check_leader();
-        };
-        finish(canceled() ? fail(Errc::kCancelled, "the metadata leader has changed")
-                          : deliver(delivery, canceled));
-      });
-  if (!submitted) finish(fail(Errc::kOverloaded, "cannot start a thread"));
+  auto send = [this, generation, finish, delivery = std::move(delivery),
+               compiled = std::move(compiled)]() mutable {
+    // A former leader must not overtake the notifications of the new one.
+    const auto canceled = [this, generation] {
+      return stopping_ || generation != generation_ || !store_.check_leader();
+    };
+    const MonotonicTime began = now().monotonic;
+    if (canceled()) return finish(fail(Errc::kCancelled, "the metadata leader has changed"), began);
+    if (!compiled) compiled = compile(delivery->notification.rule());
+    finish(deliver(*delivery, *compiled, canceled), began);
+  };
+  if (!delivery_pool_.submit(sent.receiver, std::move(send)))
+    finish(fail(Errc::kOverloaded, "cannot start a thread"), now().monotonic);
+}
+
+Result<net::Grant> AlertService::Impl::notification_memory(const std::string& owner) const {
+  // This is not the account of the owner's windows, which may be full for days.
+  return deps_.node.budgets.memory.try_acquire(
+      {.name = (owner.empty() ? Caller::kNode : owner) + " (notifications)"}, 0);
+}
+
+Result<CompiledRule> AlertService::Impl::compile(const schema::AlertRule& rule) {
+  // The notification may report just that the quota is used up, so it cannot wait for long.
+  const auto check = [this, deadline = now().monotonic + kSecond]() -> Result<void> {
+    if (now().monotonic < deadline) return {};
+    return fail(Errc::kTimeout, "the quota has not recovered");
+  };
+  ClusterRecords::Owner owner(records_, rule.owner(), check);
+  const bool has_cpu_quota = !may_have_patterns(rule) || owner.pace(check);
+  TRY_ASSIGN(memory, notification_memory(rule.owner()));
+  return compile_rule(rule, {.template_memory = std::move(memory),
+                             .plan_memory = owner.memory(),
+                             .has_cpu_quota = has_cpu_quota});
 }
 
 Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
+                                               const CompiledRule& compiled,
                                                const std::function<bool()>& canceled) {
   TRY_ASSIGN(permitted, permitted_part(delivery, *deps_.node.router.users()));
   // The owner pays for expanding its templates. The delivery does not wait for the owner's quota,
@@ -363,20 +414,20 @@ Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
     const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);
     return response ? check_delivery_status(response->status) : std::unexpected(response.error());
   };
-  // This is not the account of the owner's windows, which may be full for days.
-  TRY_ASSIGN(memory, deps_.node.budgets.memory.try_acquire(
-                         {.name = (name.empty() ? Caller::kNode : name) + " (notifications)"}, 0));
-  return send_notification(permitted, {.public_url = deps_.public_url,
-                                       .node_url = deps_.node_url,
-                                       .now = now().wall,
-                                       .memory = std::move(memory),
-                                       .plan_memory = records_.memory_of(name),
-                                       .send = send});
+  TRY_ASSIGN(memory, notification_memory(name));
+  return send_notification(permitted, compiled,
+                           {.public_url = deps_.public_url,
+                            .node_url = deps_.node_url,
+                            .now = now().wall,
+                            .memory = std::move(memory),
+                            .send = send});
 }
 
 Result<void> AlertService::Impl::deliver(const Delivery& delivery,
+                                         const Result<CompiledRule>& compiled,
                                          const std::function<bool()>& canceled) {
-  Result<void> outcome = send_requests(delivery, canceled);
+  Result<void> outcome =
+      compiled ? send_requests(delivery, *compiled, canceled) : std::unexpected(compiled.error());
   ++deliveries_;
   if (!outcome) ++failed_deliveries_;
   return outcome;
@@ -486,7 +537,7 @@ void AlertService::Impl::run_erasures(Evaluator& evaluator) {
 ServiceReply AlertService::Impl::reply_to(const Call& call) {
   const auto check = [&] { return check_request(call); };
   const auto test = [&](const Delivery& delivery) {
-    return deliver(delivery, [&check] { return !check(); });
+    return deliver(delivery, compile(delivery.notification.rule()), [&check] { return !check(); });
   };
   const auto erase = [&](const std::string& text) { return erase_from_states(text, call); };
   const Result<std::string> json = serve_rule_request({.node = deps_.node,

@@ -28,7 +28,8 @@ std::vector<Delivery> DeliveryPlanner::plan(const std::vector<Input>& inputs, co
   for (const Input& input : inputs) add_candidates(input, rules, now, candidates);
   std::erase_if(routes_, [this](const auto& each) { return each.second.round != round_; });
   std::erase_if(queues_, [&rules](const auto& each) {
-    return !each.second.is_busy && !rules.receivers.contains(each.first);
+    return !each.second.is_busy && each.second.aside.empty() &&
+           !rules.receivers.contains(each.first);
   });
   std::vector<Delivery> deliveries;
   for (const auto& [name, candidate] : candidates) {
@@ -113,15 +114,25 @@ void DeliveryPlanner::offer(Candidate candidate, const schema::AlertReceiver& re
                   ": a notification has waited for over a minute, because the "
                   "receiver is too slow for all its rules";
   }
-  candidate.rank = {queues_[receiver.name()].leads[rule.owner()], due_since};
+  Queue& queue = queues_[receiver.name()];
+  for (const auto& [name, owner] : queue.aside) {
+    if (name == rule.name() || owner == rule.owner()) return;
+  }
+  candidate.rank = {queue.leads[rule.owner()], due_since};
   Candidate& best = candidates.try_emplace(receiver.name(), candidate).first->second;
   if (candidate.rank < best.rank) best = candidate;
 }
 
 void DeliveryPlanner::on_result(const DeliveryResult& result, MonotonicTime now) {
   Queue& queue = queues_[result.receiver];
-  queue.is_busy = false;
-  queue.leads[queue.owner] += std::max<Duration>(now - queue.started_at, kMillisecond);
+  const auto aside = queue.aside.extract(result.rule);
+  if (!aside) queue.is_busy = false;
+  if (result.steps_aside) {
+    queue.aside[result.rule] = queue.owner;
+    return;
+  }
+  queue.leads[aside ? aside.mapped() : queue.owner] +=
+      std::max<Duration>(result.held.value_or(now - queue.started_at), kMillisecond);
   // If only this rule backed off, the others would keep the receiver at its rate limit.
   const bool is_overloaded = result.error && result.error->code() == Errc::kOverloaded;
   queue.backoff =

@@ -8,6 +8,9 @@
 //
 // The owners of rules share the time of a receiver equally, by start-time fair queuing (Goyal, Vin
 // and Cheng, SIGCOMM 1996). The rules of one owner take turns.
+//
+// A delivery may step aside when its turn has come. Its owner and its rule get no further turn
+// until it has ended, and the caller sends it between the requests of the others.
 
 #include <cstdint>
 #include <functional>
@@ -56,7 +59,7 @@ class DeliveryPlanner {
     bool is_current = true;
   };
 
-  // Returns the requests to start now. Each must lead to one call of on_result().
+  // Returns the requests to start now. Each must lead to one final call of on_result().
   [[nodiscard]] std::vector<Delivery> plan(const std::vector<Input>& inputs, const RuleSet& rules,
                                            const Now& now);
   void on_result(const DeliveryResult& result, MonotonicTime now);
@@ -93,6 +96,8 @@ class DeliveryPlanner {
     Duration backoff{};
     // By owner: how much more of the receiver's time it has used than the owner whose turn it was.
     std::map<std::string, Duration> leads;
+    // By rule: the owner of each delivery that has stepped aside.
+    std::map<std::string, std::string> aside;
   };
   struct Candidate {
     // The lead of the owner, and Route::due_since. The least is sent first.

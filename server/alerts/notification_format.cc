@@ -8,9 +8,9 @@
 #include <boost/json/serialize.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <iterator>
 #include <map>
-#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -29,6 +29,8 @@
 #include "server/alerts/rule_state.h"
 #include "server/alerts/sample_lines.h"
 #include "server/alerts/series_search.h"
+#include "storage/query/condition.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -70,15 +72,12 @@ bool is_stored(const schema::AlertRule& rule) { return rule.created_us() != 0; }
 // Turns the series of one rule into alerts.
 struct AlertBuilder {
   const schema::AlertRule& rule;
+  const CompiledRule& compiled;
   const SampleLines& samples;
   // The address of the web UI without a final slash, or empty.
   std::string base;
   // The same, unless that is the address of one node. Labels must not change with the leader.
   std::string_view base_in_labels;
-  AlertTemplates label_templates = {};
-  AlertTemplates annotation_templates = {};
-  // Null if no link leads to a search.
-  std::shared_ptr<const RulePlan> plan = nullptr;
 
   [[nodiscard]] LabelMap final_labels(const schema::AlertSeries& series) const;
   [[nodiscard]] std::string link_of(const schema::AlertSeries& series) const;
@@ -92,8 +91,8 @@ std::string AlertBuilder::link_of(const schema::AlertSeries& series) const {
   constexpr std::size_t kLinkBytesMax = 3000;
   if (base.empty()) return {};
   const auto search =
-      plan && series.error().empty()
-          ? search_of(*plan, decode_labels(series.labels()), wall_time(series.firing_us()))
+      compiled.plan && series.error().empty()
+          ? search_of(*compiled.plan, decode_labels(series.labels()), wall_time(series.firing_us()))
           : std::nullopt;
   if (search) {
     std::string link = fmt::format(
@@ -111,7 +110,7 @@ LabelMap AlertBuilder::final_labels(const schema::AlertSeries& series) const {
   LabelMap labels(own.begin(), own.end());
   labels["alertname"] = rule.name();
   // Two series must not become one alert because their difference was cut off.
-  label_templates.expand({.labels = own, .external_url = base_in_labels},
+  compiled.labels.expand({.labels = own, .external_url = base_in_labels},
                          "..." + fingerprint_of(own), labels);
   if (!series.error().empty()) labels["alertname"] = kFailureAlertName;
   // No rule can produce, and thereby resolve, the alerts of another, or those of the cluster.
@@ -132,7 +131,7 @@ Alert AlertBuilder::alert_of(const schema::AlertSeries& series) const {
   if (series.error().empty()) {
     alert.annotations["value"] = value_label(series.value());
     const Labels own = decode_labels(series.labels());
-    annotation_templates.expand({.labels = own, .value = series.value(), .external_url = base},
+    compiled.annotations.expand({.labels = own, .value = series.value(), .external_url = base},
                                 "...", alert.annotations);
     const auto lines = samples.find({series.firing_us(), own});
     if (!alert.ends && lines != samples.end() && !lines->second.empty()) {
@@ -255,14 +254,19 @@ std::string slack_line(const Alert& alert) {
   return line + (has_samples ? "\n```" + slack_escaped(samples) + "```\n" : "\n");
 }
 
+std::unexpected<Error> cannot_build(const std::string& reason) {
+  return fail(Errc::kUnavailable, "cannot build the notification: " + reason);
+}
+
 // Sends one delivery. Only one alert is expanded at a time, and only one request is in memory.
 class NotificationSender {
  public:
-  NotificationSender(const Delivery& delivery, SendOptions options)
+  NotificationSender(const Delivery& delivery, const CompiledRule& compiled, SendOptions options)
       : delivery_(delivery),
         rule_(delivery.notification.rule()),
         options_(std::move(options)),
         builder_{.rule = rule_,
+                 .compiled = compiled,
                  .samples = delivery.samples,
                  .base = std::string(options_.public_url.empty()
                                          ? options_.node_url
@@ -278,8 +282,7 @@ class NotificationSender {
       unchanged =
           unchanged_alerts(*delivery_.state, notification.number(), delivery_.receiver->name());
     }
-    if (const Result<void> compiled = compile(); !compiled) return lacks_memory(compiled.error());
-    series_bytes_ = options_.memory.units() + kDecodedPerEncodedByte * notification.ByteSizeLong();
+    series_bytes_ = kDecodedPerEncodedByte * notification.ByteSizeLong();
     for (const auto& series : unchanged)
       series_bytes_ += kDecodedPerEncodedByte * series.ByteSizeLong();
     TRY(charge(0));
@@ -300,22 +303,6 @@ class NotificationSender {
   }
 
  private:
-  static Result<void> lacks_memory(const Error& error) {
-    return fail(Errc::kUnavailable, "cannot build the notification: " + error.message());
-  }
-
-  Result<void> compile() {
-    net::MemoryMeter memory(options_.memory, {});
-    TRY_ASSIGN(labels, AlertTemplates::parse(rule_.labels(), memory));
-    TRY_ASSIGN(annotations, AlertTemplates::parse(rule_.annotations(), memory));
-    builder_.label_templates = std::move(labels);
-    builder_.annotation_templates = std::move(annotations);
-    if (builder_.base.empty() || !is_stored(rule_)) return {};
-    builder_.plan =
-        RulePlan::compile(rule_.query(), std::move(options_.plan_memory)).value_or(nullptr);
-    return {};
-  }
-
   // Makes the grant cover the series and a request of `request_bytes`.
   Result<void> charge(std::size_t request_bytes) {
     // A small notification, which may report just this lack of memory, is never refused.
@@ -328,7 +315,7 @@ class NotificationSender {
       return {};
     }
     const Result<void> grown = options_.memory.grow(more);
-    return grown ? grown : lacks_memory(grown.error());
+    return grown ? grown : cannot_build(grown.error().message());
   }
 
   // Moves alerts from `members` into a JSON array at the end of `body`, until the request is full.
@@ -439,7 +426,6 @@ class NotificationSender {
   const schema::AlertRule& rule_;
   SendOptions options_;
   AlertBuilder builder_;
-  // Includes the templates.
   std::size_t series_bytes_ = 0;
   int requests_ = 0;
   // The error of the last request that the receiver has rejected.
@@ -448,8 +434,37 @@ class NotificationSender {
 
 }  // namespace
 
-Result<void> send_notification(const Delivery& delivery, SendOptions options) {
-  return NotificationSender(delivery, std::move(options)).send();
+bool may_have_patterns(const schema::AlertRule& rule) {
+  return rule.query().logql() ||
+         query::Pipeline::memory_bound(rule.query().text()) >= query::kPatternBytesMax ||
+         !AlertTemplates::are_basic(rule.labels()) ||
+         !AlertTemplates::are_basic(rule.annotations());
+}
+
+Result<CompiledRule> compile_rule(const schema::AlertRule& rule, CompileOptions options) {
+  // A pattern is charged before it is compiled, so the limited grant admits none.
+  CompiledRule compiled{.memory = options.has_cpu_quota ? std::move(options.template_memory)
+                                                        : limited_grant(query::kPatternBytesMax)};
+  net::MemoryMeter memory(compiled.memory, {});
+  auto labels = AlertTemplates::parse(rule.labels(), memory);
+  auto annotations = AlertTemplates::parse(rule.annotations(), memory);
+  if (!labels || !annotations) {
+    return cannot_build(options.has_cpu_quota ? memory.check().error().message()
+                                              : "its templates have regular expressions, and the "
+                                                "rule's owner has used up its --search-cpu");
+  }
+  compiled.labels = *std::move(labels);
+  compiled.annotations = *std::move(annotations);
+  if (options.has_cpu_quota && is_stored(rule)) {
+    compiled.plan =
+        RulePlan::compile(rule.query(), std::move(options.plan_memory)).value_or(nullptr);
+  }
+  return compiled;
+}
+
+Result<void> send_notification(const Delivery& delivery, const CompiledRule& compiled,
+                               SendOptions options) {
+  return NotificationSender(delivery, compiled, std::move(options)).send();
 }
 
 Result<void> check_delivery_status(int status) {

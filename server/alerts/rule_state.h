@@ -104,6 +104,11 @@ struct DeliveryResult {
   // kInvalidArgument if the receiver has rejected this notification, and kOverloaded if it asks
   // for fewer requests.
   std::optional<Error> error = std::nullopt;
+  // How long it occupied the receiver, if that is not all the time since it was planned.
+  std::optional<Duration> held = std::nullopt;
+  // The delivery has to compile patterns, and leaves the receiver to other owners meanwhile. Such
+  // a result has no number, and the final one follows.
+  bool steps_aside = false;
 };
 void note_delivery(const DeliveryResult& result, WallTime now, schema::AlertLogEntry& entry);
 void drop_outbox(std::string_view reason, WallTime now, schema::AlertLogEntry& entry);

@@ -279,6 +279,16 @@ class Notifications(AlertsCase):
         found = self.logctl("read", link["streams"], "--query", link["q"], "-S", link["since"], "-U", link["until"])
         self.assertEqual(re.findall(r"took (\d+)", found), ["700", "800", "900"])
 
+    def test_rule_with_patterns_has_its_link_and_its_templates(self):
+        self.append("bank", {"msg": "pin 1234", "host": "web1"})
+        self.logctl("alerts", "add", "pins", "bank", '| mask "[0-9]{4}" | stats count() by host', "--every", "1s",
+                    "--label", 'tier={{ reReplaceAll "[0-9]" "" $labels.host }}', "--notify", self.hook("pins"))
+        alert = self.first_alert("pins")
+        self.assertEqual(alert["labels"]["tier"], "web")
+        self.assertIn("#streams=bank&q=", alert["generatorURL"])
+        self.logctl("alerts", "rm", "pins", "--yes")
+        self.wait_until(lambda: self.receiver.alerts("/pins", "pins")[-1]["status"] == "resolved", "it ends")
+
     def test_link_names_the_node_without_a_public_url(self):
         def restart(flags):
             """After a restart, the node has a fixed port."""

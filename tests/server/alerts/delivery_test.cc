@@ -91,10 +91,11 @@ class DeliveryTest : public ::testing::Test {
     for (auto due = plan({snapshot()}); !due.empty(); due = plan({snapshot()})) {
       for (const Delivery& delivery : due) {
         const Result<void> sent =
-            send_notification(delivery, {.public_url = {},
-                                         .now = cluster.now,
-                                         .memory = memory.try_acquire({}, 0).value(),
-                                         .send = send});
+            send_notification(delivery, compile_rule(delivery.notification.rule(), {}).value(),
+                              {.public_url = {},
+                               .now = cluster.now,
+                               .memory = memory.try_acquire({}, 0).value(),
+                               .send = send});
         const DeliveryResult result{.rule = rule.name(),
                                     .receiver = delivery.receiver->name(),
                                     .number = delivery.notification.number(),
@@ -127,6 +128,30 @@ class DeliveryTest : public ::testing::Test {
   DeliveryPlanner planner;
   int status = 200;
 };
+
+TEST_F(DeliveryTest, DeliveryThatStepsAsideHoldsUpOnlyItsOwnerAndItsRule) {
+  ASSERT_EQ(plan({flapping("slow", "eve")}).size(), 1);
+  planner.on_result({.rule = "slow", .receiver = "hook", .steps_aside = true}, monotonic());
+  const std::vector held_up = {flapping("slow", "heir"), flapping("next", "eve")};
+  EXPECT_THAT(plan(held_up), IsEmpty());
+  EXPECT_EQ(plan({flapping("other", "bob")}).size(), 1);
+  planner.on_result({.rule = "slow", .receiver = "hook", .held = kMinute}, monotonic());
+  EXPECT_THAT(plan(held_up), IsEmpty());
+  planner.on_result({.rule = "other", .receiver = "hook"}, monotonic());
+  EXPECT_EQ(plan({held_up.back(), flapping("other", "bob")}).at(0).state->rule().owner(), "bob");
+}
+
+TEST_F(DeliveryTest, NoPatternIsCompiledWithoutQuota) {
+  EXPECT_FALSE(may_have_patterns(make_rule("r", "error | stats count() by host", kMinute)));
+  for (const char* text : {R"(a=~"b")", R"(| mask "b")", R"x(| regexp "(?P<a>b)")x"})
+    EXPECT_TRUE(may_have_patterns(make_rule("r", text, kMinute))) << text;
+  encode_labels({{"a", "{{ humanize $value }}"}}, *rule.mutable_annotations());
+  EXPECT_EQ(compile_rule(rule, {.has_cpu_quota = false}).value().plan, nullptr);
+  encode_labels({{"a", R"({{ match "a" "b" }})"}}, *rule.mutable_labels());
+  EXPECT_TRUE(may_have_patterns(rule));
+  EXPECT_NE(compile_rule(rule, {}).value().plan, nullptr);
+  EXPECT_EQ(compile_rule(rule, {.has_cpu_quota = false}).error().code(), Errc::kUnavailable);
+}
 
 TEST_F(DeliveryTest, EachRequestOfABacklogHasTheGroupOfItsTime) {
   fire({"a"});

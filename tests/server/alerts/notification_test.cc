@@ -117,7 +117,9 @@ class NotificationTest : public ::testing::Test {
         bodies[delivery.receiver->name()].push_back(boost::json::parse(request.body.value_or("")));
         return Result<void>();
       };
-      EXPECT_TRUE(send_notification(delivery, {.public_url = "http://l/", .send = send}));
+      EXPECT_TRUE(send_notification(delivery,
+                                    compile_rule(delivery.notification.rule(), {}).value(),
+                                    {.public_url = "http://l/", .send = send}));
       return response;
     };
   }
