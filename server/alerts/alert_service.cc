@@ -323,7 +323,7 @@ void AlertService::Impl::start_sample_read(SampleRead read) {
   const std::uint64_t generation = generation_;
   const auto check = [this, generation, deadline = now().monotonic + kReadMax]() -> Result<void> {
     if (!stopping_ && generation == generation_ && now().monotonic < deadline) return {};
-    return fail(Errc::kTimeout, "they were not read in time");
+    return fail(Errc::kTimeout, std::string(kSamplesAreLate));
   };
   const std::string name = read.rule.owner();
   const auto results = std::make_shared<Evaluator::Inputs>();

@@ -167,7 +167,7 @@ SampleLines sampled_series(const auto& message) {
   while (!firing.empty() && wanted.size() < kSampledSeriesMax) {
     const auto newest = std::ranges::max_element(firing, {}, &schema::AlertSeries::firing_us);
     wanted[{(*newest)->firing_us(), decode_labels((*newest)->labels())}] =
-        excuse_for("they were not read in time");
+        excuse_for(kSamplesAreLate);
     firing.erase(newest);
   }
   return wanted;
@@ -242,9 +242,18 @@ void SampleCache::on_result(SampleRead read) {
 }
 
 void SampleCache::expire(MonotonicTime now) {
+  // Longer than a read, but shorter than the time between two repetitions.
+  constexpr Duration kKeepLateFor = 30 * kSecond;
+  const auto is_late = [late = excuse_for(kSamplesAreLate)](const auto& each) {
+    return each.second == late;
+  };
   for (auto& [name, entries] : entries_) {
     while (!entries.empty() && now - entries.front().requested_at >= kKeepSamplesFor)
       entries.pop_front();
+    for (Entry& entry : entries) {
+      if (entry.is_done && now - entry.requested_at >= kKeepLateFor)
+        std::erase_if(entry.lines, is_late);
+    }
   }
   std::erase_if(entries_, [](const auto& each) { return each.second.empty(); });
 }

@@ -11,6 +11,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -29,6 +30,8 @@ inline constexpr std::size_t kSampleLineBytesMax = 512;
 inline constexpr std::size_t kSampledSeriesMax = 5;
 inline constexpr Duration kSampleWaitMax = 2 * kSecond;
 inline constexpr Duration kKeepSamplesFor = 5 * kMinute;
+// The error of a read that has timed out. The next repetition reads such lines again.
+inline constexpr std::string_view kSamplesAreLate = "they were not read in time";
 
 // By the firing_us and the labels of a series: its lines, oldest first and separated by newlines,
 // or the reason in parentheses why they could not be read.

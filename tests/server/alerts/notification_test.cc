@@ -9,8 +9,10 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -273,6 +275,20 @@ TEST_F(NotificationTest, RetriesLoseErasedLinesAndThoseOfAnEarlierQuery) {
   pass(kMinute);
   EXPECT_THAT(samples(), ElementsAre("error pin=1234"));
   EXPECT_THAT(samples_of(R"x(error | mask "pin=(\d+)")x"), ElementsAre(""));
+}
+
+TEST_F(NotificationTest, RepetitionReadsLateLinesAgain) {
+  schema::AlertRuleState state;
+  *state.mutable_rule() = rule;
+  state.add_series()->set_notified(true);
+  SampleCache cache;
+  for (const MonotonicTime now : {MonotonicTime(), MonotonicTime(kRepeatAlertsEvery)}) {
+    cache.expire(now);
+    ASSERT_TRUE(cache.must_wait(state, nullptr, {.due_since = now, .fresh_since = {}}, now));
+    cache.on_result(std::move(cache.take_work().reads.at(0)));
+    cache.expire(now);
+    EXPECT_FALSE(cache.must_wait(state, nullptr, {.due_since = now, .fresh_since = {}}, now));
+  }
 }
 
 TEST_F(NotificationTest, SlowReadsDelayAHundredRulesByTwoSecondsAndOthersNotAtAll) {
