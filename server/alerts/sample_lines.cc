@@ -30,7 +30,9 @@
 #include "server/logql/stages.h"
 #include "server/search/interval_sink.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/owned_record.h"
 #include "storage/parse/line_parser.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/pushdown.h"
@@ -90,8 +92,45 @@ struct SeriesReader {
   const RulePlan::Source& source;
   std::size_t lines_max;
   OwnerAccess& owner;
+  // The newest records that the rule's filter selects before `newest_until`, newest first.
+  std::vector<OwnedRecord> newest = {};
+  WallTime newest_until{};
+  net::Grant newest_memory = {};
 
-  [[nodiscard]] Result<std::string> read(const SeriesSearch& search) const {
+  // Series that fire together mostly have their lines among the same few records. Finding the end
+  // of a burst takes several requests, so it is done once for all of them.
+  [[nodiscard]] Result<void> read_newest(const SeriesSearch& search) {
+    constexpr std::size_t kBytesMax = std::size_t{256} << 10;
+    if (std::exchange(newest_until, search.until) == search.until) return {};
+    newest.clear();
+    newest_memory = owner.memory();
+    const BackwardRead wanted{.from = search.since,
+                              .until = search.until,
+                              .streams = source.streams,
+                              .filter = source.filter.text(),
+                              .filter_stages = {}};
+    return owner.read_backward(wanted, [this](const ReadRecord& record) -> Result<bool> {
+      if (source.filter.matches(record))
+        TRY(newest_memory.grow(newest.emplace_back(record).bytes()));
+      return newest_memory.units() < kBytesMax;
+    });
+  }
+
+  // Like OwnerAccess::read_backward().
+  [[nodiscard]] Result<void> visit_newest(const auto& visit) const {
+    query::MatchGuard guard([this] { return owner.pace([] { return Result<void>(); }); });
+    std::vector<FieldView> fields;
+    for (const OwnedRecord& record : newest) {
+      const Result<bool> wants_more = visit(record.view(fields));
+      TRY(guard.status());
+      TRY(wants_more);
+      if (!*wants_more) break;
+    }
+    return {};
+  }
+
+  // `has_peers` says that other series have the same window.
+  [[nodiscard]] Result<std::string> read(const SeriesSearch& search, bool has_peers) {
     const bool is_logql = plan.query().logql();
     if (!is_logql && !search.is_exact) {
       return fail(Errc::kUnsupported, "the labels of the series are not the fields of 'by'");
@@ -113,14 +152,20 @@ struct SeriesReader {
     query::PipelineExecutor stages(
         pipeline, {.on_memory = std::bind_front(&net::MemoryCharge::set, &charge)});
     std::deque<std::string> lines;
-    TRY(owner.read_backward(wanted, [&](const ReadRecord& record) -> Result<bool> {
+    const auto visit = [&](const ReadRecord& record) -> Result<bool> {
       const Intervals::Key key = plan.intervals().key_of(record.append_time, record.event_time);
       if (key.lag == Intervals::kTooLate || !pipeline.filter().matches(record)) return true;
       TRY_ASSIGN(line, is_logql ? logql_line(record, source.lines, search.labels, memory)
                                 : pipeline_line(record, stages));
       if (line) lines.push_front(*std::move(line));
       return lines.size() < lines_max;
-    }));
+    };
+    if (has_peers && !search.stream && read_newest(search)) TRY(visit_newest(visit));
+    if (lines.size() < lines_max) {
+      // The stages of a rule keep no state before its aggregation, so they can start again.
+      lines.clear();
+      TRY(owner.read_backward(wanted, visit));
+    }
     return fmt::to_string(fmt::join(lines, "\n"));
   }
 };
@@ -140,13 +185,16 @@ Result<void> read_all_series(SampleRead& read, OwnerAccess& owner) {
   TRY_ASSIGN(readable, owner.readable_streams());
   net::Grant memory = owner.memory();
   TRY_ASSIGN(sources, plan->resolve(readable, memory, pace));
+  if (sources.empty()) return fail(Errc::kUnsupported, "the query reads no records");
+  SeriesReader reader{
+      .plan = *plan, .source = sources.front(), .lines_max = read.rule.samples(), .owner = owner};
   for (auto& [series, lines] : read.lines) {
     lines = excuse_for("the series does not come from a single selector");
     const auto search = search_of(*plan, series.second, wall_time(series.first));
     if (!search) continue;
-    const SeriesReader reader{
-        .plan = *plan, .source = sources.front(), .lines_max = read.rule.samples(), .owner = owner};
-    const Result<std::string> found = reader.read(*search);
+    const auto together = std::ranges::count(read.lines, series.first,
+                                             [](const auto& each) { return each.first.first; });
+    const Result<std::string> found = reader.read(*search, together > 1);
     lines = found ? *found : excuse_for(found.error().message());
     // The records were erased or deleted, or label_replace() has computed a label.
     if (lines.empty() && !plan->schedule().is_absence)

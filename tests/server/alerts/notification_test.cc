@@ -188,6 +188,14 @@ TEST_F(NotificationTest, LinesBelongToTheirSeriesWhateverItsLabel) {
               ElementsAre("error", "error *", "error a", "error c", "error e", ""));
 }
 
+TEST_F(NotificationTest, SeriesThatABurstHidesGetsItsLines) {
+  cluster.add_line("error 1", "a");
+  for (int i = 0; i < 300; ++i) cluster.add_line("error" + std::string(1000, ' '), "b");
+  cluster.add_line("error 2", "a");
+  cluster.add_line("error 3", "b");
+  EXPECT_THAT(samples_of(rule.query().text()), ElementsAre("error 1\nerror 2", "error\nerror 3"));
+}
+
 TEST_F(NotificationTest, StagesBeforeTheAggregationSelectTheLines) {
   for (const char* line : {"got 500 x", "got 200 x", "got 503 y"}) cluster.add_line(line, "a");
   EXPECT_THAT(
