@@ -427,7 +427,10 @@ net::StreamDefaults stream_defaults(const Options& options) {
           .retention_bytes = options.stream_retention_bytes
                                  ? static_cast<std::int64_t>(*options.stream_retention_bytes)
                                  : -1,
-          .logs_evict_after_ms = options.stream_evict.count()};
+          .logs_evict_after_ms = options.stream_evict.count(),
+          .backup_interval = options.backup_url.empty()
+                                 ? std::nullopt
+                                 : std::optional<Duration>(options.backup_interval)};
 }
 
 DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity) {

@@ -116,7 +116,10 @@ void commit_document(const Router& router, const Call& call, const schema::Docum
     respond(documents_reply(stored == nullptr ? "{}" : document_json(*stored, *documents, true)));
   };
   router.on_meta(call.audit, [payload = payload_of(command), deadline = call.deadline, use,
+                              tiers = change.document().settings().has_local_retention_ms(),
                               done = std::move(done)](MetaGroup& meta) mutable {
+    const auto allowed = tiers ? meta.check_can_tier() : Result<void>();
+    if (!allowed) return done(refuse(allowed.error()));
     meta.execute(std::move(payload), deadline, std::move(done), use);
   });
 }

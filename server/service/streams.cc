@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -448,7 +449,8 @@ void compact_unless_sealed(const Router& router,
 
 // Returns the stream as the request would leave it. A new one starts without any limits.
 Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table,
-                                          const wire::ChangeStreamRequest& wanted) {
+                                          const wire::ChangeStreamRequest& wanted,
+                                          const Result<void>& can_tier) {
   const net::StreamSettings settings = net::settings_of(wanted);
   const net::StreamRoute* const known = table.find(wanted.name());
   net::StreamRoute blank;
@@ -456,6 +458,7 @@ Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table,
   if (known == nullptr) TRY(check_new_stream_name(wanted.name()));
   TRY_ASSIGN(stream, update_stream(known == nullptr ? blank : *known, settings));
   TRY(check_retention_applies(stream, settings));
+  if (is_tiered(stream) && (known == nullptr || !is_tiered(*known))) TRY(can_tier);
   if (!settings.shards) return stream;
   TRY(known == nullptr ? check_shard_count(*settings.shards)
                        : check_growth(stream, *settings.shards));
@@ -465,17 +468,17 @@ Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table,
 }
 
 void preview_stream_change(const Router& router, const Call& call, Respond respond) {
-  auto preview = [&router, wanted = call.request.change_stream(),
-                  respond = std::move(respond)](const Result<void>& current) mutable {
+  auto preview = [&router, wanted = call.request.change_stream(), respond = std::move(respond)](
+                     const Result<void>& can_tier, const Result<void>& current) mutable {
     if (!current) return respond(failure(current.error()));
-    const auto stream = previewed_stream(*router.table(), wanted);
+    const auto stream = previewed_stream(*router.table(), wanted, can_tier);
     if (!stream) return respond(failure(stream.error()));
     ServiceReply result;
     encode_stream(*stream, *result.response.mutable_change_stream()->mutable_preview());
     respond(std::move(result));
   };
   router.on_meta([by = call.deadline, preview = std::move(preview)](MetaGroup& meta) mutable {
-    meta.when_current(by, std::move(preview));
+    meta.when_current(by, std::bind_front(std::move(preview), meta.check_can_tier()));
   });
 }
 

@@ -88,6 +88,7 @@ Result<net::StreamSettings> requested_settings(const CreateStreamRequest& reques
   // Topic settings can override these two.
   if (settings.retention_ms) settings.retention_ms = stream.retention_ms;
   if (settings.retention_bytes) settings.retention_bytes = stream.retention_bytes;
+  settings.local_retention_ms = stream.local_retention_ms;
   settings.config = net::ConfigChanges(stream.config.begin(), stream.config.end());
   return settings;
 }
@@ -456,12 +457,23 @@ void MetaGroup::reconcile_now(MonotonicTime deadline, Reply<Done> done) {
       });
 }
 
+Result<void> MetaGroup::check_can_tier() const {
+  TRY(router_.require_feature_level(kTieringLevel, "a local retention"));
+  if (defaults_.backup_interval) return {};
+  return fail(Errc::kInvalidArgument,
+              "a local retention moves old records to the backup location, but there is none; set "
+              "backup.url on every node");
+}
+
 void MetaGroup::create_stream(const CreateStreamRequest& request,
                               Reply<CreateStreamOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  const net::StreamSettings settings =
+  const Result<void> can_tier = check_can_tier();
+  net::StreamDefaults defaults = defaults_;
+  if (!can_tier || is_internal_stream(request.name)) defaults.local_retention_ms.reset();
+  net::StreamSettings settings =
       with_defaults(with_policies(request.settings, *router_.documents()->policies, request.name),
-                    defaults_, request.for_logs);
+                    defaults, request.for_logs);
   const std::uint32_t shards = settings.shards.value_or(0);
   const bool exists = state_->table()->find(request.name) != nullptr;
   // A stream from a restored backup may have a name that is no longer allowed.
@@ -472,9 +484,10 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   if (const auto valid = check_shard_count(shards); !valid) {
     return reply(refuse(valid.error()));
   }
-  if (const auto valid = requested_settings(request, shards); !valid) {
-    return reply(refuse(valid.error()));
-  }
+  const auto requested = requested_settings(request, shards);
+  if (!requested) return reply(refuse(requested.error()));
+  if (requested->local_retention_ms && !can_tier) return reply(refuse(can_tier.error()));
+  if (!settings.local_retention_ms) settings.local_retention_ms = requested->local_retention_ms;
   if (exists) {
     return when_current(request.deadline,
                         [this, request, reply = std::move(reply)](Result<void> current) mutable {
@@ -531,12 +544,14 @@ void MetaGroup::settle_shards(const net::StreamRoute& stream, MonotonicTime dead
       });
 }
 
-void MetaGroup::change_stream(const std::string& name, const net::StreamSettings& settings,
+void MetaGroup::change_stream(const std::string& name, net::StreamSettings settings,
                               MonotonicTime deadline, Reply<net::StreamRoute> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
   EntryUse use = EntryUse::kTakesSpace;
-  if (const net::StreamRoute* const current = table->find(name)) {
+  const net::StreamRoute* const current = table->find(name);
+  const bool was_tiered = current != nullptr && is_tiered(*current);
+  if (current != nullptr) {
     // The state machine reports an invalid update.
     const auto updated = update_stream(*current, settings);
     const auto applies = updated ? check_retention_applies(*updated, settings) : Result<void>();
@@ -546,7 +561,11 @@ void MetaGroup::change_stream(const std::string& name, const net::StreamSettings
     // cannot wait either, because the records that they protect would be gone by then.
     if (updated && !settings.shards && affects_deletion(*current, *updated))
       use = EntryUse::kFreesSpace;
+    if (updated && !was_tiered) settings.local_retention_ms = updated->local_retention_ms;
   }
+  const auto allowed =
+      settings.local_retention_ms && !was_tiered ? check_can_tier() : Result<void>();
+  if (!allowed) return reply(refuse(allowed.error()));
   execute(
       encode_change_stream(name, settings), deadline,
       [this, deadline,

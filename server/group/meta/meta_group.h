@@ -180,8 +180,10 @@ class MetaGroup final : public Group {
   // Changes a stream's settings, and replies once its shards have them too. Fails with kNotFound if
   // there is no such stream, or with kInvalidArgument if a setting is invalid. Additional
   // shards are only planned when the reply is sent.
-  void change_stream(const std::string& name, const net::StreamSettings& settings,
-                     MonotonicTime deadline, Reply<net::StreamRoute> reply);
+  void change_stream(const std::string& name, net::StreamSettings settings, MonotonicTime deadline,
+                     Reply<net::StreamRoute> reply);
+  // Fails unless the feature level and this node's settings allow a stream to become tiered.
+  [[nodiscard]] Result<void> check_can_tier() const;
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Deletes a stream and replies with its id. Fails with kNotFound if there is no such stream.

@@ -20,6 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/stream_validation.h"
+#include "server/state/meta/stream_config.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::server {
@@ -132,6 +133,7 @@ net::StreamSettings with_policies(net::StreamSettings settings, const Documents&
     if (!settings.retention_ms) settings.retention_ms = defaults.retention_ms;
     if (!settings.retention_bytes) settings.retention_bytes = defaults.retention_bytes;
     if (!settings.evict_after_ms) settings.evict_after_ms = defaults.evict_after_ms;
+    if (takes_default_tiering(settings)) settings.local_retention_ms = defaults.local_retention_ms;
   };
   complete(name);
   for (std::size_t cut = 0; cut <= name.size(); ++cut) {

@@ -266,7 +266,7 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialized yet");
   if (auto checked = check_stream_name(command.name()); !checked) return checked.error();
   if (auto checked = check_shard_count(command.shards()); !checked) return checked.error();
-  auto wanted = update_stream(
+  auto wanted = apply_stream_command(
       {.id = {}, .name = command.name(), .shards = std::vector<GroupId>(command.shards())},
       net::settings_of(command));
   if (!wanted) return wanted.error();
@@ -320,7 +320,7 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
   if (found == nullptr) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", command.name()));
   }
-  auto updated = update_stream(*found, net::settings_of(command));
+  auto updated = apply_stream_command(*found, net::settings_of(command));
   if (updated && command.has_shards()) updated = with_shards(*updated, command.shards());
   if (!updated) return updated.error();
   replace_stream(*std::move(updated));

@@ -77,7 +77,7 @@ constexpr std::array kConfigDefs = {
     int_def("index.interval.bytes", "4096", 0),
     replicas_def("leader.replication.throttled.replicas"),
     long_def("local.retention.bytes", "-2", -2),
-    long_def("local.retention.ms", "-2", -2),
+    long_def(kLocalRetentionMs, "-2", -2),
     long_def("max.compaction.lag.ms", kLongMax, 1),
     ConfigDef{.name = "max.decompressed.message.bytes",
               .type = ConfigType::kInt,
@@ -111,11 +111,7 @@ constexpr std::array kConfigDefs = {
     long_def("remote.copy.lag.ms", "0", -1),
     boolean_def("remote.log.copy.disable"),
     boolean_def("remote.log.delete.on.disable"),
-    ConfigDef{.name = "remote.storage.enable",
-              .type = ConfigType::kBoolean,
-              .default_value = "false",
-              .choices = "false",
-              .restriction = "Lignum has no tiered storage"},
+    boolean_def(kRemoteStorageEnable),
     long_def(kRetentionBytes, "-1", -1),
     long_def(kRetentionMs, "-1", -1),
     int_def("segment.bytes", "1073741824", 14),
@@ -248,6 +244,40 @@ Result<void> set_eviction(net::StreamRoute& stream, std::int64_t after_ms) {
   return {};
 }
 
+// Returns the value that a request gives a topic setting, in lower case; empty if there is none.
+std::string requested_config(const net::StreamSettings& settings, std::string_view name) {
+  const auto found = settings.config.find(name);
+  return found == settings.config.end() ? "" : ascii_lowercase(found->second.value_or(""));
+}
+
+// `stream` already has the topic settings of the update.
+Result<void> set_tiering(net::StreamRoute& stream, const net::StreamSettings& update) {
+  const std::string enable = requested_config(update, kRemoteStorageEnable);
+  if (!is_tiered(stream) && !update.local_retention_ms && !enable.contains("true")) return {};
+  if (is_compacted(stream) || is_internal_stream(stream.name)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("stream '{}' cannot both have a local retention and be {}", stream.name,
+                            is_compacted(stream) ? "compacted" : "internal"));
+  }
+  if (enable.contains("false")) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("remote.storage.enable of '{}' cannot be false, because it has a local "
+                            "retention; set local.retention.ms=-1 to stop offloading",
+                            stream.name));
+  }
+  if (update.local_retention_ms && requested_config(update, kLocalRetentionMs).empty()) {
+    TRY(check_retention("local_retention_ms", *update.local_retention_ms));
+    stream.local_retention_ms = update.local_retention_ms;
+  } else if (!is_tiered(stream) || update.config.contains(kLocalRetentionMs)) {
+    // Kafka's -2 keeps the records on the disks for their whole retention, as -1 does.
+    stream.local_retention_ms =
+        std::max<std::int64_t>(config_number(stream, kLocalRetentionMs).value_or(-1), -1);
+  }
+  stream.config.erase(std::string(kRemoteStorageEnable));
+  stream.config.erase(std::string(kLocalRetentionMs));
+  return {};
+}
+
 std::string_view cleanup_policy(const net::StreamRoute& stream) {
   const auto found = stream.config.find(kCleanupPolicy);
   return found == stream.config.end() ? std::string_view() : found->second;
@@ -259,6 +289,12 @@ std::string eviction_text(std::int64_t after_ms) {
 
 }  // namespace
 
+bool takes_default_tiering(const net::StreamSettings& settings) {
+  return !settings.local_retention_ms &&
+         !requested_config(settings, kCleanupPolicy).contains("compact") &&
+         !requested_config(settings, kRemoteStorageEnable).contains("false");
+}
+
 net::StreamSettings with_defaults(net::StreamSettings settings, const net::StreamDefaults& defaults,
                                   bool for_logs) {
   if (!settings.shards) settings.shards = defaults.shards;
@@ -267,6 +303,7 @@ net::StreamSettings with_defaults(net::StreamSettings settings, const net::Strea
   if (!settings.evict_after_ms && for_logs && settings.config.empty()) {
     settings.evict_after_ms = defaults.logs_evict_after_ms;
   }
+  if (takes_default_tiering(settings)) settings.local_retention_ms = defaults.local_retention_ms;
   // The command says "never" by omitting the field.
   if (settings.evict_after_ms.value_or(-1) < 0) settings.evict_after_ms.reset();
   return settings;
@@ -288,6 +325,8 @@ std::vector<SettingText> describe_settings(const net::StreamSettings& settings,
   add("retention", settings.retention_ms, was.retention_ms, age_limit_text);
   add("retention_bytes", settings.retention_bytes, was.retention_bytes, size_limit_text);
   add("evict", settings.evict_after_ms, was.evict_after_ms, eviction_text);
+  add("local_retention", settings.local_retention_ms, was.local_retention_ms,
+      [](std::optional<std::int64_t> ms) { return ms ? age_limit_text(*ms) : "off"; });
   return texts;
 }
 
@@ -314,7 +353,8 @@ Result<void> check_same_settings(const net::StreamRoute& stream,
 bool affects_deletion(const net::StreamRoute& before, const net::StreamRoute& after) {
   return after.retention_ms != before.retention_ms ||
          after.retention_bytes != before.retention_bytes ||
-         after.evict_after_ms != before.evict_after_ms;
+         after.evict_after_ms != before.evict_after_ms ||
+         after.local_retention_ms != before.local_retention_ms;
 }
 
 std::span<const ConfigDef> config_defs() { return kConfigDefs; }
@@ -380,8 +420,16 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const net::Strea
                             stream.name));
   }
   if (update.evict_after_ms) TRY(set_eviction(stream, *update.evict_after_ms));
+  TRY(set_tiering(stream, update));
   derive_retention(stream);
   return stream;
+}
+
+Result<net::StreamRoute> apply_stream_command(const net::StreamRoute& stream,
+                                              const net::StreamSettings& command) {
+  TRY_ASSIGN(updated, update_stream(stream, command));
+  if (is_tiered(stream) || !is_tiered(updated) || command.local_retention_ms) return updated;
+  return fail(Errc::kUnavailable, "the leader has not approved remote.storage.enable; retry");
 }
 
 Result<void> check_retention_applies(const net::StreamRoute& updated,

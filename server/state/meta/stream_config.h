@@ -5,8 +5,8 @@
 // (docs/design/0024-topic-configuration.md).
 //
 // A stream stores only the settings that were set explicitly (net::StreamRoute::config). All
-// functions are pure. The metadata state machine calls update_stream(), and all its replicas must
-// reach the same result, so accepting a new setting or value needs a new feature level.
+// functions are pure. The metadata state machine calls apply_stream_command(), and all its replicas
+// must reach the same result, so accepting a new setting or value needs a new feature level.
 
 #include <cstdint>
 #include <optional>
@@ -68,6 +68,8 @@ struct ConfigDef {
 // Splits a value of type kList at commas, and trims the items. They point into `list`.
 [[nodiscard]] std::vector<std::string_view> split_config_list(std::string_view list);
 
+// True if a new stream with these settings gets the local retention of a policy or of the node.
+[[nodiscard]] bool takes_default_tiering(const net::StreamSettings& settings);
 // Returns the settings with which a stream is created: `settings`, completed by `defaults`.
 // `for_logs` is true if a log input creates it. This is the form that the command stores.
 [[nodiscard]] net::StreamSettings with_defaults(net::StreamSettings settings,
@@ -80,9 +82,14 @@ struct ConfigDef {
 // kInvalidArgument, naming the setting, if a name or value is invalid, if a compacted stream would
 // stop being compacted or is given only a retention, if a stream with a shard that has moved to
 // another Raft group would become compacted, or if a compacted or internal stream is made
-// evictable.
+// evictable or tiered. A tiered stream cannot stop being tiered.
 [[nodiscard]] Result<net::StreamRoute> update_stream(net::StreamRoute stream,
                                                      const net::StreamSettings& update);
+// The same for the state machine, in which only `local_retention_ms` makes a stream tiered. Version
+// 1.0 commits a command with remote.storage.enable=true before it rejects it, so every replica must
+// keep rejecting that command.
+[[nodiscard]] Result<net::StreamRoute> apply_stream_command(const net::StreamRoute& stream,
+                                                            const net::StreamSettings& command);
 
 // Fails with kInvalidArgument if `update` asks for a retention that has no effect, because
 // `updated`, its result, is compacted. The leader checks this before it proposes the update. The
