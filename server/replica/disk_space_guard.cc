@@ -45,13 +45,24 @@ DiskSpaceGuard::DiskSpaceGuard(const Deps& deps, Host& host)
       housekeeper_(deps.housekeeper),
       host_(host) {}
 
+bool DiskSpaceGuard::is_large_command(std::size_t bytes) const {
+  return large_commands_ && bytes + kLogEntryOverheadBytes > kReserveBytes;
+}
+
 storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
   storage::SpaceStatus found = storage::SpaceStatus::kPreparing;
   if (housekeeper_.backlogged(use)) {
     host_.wake_by(housekeeper_.force_checkpoint());
   } else {
     const std::size_t all = unstaged_bytes_ + bytes + kLogEntryOverheadBytes;
+    const bool large = use == EntryUse::kFreesSpace && is_large_command(bytes);
+    if (large) log_.expect_housekeeping(all);
     found = use == EntryUse::kTakesSpace ? log_.space(all) : log_.housekeeping_space(all);
+    if (large && found == storage::SpaceStatus::kReady) claimed_until_.reset();
+    if (large && found == storage::SpaceStatus::kNoSpace) {
+      claimed_until_ = env_.now().monotonic + kClaim;
+      found = storage::SpaceStatus::kPreparing;
+    }
   }
   if (found == storage::SpaceStatus::kReady) return found;
   missed_ = bytes;
@@ -112,6 +123,10 @@ void DiskSpaceGuard::receive(raft::Message message) {
   if (bytes == 0) return host_.step(std::move(message));
   if (buggify(Buggify::kServerEntriesDropped)) return;
   if (incoming_.empty() && !is_paced(message)) {
+    // A command that a majority cannot store would also block the trims behind it.
+    const Entry& first = std::get<raft::AppendEntries>(message.body).entries.front();
+    if (first.header.kind == EntryKind::kCommand && is_large_command(first.payload.size()))
+      log_.expect_housekeeping(bytes + kLogEntryOverheadBytes);
     log_.expect_replicated(bytes + kLogEntryOverheadBytes);
     const storage::SpaceStatus found = space(bytes);
     if (found == storage::SpaceStatus::kNoSpace)

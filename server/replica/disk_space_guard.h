@@ -45,6 +45,8 @@ class DiskSpaceGuard {
   static constexpr Duration kPrepareRetry = kSecond;
   // How long space_left() stays 0 after entries from the leader have found the disk full.
   static constexpr Duration kOverrunPause = kSecond;
+  // How long is_claimed() stays true if the entry is not attempted again.
+  static constexpr Duration kClaim = 10 * kSecond;
   // How often a lasting failure is reported again.
   static constexpr Duration kErrorReportInterval = kMinute;
 
@@ -76,6 +78,13 @@ class DiskSpaceGuard {
   // entries that are not staged yet. `use` says whether the entry eventually frees space, as a trim
   // does; such an entry may use the reserve even if the disk is full.
   [[nodiscard]] storage::SpaceStatus space(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
+  // From now on, such an entry also finds space if it is too large for the reserve. A group with a
+  // tier needs that, because it cannot offload records before their sublists are published.
+  void allow_large_commands() { large_commands_ = true; }
+  // True while a segment is kept for such an entry. Appends would take it before its next attempt.
+  [[nodiscard]] bool is_claimed() const {
+    return claimed_until_ && env_.now().monotonic < *claimed_until_;
+  }
   // Counts the bytes of a proposed entry until on_staged() reports that all proposals are staged.
   void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }
   void on_staged() { unstaged_bytes_ = 0; }
@@ -118,6 +127,7 @@ class DiskSpaceGuard {
   [[nodiscard]] bool overrun() const {
     return overrun_until_ && env_.now().monotonic < *overrun_until_;
   }
+  [[nodiscard]] bool is_large_command(std::size_t bytes) const;
   // True if `message` has records that must wait for compression. This is not part of space(),
   // whose waits the disk watchdog would take for a hung disk.
   [[nodiscard]] bool is_paced(const raft::Message& message) const;
@@ -142,6 +152,8 @@ class DiskSpaceGuard {
   std::size_t incoming_bytes_ = 0;
   // The end of the current kOverrunPause.
   std::optional<MonotonicTime> overrun_until_;
+  bool large_commands_ = false;
+  std::optional<MonotonicTime> claimed_until_;
 
   // The last reported reason why the log cannot grow.
   struct ReportedError {

@@ -89,6 +89,8 @@ void Replica::step(raft::Message message) {
 
 storage::SpaceStatus Replica::space(std::size_t bytes, EntryUse use) {
   follower_refusal_.reset();
+  if (use == EntryUse::kTakesSpace && space_guard_.is_claimed())
+    return storage::SpaceStatus::kNoSpace;
   const storage::SpaceStatus own = space_guard_.space(bytes, use);
   if (own != storage::SpaceStatus::kReady || use == EntryUse::kFreesSpace) return own;
   follower_refusal_ = follower_space_.refusal(bytes + kLogEntryOverheadBytes);

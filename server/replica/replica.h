@@ -231,6 +231,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] bool admits_records() const {
     return log_->admits_records(space_guard_.unstaged_bytes());
   }
+  // See DiskSpaceGuard::allow_large_commands().
+  void allow_large_commands() { space_guard_.allow_large_commands(); }
   // See DiskSpaceGuard::space_left().
   [[nodiscard]] std::optional<std::uint64_t> space_left() const {
     return space_guard_.space_left();

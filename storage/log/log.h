@@ -304,6 +304,9 @@ class Log {
   // follower that could not store the leader's last batches would never receive the trims behind
   // them.
   virtual void expect_replicated(std::size_t /*bytes*/) {}
+  // The same for an entry that leads to free space, but is too large for the reserve. Its segment
+  // comes from the work space.
+  virtual void expect_housekeeping(std::size_t /*bytes*/) {}
   // Returns the most bytes that space() accepts without another segment.
   [[nodiscard]] virtual std::size_t space_in_segment() const { return 0; }
   // Stages entries. Their indexes must continue last(), and each header's previous_chain must equal

@@ -221,9 +221,9 @@ SpaceStatus SegmentedLog::housekeeping_space(std::size_t bytes) {
   return in_reserve ? SpaceStatus::kReady : usual;
 }
 
-void SegmentedLog::expect_replicated(std::size_t bytes) {
+void SegmentedLog::expect(std::size_t bytes, SpaceUse use) {
   if (!spares_.error() || active_space(kSegmentReserve) >= bytes + kEntryOverhead) return;
-  (void)spares_.space(bytes + kEntryOverhead, {.use = SpaceUse::kReplicated});
+  (void)spares_.space(bytes + kEntryOverhead, {.use = use});
 }
 
 std::size_t SegmentedLog::space_in_segment() const {

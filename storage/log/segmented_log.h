@@ -114,7 +114,8 @@ class SegmentedLog final : public Log {
   // Writing. log.h documents all overridden methods.
   [[nodiscard]] SpaceStatus space(std::size_t bytes) override;
   [[nodiscard]] SpaceStatus housekeeping_space(std::size_t bytes) override;
-  void expect_replicated(std::size_t bytes) override;
+  void expect_replicated(std::size_t bytes) override { expect(bytes, SpaceUse::kReplicated); }
+  void expect_housekeeping(std::size_t bytes) override { expect(bytes, SpaceUse::kTrims); }
   [[nodiscard]] std::size_t space_in_segment() const override;
   void append(std::span<const Entry> entries) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_flush() override;
@@ -276,6 +277,8 @@ class SegmentedLog final : public Log {
 
   // Returns how full the active segment is and how fast it fills, for the timing of preallocation.
   [[nodiscard]] SpareSegments::Demand demand() const;
+  // On a full disk, starts preallocating a segment for `bytes` of entries unless they fit.
+  void expect(std::size_t bytes, SpaceUse use);
   // Returns a segment that the next flush creates, for when none could be preallocated.
   [[nodiscard]] SpareSegments::Spare unprepared_segment();
   // Bytes still available for entries in the active segment, if `reserve` bytes are kept free for
