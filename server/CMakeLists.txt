@@ -83,6 +83,7 @@ lignum_library(lignum_group
     group/router.cc
     group/size_retention_state.cc
     group/tier_cache.cc
+    group/tier_usage.cc
     replica/catch_up_reader.cc
     replica/append_time_clocks.cc
     replica/disk_space_guard.cc

@@ -243,7 +243,8 @@ std::string DiskLimit::warning() const {
   if (!plan_.blocked) return excess_overdue_ ? describe_excess() : "";
   return fmt::format(
       "the logs take {}, above the limit of {} (limits.disk), and nothing more can be evicted: {} "
-      "are in streams with --evict never, and {} are below their minimum age. Appends continue "
+      "are in streams with --evict never, and {} are below their minimum age or not in the tier "
+      "yet. Appends continue "
       "until the disk is full; allow more with 'logctl streams set STREAM --evict after:DURATION', "
       "or extend the disk",
       human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.protected_bytes),

@@ -28,6 +28,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/group/tier_usage.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/producer_table.h"
 #include "storage/format/offset_set.h"
@@ -265,6 +266,8 @@ struct OffsetsOutcome {
   std::uint64_t bytes = 0;
   // Divide the records from `offset`, or from the start, into ranges of similar size. Ascending.
   std::vector<SearchSplit> splits = {};
+  // Set along with `bytes` if the shard is tiered. `bytes` has only its local records.
+  std::optional<TierUsage> tier = std::nullopt;
 };
 
 // The reply to a trim: `start` is the first offset that the shard now keeps.
@@ -301,6 +304,8 @@ struct ShardStatusOutcome {
   WallTime compaction_finished{};
   // The offsets that the compaction in progress has yet to copy.
   std::optional<OffsetRange> compacting = std::nullopt;
+  // As in OffsetsOutcome.
+  std::optional<TierUsage> tier = std::nullopt;
 };
 
 }  // namespace lignum::server

@@ -50,6 +50,14 @@ Router::TablePtr Router::table() const {
   return table_;
 }
 
+Result<void> Router::check_can_tier(const net::StreamDefaults& defaults) const {
+  TRY(require_feature_level(kTieringLevel, "a local retention"));
+  if (defaults.backup_interval) return {};
+  return fail(Errc::kInvalidArgument,
+              "a local retention (remote.storage.enable) moves old records to the backup location, "
+              "but there is none; set backup.url on every node");
+}
+
 Result<void> Router::require_feature_level(FeatureLevel level, std::string_view feature) const {
   const FeatureLevel current = feature_level();
   if (current >= level) return {};

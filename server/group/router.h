@@ -91,6 +91,8 @@ class Router {
   // kUnsupported and a message about `feature`, such as "tiered storage".
   [[nodiscard]] Result<void> require_feature_level(FeatureLevel level,
                                                    std::string_view feature) const;
+  // Fails unless the feature level and this node's settings allow a stream to become tiered.
+  [[nodiscard]] Result<void> check_can_tier(const net::StreamDefaults& defaults) const;
   // Called once the identity file has the level.
   void set_feature_level(FeatureLevel level) { feature_level_.store(level); }
   // Called before the groups start.

@@ -37,6 +37,14 @@ namespace lignum::server::kafka {
 
 namespace {
 
+// The leader of the metadata group repeats this check, but a mere validation does not reach it.
+Checked<void> check_new_tiering(const Exchange& exchange, const net::ConfigChanges& changes) {
+  const auto stream = update_stream({}, {.config = changes});
+  const auto allowed = exchange.router().check_can_tier(exchange.broker().defaults);
+  if (!stream || !is_tiered(*stream) || allowed) return {};
+  return kafka_error(Code::kInvalidConfig, allowed.error().message());
+}
+
 // Topics that one request may create, change or delete.
 constexpr std::size_t kChangesMax = 1000;
 
@@ -95,6 +103,7 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
                        fmt::format("a topic has 1 to {} partitions", kShardsPerStreamMax));
   }
   TRY_ASSIGN(changes, changes_in(topic.settings));
+  TRY(check_new_tiering(exchange, changes));
   settings.config = std::move(changes);
   settings =
       with_defaults(with_policies(settings, *exchange.router().documents()->policies, topic.name),
@@ -238,6 +247,7 @@ Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_
   }
   TRY_ASSIGN(stream, exchange.find_stream(response.name));
   TRY_ASSIGN(changes, changes_in(resource, *stream));
+  if (!is_tiered(*stream)) TRY(check_new_tiering(exchange, changes));
   const RetentionReset reset{
       .of_topic = topic_defaults(exchange, *stream, changes),
       .of_node = exchange.broker().defaults,

@@ -23,6 +23,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
+#include "server/group/tier_usage.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
@@ -244,6 +245,9 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
       encode_group(status, stat->corruption_bytes_max, group);
       group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
       group.set_compaction_dirty_bytes(data.compaction_dirty_bytes());
+      for (const auto& [key, shard] : data.state().shards()) {
+        if (const auto tier = data.tier_usage(key)) add_tier_usage(*tier, *group.mutable_tier());
+      }
       if (data.disk_full()) stat->disk_full = true;
       stat->one_done();
     });

@@ -26,6 +26,7 @@
 #include "server/group/meta/meta_group.h"  // IWYU pragma: keep
 #include "server/group/requests.h"
 #include "server/group/router.h"
+#include "server/group/tier_usage.h"
 #include "server/service/call.h"
 #include "server/service/node_handlers.h"
 #include "server/service/request_handlers.h"
@@ -79,6 +80,7 @@ void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsRe
   reply.set_now_us(to_micros(now));
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
+  if (outcome.tier) add_tier_usage(*outcome.tier, *reply.mutable_tier());
   reply.set_stream_shards(outcome.bounds.stream_shards);
   reply.set_last_trimmed_us(to_micros(outcome.bounds.last_trimmed));
   reply.set_event_lead_us(to_micros(outcome.bounds.event_time_lead));

@@ -22,6 +22,7 @@
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/router.h"
+#include "server/group/tier_usage.h"
 #include "server/service/added_shards.h"
 #include "server/service/call.h"
 #include "server/service/request_handlers.h"
@@ -247,6 +248,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
       has_start_ = has_offset_ = false;
     }
     all.set_bytes(all.bytes() + older.bytes());
+    if (older.has_tier()) add_tier_usage(older.tier(), *all.mutable_tier());
     if (older.start_offset() < older.watermark() && !std::exchange(has_start_, true)) {
       all.set_start_offset(older.start_offset());
       all.set_last_trimmed_us(older.last_trimmed_us());

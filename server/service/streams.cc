@@ -29,6 +29,7 @@
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
+#include "server/group/tier_usage.h"
 #include "server/group/trim_cause.h"
 #include "server/service/added_shards.h"
 #include "server/service/authorization.h"
@@ -83,6 +84,7 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
   status.set_last_append_us(to_micros(outcome->last_append));
   status.set_chain(chain_bytes(outcome->chain));
   status.set_producers(outcome->producers);
+  if (const auto& tier = outcome->tier) add_tier_usage(*tier, *status.mutable_tier());
   const ShardBounds& bounds = outcome->bounds;
   if (!bounds.compacted) return;
   wire::CompactionStatus& compaction = *status.mutable_compaction();
@@ -178,6 +180,7 @@ void add_older(const Router& router, ShardKey shard,
       status.set_start_offset(
           std::min(all.response.offsets().start_offset(), status.next_offset()));
       status.set_bytes(all.response.offsets().bytes());
+      if (all.response.offsets().has_tier()) *status.mutable_tier() = all.response.offsets().tier();
     }
     description->one_done();
   });

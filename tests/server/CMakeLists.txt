@@ -61,7 +61,7 @@ lignum_test(server_compaction_tests
   LIBRARIES lignum_group
   LABELS unit)
 lignum_test(server_eviction_tests
-  SOURCES group/disk_limit_test.cc group/eviction_test.cc
+  SOURCES group/disk_limit_test.cc group/eviction_test.cc group/offload_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_balancer_tests
@@ -109,6 +109,7 @@ lignum_test(server_state_tests
     state/producer_eviction_test.cc
     state/shard_state_test.cc
     state/state_random_test.cc
+    state/tier_table_test.cc
   LIBRARIES lignum_state LABELS "unit;stress")
 
 lignum_test(server_alerts_tests

@@ -79,6 +79,8 @@ struct Cell {
   // The level of a new data directory, and the highest one that the node supports.
   FeatureLevel feature_level = kMaxFeatureLevel;
   FeatureLevel max_feature_level = kMaxFeatureLevel;
+  // Empty: the node has no backup location.
+  std::optional<Duration> backup_interval = kHour;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
   // The members of a multi-node cluster, including this node.
   std::vector<ReplicaId> members;
@@ -119,7 +121,9 @@ class SimNode {
         },
         .make_env = [this](GroupId) -> std::unique_ptr<Env> { return world.make_env(); },
         .boot_env = *boot_env_,
-        .defaults = {.shards = 2, .logs_evict_after_ms = 3'600'000},
+        .defaults = {.shards = 2,
+                     .logs_evict_after_ms = 3'600'000,
+                     .backup_interval = cell.backup_interval},
         .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .purge_interval = cell.purge_interval,

@@ -146,7 +146,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
             return propose_command(std::move(command), EntryUse::kFreesSpace).has_value();
           },
           [this](ShardKey key) { return mover_.is_oldest(key); }, hooks_.metadata.when_current,
-          trimmer_),
+          trimmer_, reader_.history()),
       coordinator_(
           replica_, env, *state_,
           {.propose = [this](Payload command,
@@ -174,8 +174,10 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                 .ages = retention_manager_.ages(),
                 .maintenance = maintenance_,
                 .trimmer = trimmer_,
+                .history = reader_.history(),
                 .is_oldest = [this](ShardKey key) { return mover_.is_oldest(key); },
-                .when_current = hooks_.metadata.when_current}),
+                .when_current = hooks_.metadata.when_current,
+                .backup_interval = hooks_.backup_interval}),
       compactor_(
           {.replica = replica_,
            .env = env,
@@ -536,6 +538,7 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
   OffsetsOutcome outcome{.bounds = bounds_of(shard), .offset = std::nullopt};
   outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
   if (request.with_bytes) outcome.bytes = shard_bytes(request.shard, shard);
+  if (request.with_bytes) outcome.tier = tier_usage(request.shard);
   const Offset stored_from = shard.stored_from();
   outcome.offset = history().find_local(shard, request, footers);
   if (outcome.offset) {
@@ -627,7 +630,8 @@ std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key)
                             .bytes = shard_bytes(key, *shard),
                             .last_append = shard->last_append,
                             .chain = shard->chain,
-                            .producers = static_cast<std::uint32_t>(shard->producers.size())};
+                            .producers = static_cast<std::uint32_t>(shard->producers.size()),
+                            .tier = tier_usage(key)};
   if (!shard->compaction) return status;
   status.dirty_bytes = replica_.log().estimate_bytes_below(key, shard->next);
   status.compaction_finished = shard->compaction->finished;

@@ -52,6 +52,7 @@
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
+#include "server/group/tier_usage.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/append_admission.h"
@@ -77,6 +78,8 @@ struct DataGroupHooks {
   ConsumerLimits consumer_limits{};
   // See LogMaintenance::Deps::interval.
   std::optional<Duration> purge_interval{};
+  // See Evictor::Deps::backup_interval.
+  Duration backup_interval{};
 };
 
 // A Raft group that holds shards of streams and serves all requests for them.
@@ -188,6 +191,10 @@ class DataGroup final : public Group {
   // As Compactor::pause(). Refuses unless this replica leads.
   [[nodiscard]] std::expected<Done, Refusal> pause_compaction(Duration duration);
   [[nodiscard]] std::uint64_t compaction_dirty_bytes() const { return compactor_.dirty_bytes(); }
+  // As tier_usage_of().
+  [[nodiscard]] std::optional<TierUsage> tier_usage(ShardKey key) const {
+    return tier_usage_of(key, *state_, replica_.log(), router_);
+  }
   // The recent append rate of each shard, measured while this replica led.
   [[nodiscard]] std::map<ShardKey, AppendRate> load() const {
     return load_.rates(env_.now().monotonic);

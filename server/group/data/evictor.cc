@@ -25,7 +25,9 @@
 #include "server/group/disk_limit.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
+#include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 
@@ -91,7 +93,7 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
     next_forecast_ = MonotonicTime();
     deps_.limit.report_lag(replica.group(), now.monotonic);
   } else {
-    if (now.monotonic >= next_forecast_) update_forecast(now);
+    if (now.monotonic >= next_forecast_) update_forecast(now, lags);
     if (const auto horizon = deps_.limit.horizon(replica.group()))
       request_eviction(*horizon, now.monotonic);
     deps_.maintenance.hurry(snapshot_file_needed_, now.monotonic);
@@ -130,11 +132,13 @@ bool Evictor::counts_despite_lag(MonotonicTime now, bool starts_known) const {
   return starts_known && now >= std::max(full_since_, answered) + kStallMax;
 }
 
-void Evictor::update_forecast(const Now& now) {
+void Evictor::update_forecast(const Now& now, bool lags) {
   const auto table = deps_.router.table();
   if (table == nullptr) return;
-  storage::SpaceForecast forecast = deps_.replica.log().forecast(
-      [&](ShardKey key) { return evictable_until(*table, key.stream, now); });
+  storage::SpaceForecast forecast = deps_.replica.log().forecast([&](ShardKey key) {
+    return uses_tier(*table, key) ? offloadable_until(*table, key, now, lags)
+                                  : evictable_until(*table, key.stream, now);
+  });
   next_forecast_ = now.monotonic + static_cast<std::int64_t>(forecast.cost) * kPausePerCost;
   snapshot_file_needed_ = forecast.snapshot_file;
   deps_.limit.report_forecast(deps_.replica.group(), std::move(forecast), now.monotonic);
@@ -146,6 +150,31 @@ std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table,
   if (route == nullptr || route->evict_after_ms < 0) return std::nullopt;
   if (route->evict_after_ms == 0) return WallTime::max();
   return deps_.ages.appended_before(route->evict_after_ms, now).value_or(WallTime::min());
+}
+
+bool Evictor::uses_tier(const net::RoutingTable& table, ShardKey key) const {
+  const net::StreamRoute* const route = table.find(key.stream);
+  if (route != nullptr && is_tiered(*route)) return true;
+  // Recovered metadata may have forgotten that the stream is tiered.
+  const Shard* const shard = deps_.state.find(key);
+  return shard != nullptr && shard->has_offloaded();
+}
+
+std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& table, ShardKey key,
+                                                   const Now& now, bool lags) const {
+  const net::StreamRoute* const route = table.find(key.stream);
+  if (route == nullptr || route->local_retention_ms.value_or(-1) < 0) return std::nullopt;
+  // The leader knows what is published.
+  if (lags) return WallTime::max();
+  const Shard* const shard = deps_.state.find(key);
+  if (shard == nullptr) return WallTime::min();
+  const Offset end = deps_.state.offloadable_until(key);
+  if (end == shard->local_from()) return WallTime::min();
+  const TierTable& tier = deps_.state.tier();
+  const WallTime published = tier.ranges(key, Offset(end.value() - 1)).front().last_append;
+  if (now.wall - tier.version() <= 2 * deps_.backup_interval) return published;
+  // The records are unreadable until the store returns, which only an eviction policy allows.
+  return std::min(std::optional(published), evictable_until(table, key.stream, now));
 }
 
 void Evictor::request_eviction(WallTime horizon, MonotonicTime now) {
@@ -200,11 +229,7 @@ void Evictor::trim_shards() {
   storage::FooterSet footers = std::exchange(pass_->footers, {});
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
-    const auto until = evictable_until(*table, each->first.stream, now);
-    if (until &&
-        !trim_shard(each->first, each->second, std::min(horizon, *until), requester, footers)) {
-      break;
-    }
+    if (!free_shard(*table, each->first, horizon, requester, footers)) break;
     footers.shrink();
   }
   if (each == shards.end()) {
@@ -227,11 +252,30 @@ void Evictor::load_footer(storage::FooterSet footers) {
   footer_loader_.load(std::move(footers), lifetime_.guard(resume));
 }
 
+bool Evictor::free_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
+                         NodeId requester, storage::FooterSet& footers) {
+  const Now now = deps_.env.now();
+  if (!uses_tier(table, key)) {
+    const auto until = evictable_until(table, key.stream, now);
+    return !until || trim_shard(key, deps_.state.shards().at(key), std::min(horizon, *until),
+                                requester, footers);
+  }
+  const auto until = offloadable_until(table, key, now, false);
+  if (!until) return true;
+  const auto point =
+      find_offload(key, std::min(horizon, *until), deps_.state, deps_.history, footers);
+  if (footers.incomplete()) return false;
+  if (!point) return true;
+  const auto id = deps_.trimmer.offload(key, *point);
+  if (id) last_trim_ = *id;
+  return id.has_value();
+}
+
 bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester,
                          storage::FooterSet& footers) {
   // Recovered metadata may have forgotten that the stream is compacted.
   if (shard.start == shard.next || shard.compaction || net::is_compacted_log(key)) return true;
-  const auto younger = deps_.replica.log().find_time(key, until + Duration(1), footers);
+  const auto younger = deps_.history.find_time(key, until + Duration(1), footers);
   if (footers.incomplete()) return false;
   // Entries in flight are at or above `next`.
   const Offset start = std::min(younger.value_or(shard.next), shard.next);
@@ -240,8 +284,7 @@ bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeI
     trim_older_sections(key, shard);
     return true;
   }
-  const auto last_trimmed =
-      deps_.replica.log().append_time_at(key, Offset(start.value() - 1), footers);
+  const auto last_trimmed = deps_.history.append_time_at(key, Offset(start.value() - 1), footers);
   if (footers.incomplete()) return false;
   const auto id = deps_.trimmer.trim(
       key, start,

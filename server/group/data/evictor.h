@@ -19,6 +19,7 @@
 #include "server/base/env.h"
 #include "server/group/data/log_maintenance.h"
 #include "server/group/data/retention_manager.h"
+#include "server/group/data/shard_history.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/footer_loader.h"
@@ -35,6 +36,7 @@ namespace lignum::server {
 // The leader, whether or not its own node has a limit, trims the shards. It alone enforces the
 // eviction policies: it confirms that its cluster metadata is current, skips the streams that are
 // never evicted, and keeps the records that are below their stream's minimum age in confirmed time.
+// It never trims a tiered stream, but offloads its published records early.
 //
 // Owned by a DataGroup; called on its reactor (event-loop thread).
 class Evictor {
@@ -58,10 +60,13 @@ class Evictor {
     const AgeTracker& ages;
     LogMaintenance& maintenance;
     Trimmer& trimmer;
+    ShardHistory& history;
     // True if no older section of the shard has records.
     std::function<bool(ShardKey)> is_oldest;
     // Runs the task on this reactor once the routing table is known to be current, or never.
     std::function<void(Task)> when_current;
+    // After twice this time without a publication, the store is presumed to be down.
+    Duration backup_interval;
   };
   explicit Evictor(Deps deps);
 
@@ -93,11 +98,17 @@ class Evictor {
   // Gives the log its policy. Returns true if the node is above its limit.
   bool report_usage(const DiskLimit::Usage& usage, MonotonicTime now);
   void watch_limit(const Now& now, bool starts_known);
-  void update_forecast(const Now& now);
+  void update_forecast(const Now& now, bool lags);
   void request_eviction(WallTime horizon, MonotonicTime now);
   // Returns the append time up to which the stream's records may be evicted; nullopt for never.
   [[nodiscard]] std::optional<WallTime> evictable_until(const net::RoutingTable& table,
                                                         StreamId stream, const Now& now) const;
+  // True if the shard is offloaded instead of trimmed.
+  [[nodiscard]] bool uses_tier(const net::RoutingTable& table, ShardKey key) const;
+  // Like evictable_until(), for such a shard. A replica that `lags` has missed publications.
+  [[nodiscard]] std::optional<WallTime> offloadable_until(const net::RoutingTable& table,
+                                                          ShardKey key, const Now& now,
+                                                          bool lags) const;
   void continue_pass(MonotonicTime now);
   // True for a follower that has not recently been found to have applied all that is committed.
   [[nodiscard]] bool may_lag(MonotonicTime now);
@@ -105,9 +116,11 @@ class Evictor {
   // Trims the next shards of the pass. The routing table must be current.
   void trim_shards();
   void load_footer(storage::FooterSet footers);
-  // Returns false if the trim could not be proposed, or if a footer is missing.
+  // Both return false if the command could not be proposed, or if a footer is missing.
   [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester,
                                 storage::FooterSet& footers);
+  [[nodiscard]] bool free_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
+                                NodeId requester, storage::FooterSet& footers);
   void trim_older_sections(ShardKey key, const Shard& shard) const;
 
   const Deps deps_;

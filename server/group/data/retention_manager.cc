@@ -18,6 +18,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/data/shard_history.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -25,6 +26,7 @@
 #include "server/replica/append_time_clocks.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/compaction_config.h"
+#include "server/state/meta/stream_config.h"
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
@@ -47,6 +49,17 @@ TrimCause retention_cause(TrimCause::Kind kind, std::int64_t limit) {
                                         human_duration(std::chrono::milliseconds(limit)))
                           : fmt::format("stream size limit exceeded ({})",
                                         human_bytes(static_cast<std::uint64_t>(limit)))};
+}
+
+// Returns the shortest age that a setting of the shard refers to. `stream` may be null.
+std::int64_t shortest_age_ms(const Shard& shard, const net::StreamRoute* stream) {
+  std::int64_t ms = shard.retention_ms >= 0 ? shard.retention_ms : INT64_MAX;
+  if (stream == nullptr) return ms;
+  if (stream->evict_after_ms > 0) ms = std::min(ms, stream->evict_after_ms);
+  if (const auto local = stream->local_retention_ms.value_or(-1); local >= 0)
+    ms = std::min(ms, local);
+  const auto config = compaction_config(*stream);
+  return config ? std::min(ms, config->shortest_ms()) : ms;
 }
 
 }  // namespace
@@ -123,11 +136,24 @@ std::optional<WallTime> AgeTracker::appended_before(std::int64_t age_ms, const N
   return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kMillisecond);
 }
 
+std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until, const ShardState& state,
+                                         ShardHistory& history, storage::FooterSet& footers) {
+  const Shard& shard = state.shards().at(key);
+  Offset end = state.offloadable_until(key);
+  if (end == shard.local_from() || until <= shard.last_offloaded) return std::nullopt;
+  end = std::min(end, history.find_time(key, until + Duration(1), footers).value_or(end));
+  if (end <= shard.local_from()) return std::nullopt;
+  const auto last = history.append_time_at(key, Offset(end.value() - 1), footers);
+  if (!last) return std::nullopt;
+  return OffloadPoint{.local_start = end, .last_offloaded = *last};
+}
+
 RetentionManager::RetentionManager(Replica& replica, Env& env, const ShardState& state,
                                    const Router& router, SizeRetentionState& sizes,
                                    const std::function<bool(Payload)>& propose,
                                    std::function<bool(ShardKey)> is_oldest,
-                                   std::function<void(Task)> when_current, Trimmer& trimmer)
+                                   std::function<void(Task)> when_current, Trimmer& trimmer,
+                                   ShardHistory& history)
     : replica_(replica),
       env_(env),
       state_(state),
@@ -136,12 +162,14 @@ RetentionManager::RetentionManager(Replica& replica, Env& env, const ShardState&
       is_oldest_(std::move(is_oldest)),
       when_current_(std::move(when_current)),
       trimmer_(trimmer),
+      history_(history),
       ages_(replica, state, propose) {}
 
 MonotonicTime RetentionManager::on_timer(const Now& now) {
   if (next_tick_ <= now.monotonic) {
     next_tick_ = now.monotonic + kTick;
     ages_.on_tick(now, shortest_ms_);
+    if (state_.tier().version() != WallTime()) replica_.allow_large_commands();
     if (!checking_) check_shards();
     trimmer_.on_tick(now);
   }
@@ -160,28 +188,25 @@ void RetentionManager::check_shards() {
     const auto& [key, shard] = *next;
     ++next;
     last_checked_ = key;
-    if (shard.retention_ms >= 0) {
-      shortest_so_far_ms_ = std::min(shortest_so_far_ms_, shard.retention_ms);
-    }
     const net::StreamRoute* const stream = table ? table->find(key.stream) : nullptr;
-    if (stream != nullptr && stream->evict_after_ms > 0) {
-      shortest_so_far_ms_ = std::min(shortest_so_far_ms_, stream->evict_after_ms);
-    }
-    if (const auto config = stream != nullptr ? compaction_config(*stream) : std::nullopt) {
-      shortest_so_far_ms_ = std::min(shortest_so_far_ms_, config->shortest_ms());
-    }
-    if (shard.retention_ms >= 0 || shard.retention_bytes >= 0) limited.push_back(key);
+    shortest_so_far_ms_ = std::min(shortest_so_far_ms_, shortest_age_ms(shard, stream));
+    const bool tiered = stream != nullptr && is_tiered(*stream);
+    if (tiered) replica_.allow_large_commands();
+    if (tiered || shard.retention_ms >= 0 || shard.retention_bytes >= 0) limited.push_back(key);
   }
   if (!limited.empty()) find_trims(std::move(limited));
 }
 
 void RetentionManager::find_trims(std::vector<ShardKey> keys) {
   checking_ = true;
-  const auto due = std::make_shared<std::vector<DueTrim>>();
+  const auto due = std::make_shared<Due>();
   const std::size_t count = keys.size();
   auto check = [this, due, keys = std::move(keys)](std::size_t index, storage::FooterSet& footers) {
     const auto trim = check_shard(keys[index], footers);
-    if (trim && !footers.incomplete()) due->push_back(*trim);
+    const auto offload = check_offload(keys[index], footers);
+    if (footers.incomplete()) return;
+    if (trim) due->trims.push_back(*trim);
+    if (offload) due->offloads.push_back(*offload);
   };
   // After an error, the remaining shards wait for their next turn.
   auto confirm = [this, due](const Result<void>& /*outcome*/) {
@@ -204,10 +229,9 @@ std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(
   const Now now = env_.now();
   const Offset fitting = size_limit_start(key, shard, now, footers);
   if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return std::nullopt;
-  const storage::Log& log = replica_.log();
   const RetentionView view{
       .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
-      .find_time = [&](WallTime time) { return log.find_time(key, time, footers); },
+      .find_time = [&](WallTime time) { return history_.find_time(key, time, footers); },
       .fitting = fitting};
   const auto start = retention_start(shard, view);
   if (!start) return std::nullopt;
@@ -216,10 +240,42 @@ std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(
                  .start = *start,
                  .kind = for_age ? TrimCause::Kind::kAge : TrimCause::Kind::kSize,
                  .limit = for_age ? shard.retention_ms : shard.retention_bytes,
-                 .last_trimmed = log.append_time_at(key, Offset(start->value() - 1), footers)};
+                 .last_trimmed = history_.append_time_at(key, Offset(start->value() - 1), footers)};
 }
 
-void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
+std::int64_t RetentionManager::local_retention_ms(StreamId stream) const {
+  const auto table = router_.table();
+  const net::StreamRoute* const route = table ? table->find(stream) : nullptr;
+  return route == nullptr ? -1 : route->local_retention_ms.value_or(-1);
+}
+
+std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
+    ShardKey key, storage::FooterSet& footers) const {
+  const WallTime published = state_.tier().version();
+  if (published == WallTime() || !replica_.admitting() || state_.find(key) == nullptr)
+    return std::nullopt;
+  const std::int64_t age_ms = local_retention_ms(key.stream);
+  const auto old = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, env_.now());
+  if (!old) return std::nullopt;
+  // The records must also have had that age at the last publication. Otherwise more and more of
+  // them would become unreadable during an outage of the store.
+  const WallTime until = std::min(*old, published - age_ms * kMillisecond);
+  const auto point = find_offload(key, until, state_, history_, footers);
+  if (!point) return std::nullopt;
+  return DueOffload{.key = key, .point = *point, .local_retention_ms = age_ms};
+}
+
+void RetentionManager::offload_confirmed(const std::vector<DueOffload>& due) {
+  for (const DueOffload& offload : due) {
+    // Offloaded records never return, so a longer local retention must be in time, too.
+    if (local_retention_ms(offload.key.stream) != offload.local_retention_ms) continue;
+    const auto id = trimmer_.offload(offload.key, offload.point);
+    if (!id) return;
+    last_trim_ = *id;
+  }
+}
+
+void RetentionManager::trim_confirmed(const Due& due) {
   // The replica may have been retired meanwhile, and its state freed.
   if (!replica_.admitting()) return;
   unconfirmed_ticks_ = 0;
@@ -227,7 +283,8 @@ void RetentionManager::trim_confirmed(const std::vector<DueTrim>& due) {
   // After a stall, several confirmations arrive at once. Their trims would use up the reserve.
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
   const auto table = router_.table();
-  for (const DueTrim& trim : due) {
+  offload_confirmed(due.offloads);
+  for (const DueTrim& trim : due.trims) {
     const net::StreamRoute* const stream = table->find(trim.key.stream);
     const Shard* const shard = state_.find(trim.key);
     if (stream == nullptr || shard == nullptr || shard->compaction || trim.start <= shard->start) {
@@ -254,31 +311,38 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   const auto limit = static_cast<std::uint64_t>(shard.retention_bytes);
   const storage::Log& log = replica_.log();
   const WallTime cut = sizes_.cut(key, limit);
+  const Offset offloaded = offloaded_after(cut, shard, state_.tier().ranges(key, shard.start));
+  const bool keeps_offloaded = offloaded < shard.local_from();
+  // The first local record that remains.
   const Offset start =
-      cut == WallTime()
-          ? shard.start
-          : std::clamp(log.find_time(key, cut + Duration(1), footers).value_or(shard.next),
-                       shard.start, shard.next);
+      cut == WallTime() || keeps_offloaded
+          ? shard.local_from()
+          : std::clamp(history_.find_time(key, cut + Duration(1), footers).value_or(shard.next),
+                       shard.local_from(), shard.next);
   // If a footer is unreadable or does not fit into the set, `start` may be too low. The records up
   // to the cut would then count again, and the stream would lose others in their place.
-  const bool past_cut =
-      cut == WallTime() || start == shard.next || log.append_time_at(key, start, footers) > cut;
+  const bool past_cut = cut == WallTime() || start == shard.next ||
+                        history_.append_time_at(key, start, footers) > cut;
   const storage::ShardBytes gone = log.shard_bytes_below(key, start, footers);
-  SizeView view{.start = start,
-                .next = shard.next,
-                .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
-                  const auto below = log.shard_bytes_below(key, offset, footers);
-                  if (!past_cut || !below.exact || !gone.exact) return std::nullopt;
-                  return below.bytes - std::min(below.bytes, gone.bytes);
-                },
-                .time_at = [&](Offset offset) { return log.append_time_at(key, offset, footers); }};
+  SizeView view{
+      .start = start,
+      .next = shard.next,
+      .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
+        const auto below = log.shard_bytes_below(key, offset, footers);
+        if (!past_cut || !below.exact || !gone.exact) return std::nullopt;
+        return below.bytes - std::min(below.bytes, gone.bytes);
+      },
+      .time_at = [&](Offset offset) { return history_.append_time_at(key, offset, footers); }};
   for (const storage::ShardSegment& part : log.segments_of(key)) {
     view.segment_ends.push_back(part.end);
   }
-  auto size = measure_shard(sizes_.retained(key, limit), view);
+  const std::uint64_t retained = sizes_.retained(key, limit);
+  auto size = keeps_offloaded
+                  ? measure_with_tier(retained, view, shard, state_.tier().ranges(key, offloaded))
+                  : measure_shard(retained, view);
   if (footers.incomplete()) return shard.start;
   sizes_.report({.key = key, .cut = cut, .size = std::move(size)}, limit, now.monotonic);
-  return start;
+  return keeps_offloaded ? offloaded : start;
 }
 
 }  // namespace lignum::server

@@ -22,12 +22,14 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/data/shard_history.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/footer_loader.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
+#include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/footer_set.h"
 
@@ -70,11 +72,19 @@ class AgeTracker {
   WallTime led_from_;
 };
 
+// Returns how far the open shard `key` can offload the records that were appended up to `until`, or
+// nullopt if not at all. The result is valid only if `footers` stays complete.
+[[nodiscard]] std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until,
+                                                       const ShardState& state,
+                                                       ShardHistory& history,
+                                                       storage::FooterSet& footers);
+
 // Enforces retention in a data group.
 //
 // Owned by a data group; called on its reactor. Once a second it checks some of the group's shards
 // and proposes trims by age or size (the policy is in server/state/shard/retention.h). AgeTracker
-// provides the age of records. LogMaintenance frees the disk space.
+// provides the age of records. LogMaintenance frees the disk space. Published records of a
+// tiered stream are offloaded in the same way, once they exceed its local retention.
 class RetentionManager {
  public:
   static constexpr Duration kTick = kSecond;
@@ -89,7 +99,7 @@ class RetentionManager {
   RetentionManager(Replica& replica, Env& env, const ShardState& state, const Router& router,
                    SizeRetentionState& sizes, const std::function<bool(Payload)>& propose,
                    std::function<bool(ShardKey)> is_oldest, std::function<void(Task)> when_current,
-                   Trimmer& trimmer);
+                   Trimmer& trimmer, ShardHistory& history);
 
   // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
@@ -110,12 +120,27 @@ class RetentionManager {
     std::int64_t limit = 0;
     std::optional<WallTime> last_trimmed = std::nullopt;
   };
+  struct DueOffload {
+    ShardKey key;
+    OffloadPoint point;
+    std::int64_t local_retention_ms = 0;
+  };
+  struct Due {
+    std::vector<DueTrim> trims;
+    std::vector<DueOffload> offloads;
+    [[nodiscard]] bool empty() const { return trims.empty() && offloads.empty(); }
+  };
 
   void check_shards();
   void find_trims(std::vector<ShardKey> keys);
   [[nodiscard]] std::optional<DueTrim> check_shard(ShardKey key, storage::FooterSet& footers);
-  // Proposes the trims that the routing table, which must be current, also allows.
-  void trim_confirmed(const std::vector<DueTrim>& due);
+  [[nodiscard]] std::optional<DueOffload> check_offload(ShardKey key,
+                                                        storage::FooterSet& footers) const;
+  // Returns -1 if the stream does not offload records.
+  [[nodiscard]] std::int64_t local_retention_ms(StreamId stream) const;
+  // Proposes what the routing table, which must be current, also allows.
+  void trim_confirmed(const Due& due);
+  void offload_confirmed(const std::vector<DueOffload>& due);
   // Leader only: reports the shard's size if its stream has a limit. Returns the first offset to
   // keep.
   Offset size_limit_start(ShardKey key, const Shard& shard, const Now& now,
@@ -129,6 +154,7 @@ class RetentionManager {
   std::function<bool(ShardKey)> is_oldest_;
   std::function<void(Task)> when_current_;
   Trimmer& trimmer_;
+  ShardHistory& history_;
   AgeTracker ages_;
   MonotonicTime next_tick_;
   // True while find_trims() waits for a footer.

@@ -14,6 +14,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/trim_cause.h"
+#include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/text/units.h"
@@ -37,11 +38,19 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
   const Offset from = shard->start;
   if (start == shard->next) last_trimmed = shard->last_append;
   if (deps_.router.feature_level() < kTrimTimesLevel) last_trimmed.reset();
-  TRY_ASSIGN(id, deps_.propose(encode_trim_shard(key, start, last_trimmed.value_or(WallTime()))));
+  const bool evicts =
+      cause.kind == TrimCause::Kind::kDiskLimit && deps_.router.feature_level() >= kTieringLevel;
+  TRY_ASSIGN(
+      id, deps_.propose(encode_trim_shard(key, start, last_trimmed.value_or(WallTime()), evicts)));
   // This replaces a proposal of an earlier term, whose entry was truncated.
   proposals_.insert_or_assign(
       id.index, Proposal{.id = id, .key = key, .from = from, .cause = std::move(cause)});
   return id;
+}
+
+Result<LogId> Trimmer::offload(ShardKey key, const OffloadPoint& point) const {
+  TRY(deps_.router.require_feature_level(kTieringLevel, "offloading"));
+  return deps_.propose(encode_offload_shard(key, point.local_start, point.last_offloaded));
 }
 
 void Trimmer::on_applied(LogId id) {

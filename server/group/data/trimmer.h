@@ -17,6 +17,7 @@
 #include "server/base/env.h"
 #include "server/group/router.h"
 #include "server/group/trim_cause.h"
+#include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::server {
@@ -55,6 +56,8 @@ class Trimmer {
   // like Deps::propose. `last_trimmed` is the append time of the last of them, if it is known.
   [[nodiscard]] Result<LogId> trim(ShardKey key, Offset start, TrimCause cause,
                                    std::optional<WallTime> last_trimmed = std::nullopt);
+  // Proposes to offload records. That deletes none, so it has no cause and is not reported.
+  [[nodiscard]] Result<LogId> offload(ShardKey key, const OffloadPoint& point) const;
   // Call this after every applied entry.
   void on_applied(LogId id);
   // Writes the reports that are due.

@@ -457,14 +457,6 @@ void MetaGroup::reconcile_now(MonotonicTime deadline, Reply<Done> done) {
       });
 }
 
-Result<void> MetaGroup::check_can_tier() const {
-  TRY(router_.require_feature_level(kTieringLevel, "a local retention"));
-  if (defaults_.backup_interval) return {};
-  return fail(Errc::kInvalidArgument,
-              "a local retention moves old records to the backup location, but there is none; set "
-              "backup.url on every node");
-}
-
 void MetaGroup::create_stream(const CreateStreamRequest& request,
                               Reply<CreateStreamOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));

@@ -182,8 +182,8 @@ class MetaGroup final : public Group {
   // shards are only planned when the reply is sent.
   void change_stream(const std::string& name, net::StreamSettings settings, MonotonicTime deadline,
                      Reply<net::StreamRoute> reply);
-  // Fails unless the feature level and this node's settings allow a stream to become tiered.
-  [[nodiscard]] Result<void> check_can_tier() const;
+  // As Router::check_can_tier().
+  [[nodiscard]] Result<void> check_can_tier() const { return router_.check_can_tier(defaults_); }
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Deletes a stream and replies with its id. Fails with kNotFound if there is no such stream.

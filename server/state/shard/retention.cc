@@ -4,11 +4,15 @@
 #include <cstdint>
 #include <iterator>
 #include <optional>
+#include <span>
+#include <utility>
+#include <vector>
 
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
+#include "server/state/shard/tier_table.h"
 
 namespace lignum::server {
 
@@ -81,6 +85,34 @@ net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
     size.oldest.push_back({.last = *last, .bytes = *below - done, .one_batch = one_batch});
     done = *below;
   }
+  return size;
+}
+
+Offset offloaded_after(WallTime cut, const Shard& shard, std::span<const TierRange> ranges) {
+  if (!shard.has_offloaded() || cut >= shard.last_offloaded) return shard.local_from();
+  const auto kept = std::ranges::upper_bound(ranges, cut, {}, &TierRange::last_append);
+  return kept == ranges.begin() ? shard.start : std::prev(kept)->end;
+}
+
+net::ShardSize measure_with_tier(std::uint64_t retained, const SizeView& local, const Shard& shard,
+                                 std::span<const TierRange> ranges) {
+  net::ShardSize size = measure_shard(retained, local);
+  std::vector<net::SizeBucket> chunks;
+  for (const TierRange& range : ranges) {
+    if (range.first >= shard.local_start) break;
+    // Any part of the oldest range may be trimmed already, and a guess must not delete records. It
+    // still counts as one byte, because an empty shard would never be cut.
+    std::uint64_t bytes = chunks.empty() ? 0 : range.bytes;
+    if (range.end > shard.local_start)
+      bytes -= std::min(bytes, local.bytes_below(range.end).value_or(bytes));
+    chunks.push_back({.last = std::min(range.last_append, shard.last_offloaded),
+                      .bytes = std::max<std::uint64_t>(bytes, 1)});
+    size.bytes += chunks.back().bytes;
+  }
+  if (size.bytes <= retained) return size;
+  chunks.insert(chunks.end(), size.oldest.begin(), size.oldest.end());
+  chunks.resize(std::min(chunks.size(), net::kSizeBucketsMax));
+  size.oldest = std::move(chunks);
   return size;
 }
 

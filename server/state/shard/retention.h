@@ -7,12 +7,14 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
+#include "server/state/shard/tier_table.h"
 
 namespace lignum::server {
 
@@ -35,6 +37,12 @@ struct RetentionView {
 // Returns the new first offset of the shard, or nothing if no record must be deleted.
 [[nodiscard]] std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view);
 
+// The arguments of OffloadShard.
+struct OffloadPoint {
+  Offset local_start;
+  WallTime last_offloaded{};
+};
+
 // An offset range of a shard, with the lookups that measure_shard() needs.
 struct SizeView {
   // `start` is at a batch boundary. The offsets are equal for an empty range.
@@ -56,5 +64,17 @@ struct SizeView {
 // single batches, so chunks can be chosen that add up to any amount that must be deleted. An
 // unknown size counts as 0, so that nothing is deleted because of a guess.
 [[nodiscard]] net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view);
+
+// Returns the first offset that remains of the offloaded records if those appended up to `cut` are
+// deleted in whole ranges; local_from() if none remain. `ranges` are those from the shard's start.
+[[nodiscard]] Offset offloaded_after(WallTime cut, const Shard& shard,
+                                     std::span<const TierRange> ranges);
+
+// Like measure_shard(), for a view of the local records that follows the offloaded ones in
+// `ranges`. Each range is a chunk that is deleted only if the stream still reaches its limit
+// without it.
+[[nodiscard]] net::ShardSize measure_with_tier(std::uint64_t retained, const SizeView& local,
+                                               const Shard& shard,
+                                               std::span<const TierRange> ranges);
 
 }  // namespace lignum::server
