@@ -4,6 +4,7 @@
 #include <expected>
 #include <functional>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -62,6 +63,7 @@ class Checker {
       found_.unverified.push_back(fmt::format("{}: {}", which, accepted.error().message()));
       return {};
     }
+    damaged_.clear();
     Result<void> checked =
         backup ? check_backup(repository, *backup) : std::unexpected(backup.error());
     if (!checked && is_from_newer_version(checked.error())) {
@@ -76,6 +78,7 @@ class Checker {
       if (!there && there.error().code() == Errc::kNotFound) return {};
     }
     ++found_.backups;
+    if (is_newest_) found_.damaged.merge(damaged_);
     if (!checked) {
       found_.corruption.push_back(fmt::format("{}: {}", which, checked.error().message()));
     } else if (!is_complete(*backup)) {
@@ -168,7 +171,7 @@ class Checker {
   // Returns errors other than corruption.
   Result<void> note_damage(const Result<void>& read) {
     if (read || !is_corruption(read.error())) return read;
-    if (is_newest_) found_.damaged.insert(read.error().message());
+    damaged_.insert(read.error().message());
     return {};
   }
 
@@ -207,9 +210,10 @@ class Checker {
   std::map<std::pair<std::string, ShardChains::Links>, Result<ShardChains::Links>> bundles_;
   // The outcome for each sublist and bundle of format 2, by its hash.
   std::map<std::string, Result<void>> tier_objects_;
-  // These two describe the backup that is being checked.
+  // These describe the backup that is being checked.
   bool is_newest_ = false;
   Result<void> first_loss_;
+  std::set<std::string> damaged_;
 };
 
 }  // namespace
