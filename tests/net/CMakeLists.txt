@@ -28,8 +28,9 @@ lignum_test(logger_tests
   LIBRARIES lignum_model_node fmt::fmt spdlog::spdlog
   LABELS unit threads)
 
-lignum_test(bundle_tests SOURCES client/backup_key_test.cc client/bundle_test.cc
-  LIBRARIES lignum_backup lignum_formats fmt::fmt LABELS unit)
+lignum_test(bundle_tests
+  SOURCES client/backup_key_test.cc client/bundle_test.cc client/tier_objects_test.cc
+  LIBRARIES lignum_backup lignum_formats lignum_log lignum_tls fmt::fmt LABELS unit)
 
 lignum_test(message_tests SOURCES wire/message_framing_test.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
