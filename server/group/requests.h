@@ -92,6 +92,9 @@ struct Refusal {
   std::optional<Offset> readable_from = std::nullopt;
   // For kUnavailable: offloaded records have not arrived in time, but nothing has failed yet.
   bool awaits_store = false;
+  // For kUnavailable: the store works, but an object is missing, corrupt, archived, or encrypted
+  // with a key that this node lacks.
+  bool bad_object = false;
 };
 
 [[nodiscard]] inline std::unexpected<Refusal> refuse(Error error) {

@@ -130,8 +130,10 @@ void TierReader::serve(Waiter waiter) {
   if (!loaded || *loaded) {
     ticket.reset();
     if (loaded) return reply(*std::move(loaded));
-    if (object.kind != TierObjectKind::kSidecar || loaded.error().code() != Errc::kCorrupt) {
-      return reply(std::unexpected(tier_unavailable(loaded.error().message())));
+    Refusal failed = tier_unavailable(loaded.error().message());
+    failed.bad_object = loaded.error().code() == Errc::kCorrupt;
+    if (object.kind != TierObjectKind::kSidecar || !failed.bad_object) {
+      return reply(std::unexpected(std::move(failed)));
     }
     object.kind = TierObjectKind::kBundle;
     return serve(std::move(waiter));
