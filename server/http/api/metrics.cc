@@ -21,6 +21,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
+#include "server/group/tier_cache.h"
 #include "server/group/trim_cause.h"
 #include "server/http/api/metrics_writer.h"
 #include "server/http/authenticator.h"
@@ -264,6 +265,22 @@ void add_trims(MetricsWriter& out, const TrimCounters& trimmed) {
   }
 }
 
+void add_tier_cache(MetricsWriter& out, const TierCache* cache) {
+  const TierCache::Stats stats = cache == nullptr ? TierCache::Stats() : cache->stats();
+  out.counter("tier_downloads_total",
+              "Objects that readers have requested from the backup location",
+              static_cast<double>(stats.downloads));
+  out.counter("tier_download_failures_total", "Downloads from the backup location that failed",
+              static_cast<double>(stats.failures));
+  out.counter("tier_downloaded_bytes_total",
+              "Bytes that readers have received from the backup location",
+              static_cast<double>(stats.downloaded_bytes));
+  out.counter("tier_cache_hits_total", "Uses of a downloaded object after its first one",
+              static_cast<double>(stats.hits));
+  out.gauge("tier_cache_bytes", "Memory reserved for downloaded objects",
+            static_cast<double>(stats.bytes));
+}
+
 void add_compaction(MetricsWriter& out, const wire::StatReply& stat) {
   const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
     out.counter(name, help, static_cast<double>(value));
@@ -450,6 +467,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_disk_limit(out, stat);
   add_trims(out, backend.node.router.trimmed());
   add_compaction(out, stat);
+  add_tier_cache(out, backend.node.router.tier_cache());
   add_certificate(out, stat, backend.node.info);
   add_backups(out, stat);
   add_alerting(out, backend.node.info.alerting());
