@@ -56,6 +56,10 @@ lignum_test(server_erase_tests
   SOURCES group/compactor_test.cc group/erase_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
+lignum_test(server_tier_read_tests
+  SOURCES group/tier_read_test.cc
+  LIBRARIES lignum_service lignum_client lignum_restore lignum_sim
+  LABELS server)
 lignum_test(server_compaction_tests
   SOURCES state/compaction_test.cc group/compacted_log_reader_test.cc
   LIBRARIES lignum_group

@@ -7,7 +7,7 @@ target_compile_definitions(kafka_tests PRIVATE
 
 lignum_test(kafka_session_tests
   SOURCES failover_test.cc order_test.cc session_test.cc
-  LIBRARIES lignum_kafka lignum_client lignum_peer lignum_sim LABELS server)
+  LIBRARIES lignum_kafka lignum_client lignum_peer lignum_restore lignum_sim LABELS server)
 lignum_test(kafka_node_tests
   SOURCES node_test.cc record_test.cc
   LIBRARIES lignum_app lignum_kafka lignum_client lignum_formats fmt::fmt LABELS server threads)

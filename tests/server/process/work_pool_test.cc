@@ -47,6 +47,14 @@ TEST(WorkPool, WakesOneThreadForEachItem) {
   }
 }
 
+TEST(WorkPool, StartsThreadsOnDemand) {
+  constexpr int kThreads = 4;
+  std::barrier all_running(kThreads + 1);
+  WorkPool pool({.threads = kThreads, .on_demand = true});
+  for (int i = 0; i < kThreads; ++i) submit(pool, [&] { all_running.arrive_and_wait(); });
+  all_running.arrive_and_wait();
+}
+
 TEST(SerialQueue, KeepsItsThreadIfNoOtherWorkWaits) {
   std::set<std::thread::id> threads;
   std::latch submitted(1);

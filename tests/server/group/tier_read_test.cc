@@ -1,0 +1,225 @@
+// Tests reads and lookups of offloaded records, and the cache, on one simulated node.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "net/proto/backup.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/base/tier_store.h"
+#include "server/group/data/shard_history.h"
+#include "server/group/data/tier_reader.h"
+#include "server/group/requests.h"
+#include "server/group/tier_cache.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/format/offset_set.h"
+#include "storage/log/footer_set.h"
+#include "storage/log/log.h"
+#include "tests/server/manual_tier.h"
+#include "tests/server/memory_node.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::testing {
+namespace {
+
+// The shard has 12 batches of two records, of which the tests offload 9: the offsets below 18.
+class TierReadTest : public NodeTest {
+ protected:
+  static constexpr std::size_t kOffloaded = 9;
+  using Read = std::expected<ReadOutcome, Refusal>;
+
+  void SetUp() override {
+    start();
+    stream = create("app");
+    for (int i = 0; i < 12; ++i) {
+      append(stream, 0, 2);
+      node->world.advance(kMillisecond);
+    }
+    tier = std::make_unique<ManualTier>(*node, StreamId(stream));
+  }
+  // The result is kTimeout until the reply arrives.
+  std::shared_ptr<Read> read(std::uint64_t from, ReadRequest request = {}) {
+    request.shard = tier->key;
+    request.from = Offset(from);
+    request.bytes_max = 1 << 20;
+    auto result = std::make_shared<Read>(refuse(Errc::kTimeout, "no reply"));
+    tier->group().read(request, [result](Read reply) { *result = std::move(reply); });
+    node->world.run();
+    return result;
+  }
+  static Errc code(const std::shared_ptr<Read>& result) {
+    return *result ? Errc{} : result->error().error.code();
+  }
+  std::expected<OffsetsOutcome, Refusal> find(OffsetsRequest request) {
+    request.shard = tier->key;
+    std::expected<OffsetsOutcome, Refusal> result;
+    tier->group().offsets(request, [&](auto reply) { result = std::move(reply); });
+    node->world.run();
+    return result;
+  }
+  bool has_batch(const std::shared_ptr<Read>& result, std::size_t batch) {
+    return *result && std::ranges::equal((*result)->batches.at(0).payload.bytes(),
+                                         tier->batches.at(batch).payload.bytes());
+  }
+  void expect_retriable(std::uint64_t from) {
+    const auto result = read(from);
+    ASSERT_EQ(code(result), Errc::kUnavailable);
+    EXPECT_FALSE(result->error().readable_from);
+    EXPECT_FALSE(tier->group().replica().halted());
+  }
+
+  std::uint64_t stream = 0;
+  std::unique_ptr<ManualTier> tier;
+};
+
+TEST_F(TierReadTest, ReturnsSameBytesAndChecksCursorsWithOneDownloadPerObject) {
+  tier->offload(kOffloaded);
+  for (std::size_t from = 1; from < 24; ++from) {
+    const WallTime after = tier->time_of((from - 1) / 2);
+    EXPECT_TRUE(has_batch(read(from, {.after = after}), from / 2)) << from;
+    EXPECT_EQ(code(read(from, {.after = after + Duration(1)})), Errc::kOtherHistory) << from;
+  }
+  EXPECT_EQ(tier->cache->stats().downloads, 3U + 5U);
+  node->world.advance(TierCache::kExpiry + 2 * kSecond);
+  EXPECT_EQ(tier->memory.usage().held, 0U);
+}
+
+TEST_F(TierReadTest, FindsTimesAndOffsetsEvenWithoutASidecar) {
+  tier->offload(kOffloaded);
+  tier->store->erase(ManualTier::path_of(tier->bundles[1].sidecar()));
+  for (std::size_t i = 0; i < 11; ++i) {
+    EXPECT_EQ(find({.at = tier->time_of(i)}).value().offset, Offset(2 * i));
+    EXPECT_EQ(find({.at = tier->time_of(i) + Duration(1)}).value().offset, Offset(2 * i + 2));
+    EXPECT_EQ(find({.from = Offset(2 * i + 1)}).value().offset_time, tier->time_of(i));
+  }
+  tier->commit(encode_trim_shard(tier->key, Offset(5)));
+  EXPECT_EQ(find({.at = tier->time_of(0)}).value().offset, Offset(5));
+}
+
+TEST_F(TierReadTest, LevelFilterEndsAtTheEndOfItsBundle) {
+  tier->offload(kOffloaded);
+  const auto result = read(0, {.level_mask = kLevelMaskAll & ~tier->batches[0].header.level_mask});
+  EXPECT_EQ(result->value().next, Offset(4));
+  EXPECT_EQ(result->value().next_after, tier->time_of(1));
+}
+
+TEST_F(TierReadTest, MissingCorruptOrWrongBundleIsNeitherAGapNorAHalt) {
+  *tier->bundles[2].mutable_object() = tier->bundles[3].object();
+  tier->offload(kOffloaded);
+  const auto intact = tier->store->objects;
+  tier->store->erase(ManualTier::path_of(tier->bundles[0].object()));
+  tier->store->objects.at(ManualTier::path_of(tier->bundles[1].object())).back() ^= std::byte{1};
+  for (const std::uint64_t from : {0U, 4U, 8U}) expect_retriable(from);
+  EXPECT_THAT(read(0)->error().error.message(),
+              ::testing::HasSubstr(ManualTier::path_of(tier->bundles[0].object())));
+  tier->store->objects = intact;
+  node->world.advance(TierCache::kGrace + 2 * kSecond);
+  EXPECT_TRUE(has_batch(read(0), 0));
+  node->host().router().set_tier_cache(nullptr);
+  expect_retriable(0);
+  EXPECT_FALSE(find({.at = tier->time_of(1)}));
+}
+
+TEST_F(TierReadTest, AcceptedLossIsAGap) {
+  schema::BundleRecord& lost = tier->bundles[1];
+  lost.clear_object();
+  lost.clear_sidecar();
+  lost.mutable_shards(0)->set_lost(4);
+  tier->offload(kOffloaded);
+  ASSERT_EQ(code(read(5)), Errc::kCorrupt);
+  EXPECT_EQ(read(5)->error().readable_from, Offset(8));
+  EXPECT_EQ(find({.at = tier->time_of(3)}).value().offset, Offset(4));
+  EXPECT_FALSE(tier->group().replica().halted());
+}
+
+TEST_F(TierReadTest, HangingStoreDelaysNeitherLocalRecordsNorShutdown) {
+  tier->offload(kOffloaded);
+  node->world.slow(Pool::kStore, kHour);
+  const auto first = read(0);
+  EXPECT_TRUE(has_batch(read(18, {.after = tier->time_of(8)}), 9));
+  EXPECT_EQ(find({.at = tier->time_of(9)}).value().offset, Offset(18));
+  node->world.advance(TierReader::kWaitMax + kSecond);
+  EXPECT_EQ(code(first), Errc::kUnavailable);
+  const auto second = read(0);
+  EXPECT_EQ(tier->cache->stats().downloads, 1U);
+  EXPECT_TRUE(node->stop());
+  EXPECT_EQ(code(second), Errc::kShuttingDown);
+}
+
+TEST_F(TierReadTest, TrimAndErasureDuringADownloadApply) {
+  tier->offload(kOffloaded);
+  node->world.slow(Pool::kStore, kSecond);
+  const auto trimmed = read(0);
+  const auto erased = read(2);
+  node->world.advance(1500 * kMillisecond);
+  tier->commit(encode_trim_shard(tier->key, Offset(1)));
+  tier->commit(encode_erase_records(tier->key, OffsetSet({{.from = Offset(2), .to = Offset(3)}})));
+  node->world.advance(2 * kSecond);
+  EXPECT_EQ(code(trimmed), Errc::kTrimmed);
+  EXPECT_EQ(code(erased), Errc{});
+  EXPECT_FALSE(has_batch(erased, 1));
+}
+
+TEST_F(TierReadTest, ErasureComparesTheOffloadedRecord) {
+  tier->offload(kOffloaded);
+  auto request = erase_request(stream, 4, 1);
+  request.mutable_erase()->set_last_append_us(to_micros(tier->time_of(3)));
+  EXPECT_EQ(code_of(node->call(request)), Errc::kOtherHistory);
+  request.mutable_erase()->set_last_append_us(to_micros(tier->time_of(2)));
+  EXPECT_EQ(code_of(node->call(request)), Errc{});
+  EXPECT_FALSE(has_batch(read(4), 2));
+}
+
+TEST_F(TierReadTest, ReadersTakeTurnsInACacheForOneObject) {
+  tier->offload(kOffloaded);
+  tier->new_cache(1);
+  node->world.slow(Pool::kStore, 10 * kMillisecond);
+  std::vector<std::shared_ptr<Read>> reads(kOffloaded);
+  for (std::size_t i = 0; i < reads.size(); ++i) reads[i] = read(2 * i);
+  node->world.advance(kSecond);
+  for (std::size_t i = 0; i < reads.size(); ++i) EXPECT_TRUE(has_batch(reads[i], i)) << i;
+  EXPECT_LT(tier->memory.take_peak(), 2 * tier->bundles[0].object().bytes());
+}
+
+TEST_F(TierReadTest, OneAccountGetsHalfOfTheDownloads) {
+  node->world.slow(Pool::kStore, kHour);
+  for (char i = 0; i < 100; ++i) {
+    auto record = std::make_shared<schema::BundleRecord>();
+    record->mutable_object()->mutable_sha256()->assign(32, i);
+    tier->group().tier_reader().prefetch({.kind = TierObjectKind::kBundle, .record = record},
+                                         i < 99 ? "greedy" : "other");
+  }
+  EXPECT_EQ(tier->cache->stats().downloads, TierCache::kDownloadsMax / 2 + 1);
+}
+
+TEST_F(TierReadTest, HistoryIsNeverAheadAndCatchesUp) {
+  tier->offload(kOffloaded);
+  const auto env = node->world.make_env();
+  ShardHistory history([this]() -> const storage::Log& { return tier->group().replica().log(); },
+                       *env, tier->group().state(), tier->group().tier_reader());
+  storage::FooterSet footers;
+  // The time goes back if the retention is extended.
+  for (const std::size_t i : {1U, 2U, 7U, 3U, 8U, 10U}) {
+    EXPECT_LE(history.find_time(tier->key, tier->time_of(i), footers), Offset(2 * i));
+    node->world.advance(2 * kSecond);
+    EXPECT_EQ(history.find_time(tier->key, tier->time_of(i), footers), Offset(2 * i));
+    EXPECT_EQ(history.append_time_at(tier->key, Offset(2 * i - 1), footers), tier->time_of(i - 1));
+  }
+  node->host().router().set_tier_cache(nullptr);
+  EXPECT_EQ(history.find_time(tier->key, tier->time_of(6), footers), Offset(8));
+}
+
+}  // namespace
+}  // namespace lignum::server::testing
