@@ -180,8 +180,9 @@ lignum_library(lignum_backup FRONT_END
     backup/sublist.cc
     backup/cluster_reader.cc
     backup/raft_group_backup.cc
+    backup/tiered_group_backup.cc
   PUBLIC lignum_base lignum_schema lignum_wire_schema lignum_formats
-  PRIVATE lignum_column_search lignum_log lignum_tls fmt::fmt OpenSSL::Crypto)
+  PRIVATE lignum_column_search lignum_log lignum_text lignum_tls fmt::fmt OpenSSL::Crypto)
 
 # Runs backups with real sockets, clocks and key files.
 lignum_library(lignum_backup_runner FRONT_END

@@ -61,6 +61,8 @@ backup resumes an interrupted one.
 If a backup is missing records, the first line starts with INCOMPLETE and the exit status is 10.
 Exit status 7 indicates corruption. Only 'create' needs a running cluster.
 If backup.url is set, logd creates a backup every day. Use 'logd restore' to restore one.
+With tiered streams, a backup to backup.url lets the nodes offload records. A backup to any other
+location is an independent copy, which includes the offloaded records.
 
 The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
 and those of --cluster-key or LOGCTL_CLUSTER_KEY. With --key-file, or the setting backup.key_file,
@@ -85,6 +87,9 @@ struct BackupCreateOptions {
   // Older backups are deleted afterwards. Empty: none.
   std::optional<std::chrono::milliseconds> retention;
   ListFormat format = ListFormat::kTable;
+  // Lost records of tiered streams become gaps, after a confirmation unless `yes` is set.
+  bool accept_loss = false;
+  bool yes = false;
 };
 
 // The keys for reading backups, in addition to the cluster key of the login or token.
@@ -430,12 +435,22 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   access.connect_timeout = global.timeout;
   access.request_timeout = global.timeout;
   net::ProgressMeter meter = meter_on(terminal, "copied");
-  const auto outcome = net::run_live_backup({.cluster = std::move(access),
-                                             .rate = options.rate.value_or(net::kBackupRate),
-                                             .meter = meter,
-                                             .stop = interrupted,
-                                             .keys = keys},
-                                            *store);
+  net::BackupRunOptions run{.cluster = std::move(access),
+                            .rate = options.rate.value_or(net::kBackupRate),
+                            .meter = meter,
+                            .stop = interrupted,
+                            .keys = keys};
+  if (options.accept_loss) run.accepted_losses.emplace();
+  auto outcome = net::run_live_backup(run, *store);
+  // The first backup only finds the losses, so the second accepts none that were not shown.
+  if (options.accept_loss && outcome && !outcome->losses.empty()) {
+    for (const auto& [loss, cause] : outcome->losses)
+      terminal.status(fmt::format("lost: {}: {}", loss, cause));
+    if (!options.yes)
+      TRY(confirm(terminal, "This gives up these records, even if their objects return", "accept"));
+    run.accepted_losses = outcome->losses;
+    outcome = net::run_live_backup(run, *store);
+  }
   if (!outcome && interrupted) {
     terminal.status("interrupted; the next 'logctl backups create' continues");
     return ExitCode::kInterrupted;
@@ -447,7 +462,8 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   terminal.flush();
   net::BackupRepository repository(*store, net::cluster_name(outcome->backup.cluster_id()),
                                    {.encryption = keys});
-  const auto expired = net::expire_backups(repository, outcome->name, *options.retention);
+  const auto expired =
+      net::expire_backups(repository, outcome->name, *options.retention, outcome->listed_before);
   // The exit status is about the new backup.
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) terminal.error("could not delete old backups: " + error);
@@ -580,6 +596,7 @@ struct BackupArguments {
   std::optional<std::string> retention;
   BackupReadKeys keys;
   std::string cluster;
+  bool accept_loss = false;
   bool yes = false;
   bool including_tier = false;
 
@@ -604,6 +621,9 @@ void BackupArguments::declare(CLI::App& app) {
   create->add_option("--rate", rate, "Maximum read rate, or 'unlimited' [20MiB/s]");
   create->add_option("--retention", retention,
                      "Afterwards, delete backups older than this, such as 30d");
+  CLI::Option* const accept = create->add_flag(
+      "--accept-loss", accept_loss, "List the offloaded records that are lost, and give them up");
+  create->add_flag("-y,--yes", yes, "Do not ask for confirmation")->needs(accept);
   for (CLI::App* activity :
        {create, add_command("ls", "List backups with their time, size and state"),
         add_command("verify", "Read every backup and check that it can be restored")}) {
@@ -647,8 +667,13 @@ Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
     };
   }
   TRY_ASSIGN(bytes, rate_flag("--rate", rate));
-  BackupCreateOptions options{
-      .url = url, .key_file = keys.key_file, .rate = bytes, .retention = {}, .format = format};
+  BackupCreateOptions options{.url = url,
+                              .key_file = keys.key_file,
+                              .rate = bytes,
+                              .retention = {},
+                              .format = format,
+                              .accept_loss = accept_loss,
+                              .yes = yes};
   if (retention) {
     TRY_ASSIGN(duration, flag_value("--retention", parse_wait(*retention)));
     options.retention = duration;

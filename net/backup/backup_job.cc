@@ -4,26 +4,36 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <iterator>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
+#include "net/backup/bundle.h"
 #include "net/backup/cluster_reader.h"
 #include "net/backup/compaction_pauses.h"
 #include "net/backup/raft_group_backup.h"
 #include "net/backup/repository.h"
+#include "net/backup/sublist.h"
+#include "net/backup/tiered_group_backup.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/commands.pb.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/byte_order.h"
 #include "storage/format/feature_level.h"
 #include "storage/object/object_store.h"
+#include "storage/text/units.h"
 
 namespace lignum::net {
 
@@ -34,10 +44,9 @@ using Part = BackupRepository::Part;
 // Maximum attempts when groups are added, streams are deleted or compacted, or objects disappear
 // during the backup. Each attempt resumes the previous one, so they get shorter.
 constexpr int kAttempts = 8;
-
-WallTime end_of(const schema::BundleList& list) {
-  return list.bundles().empty() ? WallTime() : wall_time(list.bundles().rbegin()->until_us());
-}
+// The tier version in the objects of an independent copy. No group ever has it, so the expiry of
+// such a copy cannot delete an object of a tier that is later begun in the same directory.
+constexpr std::int64_t kIndependentVersion = -1;
 
 class BackupJob {
  public:
@@ -66,7 +75,27 @@ class BackupJob {
     // The group's current state, or why it cannot be read.
     Result<schema::GroupState> now = schema::GroupState();
     bool has_compacted_shards = false;
+    // The published sublists and the tier version, if this backup publishes.
+    schema::BundleList tier;
+    // The losses that the last copy of the group has found.
+    BackupLosses losses;
   };
+
+  // Chooses the format, and decides whether the store is the cluster's tier.
+  [[nodiscard]] Result<void> locate_tier();
+  // Compares that decision with the groups' sublists, and writes the marker.
+  [[nodiscard]] Result<void> claim_tier();
+  [[nodiscard]] bool publishes() const { return outcome_.backup.published(); }
+  [[nodiscard]] bool is_tiered() const { return outcome_.backup.format() > kFirstBackupFormat; }
+  [[nodiscard]] std::int64_t version_of(const Source& source) const {
+    return publishes() ? source.tier.tier_version_us() : kIndependentVersion;
+  }
+  [[nodiscard]] TieredGroupBackup::TierDeps tier_deps(GroupId group);
+  // As TierDeps::on_loss.
+  bool on_loss(GroupId group, const schema::BundleRecord& lost, const Error& cause);
+  // A failure makes the backup incomplete, or with kNotFound starts it again.
+  [[nodiscard]] Result<void> publish(const Source& source, RaftGroupBackup::Copied& copied);
+  void need(const schema::BundleRecord& record);
 
   [[nodiscard]] Result<void> find_last();
   // Makes `last` the backup whose objects are reused.
@@ -84,6 +113,7 @@ class BackupJob {
   void copy_in_full(GroupId group, const Error& why);
   // Returns the group's data from the last backup and from unfinished backups since then.
   [[nodiscard]] RaftGroupBackup::Last known_of(GroupId group, const Source& source);
+  void resume(const Source& source, RaftGroupBackup::Last& known);
   // Returns an object's modification time. kNotFound if it is missing or its content has changed.
   [[nodiscard]] Result<WallTime> confirm(const schema::ObjectName& object);
   // Updates the modification times of the bundles in the store, and adds missing ones to lost_.
@@ -91,6 +121,8 @@ class BackupJob {
   [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
   [[nodiscard]] Result<RaftGroupBackup::Copied> copy_records(GroupId group, const Source& source,
                                                              const RaftGroupBackup::Last& known);
+  // Calls copy_records(), and again if the earlier backups do not match the group.
+  [[nodiscard]] Result<RaftGroupBackup::Copied> copy_matching(GroupId group, const Source& source);
   // The fallback for an unreadable group: returns its part of the last backup.
   [[nodiscard]] schema::GroupBackup last_of(GroupId group, const Source& source, const Error& why);
   void add_totals(const schema::BundleList& list, const schema::GroupState& state);
@@ -118,17 +150,142 @@ class BackupJob {
   WallTime last_locked_until_;
   // Names of bundles of earlier backups that the store no longer has.
   std::set<std::string> lost_;
-  bool is_last_attempt_ = false;
+  int attempt_ = 1;
+  // Why the store cannot be the tier.
+  Result<void> probed_;
+  std::map<std::uint64_t, std::string> stream_names_;
   storage::StoredObjects data_;
   // The files in open/ that this backup makes obsolete.
   std::set<std::string> superseded_;
   // The objects that this backup needs, by name.
   std::map<std::string, schema::ObjectName> needed_;
+  std::set<std::string> sidecars_;
   WallTime moment_;
   BackupResult outcome_;
   // A fatal error: the store failed, or the backup was interrupted.
   std::optional<Error> ended_;
 };
+
+Result<void> BackupJob::locate_tier() {
+  outcome_.backup.set_format(kFirstBackupFormat);
+  if (info_.feature_level < kTieringLevel) return {};
+  TRY_ASSIGN(marked, repository_.has_tier_marker());
+  if (!marked && !info_.has_tiered_streams) return {};
+  outcome_.backup.set_format(kBackupFormat);
+  // The listing must precede the reading of the tier versions. An object in it that this backup
+  // does not publish was then written under a version that is obsolete afterward.
+  TRY_ASSIGN(listed, repository_.objects(Part::kData));
+  data_ = std::move(listed);
+  // The object is new, so a copy of the bucket lacks it. It is encrypted like the bundles, so the
+  // nodes also prove that they have the key.
+  TRY_ASSIGN(times, cluster_.times(kMetaGroup));
+  schema::BundleList probe;
+  probe.set_tier_version_us(to_micros(times.now));
+  schema::BundleRecord& record = *probe.add_bundles();
+  record.set_until_us(1);
+  TRY_ASSIGN(object, repository_.put_list(probe));
+  *record.mutable_object() = object;
+  *record.mutable_copy() = object;
+  probed_ = cluster_.probe(record);
+  // If this fails, expiry deletes it.
+  (void)repository_.remove(Part::kData, BackupRepository::name_of(object));
+  if (probed_) {
+    outcome_.backup.set_published(true);
+    outcome_.listed_before = data_;
+    return {};
+  }
+  if (probed_.error().code() == Errc::kCancelled) return probed_;
+  probed_ = fail(
+      Errc::kUnavailable,
+      fmt::format("this location is for offloaded records, but no majority of the nodes can read "
+                  "it ({}); all nodes need it as their backup.url, with the same backup keys",
+                  probed_.error().message()));
+  return marked || options_.scheduled ? probed_ : Result<void>();
+}
+
+Result<void> BackupJob::claim_tier() {
+  bool has_offloaded = false;
+  std::vector<schema::ObjectName> sublists;
+  for (const auto& [group, source] : sources_) {
+    if (!source.now) continue;
+    for (const schema::ShardEnd& shard : source.now->shards())
+      has_offloaded = has_offloaded || shard.local_start() > shard.start();
+    for (const schema::BundleRecord& sublist : source.tier.bundles())
+      std::ranges::move(objects_of(sublist), std::back_inserter(sublists));
+  }
+  const bool is_listed = std::ranges::any_of(sublists, [this](const schema::ObjectName& object) {
+    return data_.contains(BackupRepository::name_of(object));
+  });
+  // If the marker was deleted, the expiry of an independent copy would delete the tier.
+  if (!publishes()) return is_listed ? probed_ : Result<void>();
+  if (sublists.empty()) return repository_.put_tier_marker();
+  // A restored cluster has a tier before it has a backup, so find_last() cannot check this.
+  if (options_.keys.empty() && !sublists.back().key_id().empty()) {
+    return fail(Errc::kInvalidArgument,
+                "the offloaded records are encrypted: specify the key file (backup.key_file, or "
+                "--key-file)");
+  }
+  if (has_offloaded && !is_listed && !options_.accepted_losses) {
+    const auto found = confirm(sublists.back());
+    if (!found && found.error().code() == Errc::kNotFound) {
+      return fail(
+          Errc::kUnavailable,
+          "this location has none of the cluster's offloaded records; copy the files from the "
+          "previous backup.url, or if they are lost, run 'logctl backups create --accept-loss'");
+    }
+    TRY(found);
+  }
+  return repository_.put_tier_marker();
+}
+
+TieredGroupBackup::TierDeps BackupJob::tier_deps(GroupId group) {
+  const auto on_read = [this](const schema::BundleRecord& sublist,
+                              const BackupRepository::Bundles& bundles) {
+    if (!last_bundles_.contains(BackupRepository::name_of(sublist.object()))) return;
+    for (const schema::BundleRecord& bundle : bundles)
+      last_bundles_.insert(BackupRepository::name_of(bundle.object()));
+  };
+  return {.version = wall_time(version_of(sources_[group])),
+          .sublist_bundles = options_.sublist_bundles,
+          .rewrite_bytes_min = options_.rewrite_bytes_min,
+          .confirm = [this](const schema::ObjectName& object) { return confirm(object); },
+          .on_read = on_read,
+          .need = std::bind_front(&BackupJob::need, this),
+          .on_loss = std::bind_front(&BackupJob::on_loss, this, group)};
+}
+
+bool BackupJob::on_loss(GroupId group, const schema::BundleRecord& lost, const Error& cause) {
+  std::set<std::string> streams;
+  for (const schema::BundleShard& shard : lost.shards())
+    streams.insert(stream_names_.try_emplace(shard.stream(), "a deleted stream").first->second);
+  const std::string loss =
+      fmt::format("records of {} from {} to {} in group {}", fmt::join(streams, ", "),
+                  rfc3339(wall_time(lost.after_us()), Zone::kUtc),
+                  rfc3339(wall_time(lost.until_us()), Zone::kUtc), group.value());
+  // Records that are archived, or need another key, can still be recovered.
+  if (cause.code() == Errc::kUnsupported || !options_.accepted_losses ||
+      !options_.accepted_losses->contains(loss)) {
+    sources_[group].losses.emplace(loss, cause.message());
+    return false;
+  }
+  outcome_.warnings.push_back("accepted the loss of " + loss);
+  return true;
+}
+
+Result<void> BackupJob::publish(const Source& source, RaftGroupBackup::Copied& copied) {
+  auto published = cluster_.publish(source.tier, copied.list);
+  if (published || published.error().code() == Errc::kCancelled) return published;
+  copied.missing = fmt::format("cannot publish to group {}: {}", copied.list.group(),
+                               published.error().message());
+  if (published.error().code() != Errc::kOtherHistory || attempt_ == kAttempts) return {};
+  return fail(Errc::kNotFound, copied.missing);
+}
+
+void BackupJob::need(const schema::BundleRecord& record) {
+  for (const schema::ObjectName& object : objects_of(record))
+    needed_.emplace(BackupRepository::name_of(object), object);
+  if (record.has_sidecar()) sidecars_.insert(BackupRepository::name_of(record.sidecar()));
+}
 
 Result<void> BackupJob::find_last() {
   TRY_ASSIGN(names, repository_.backups());
@@ -155,8 +312,10 @@ Result<void> BackupJob::find_last() {
       continue;
     }
     last_order_ = backup_name_time(*backup);
-    // After a rotation everything is copied again, so that the old key can be retired.
-    if (backup->key_id() == repository_.keys().writing_id()) adopt(name, *backup);
+    // After a rotation everything is copied again, so that the old key can be retired. A tier is
+    // too large to do that at once.
+    const bool has_key = publishes() || backup->key_id() == repository_.keys().writing_id();
+    if (has_key && backup->format() == outcome_.backup.format()) adopt(name, *backup);
     break;
   }
   if (foreign > 0) {
@@ -187,7 +346,7 @@ void BackupJob::adopt(const std::string& name, const schema::BackupRecord& last)
 }
 
 Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup open) {
-  open.set_format(kFirstBackupFormat);
+  open.set_format(outcome_.backup.format());
   open.set_cluster_key(info_.key);
   open.set_key_id(repository_.keys().writing_id());
   return repository_.put_open(name, open, sign_);
@@ -214,7 +373,8 @@ Result<void> BackupJob::find_unfinished() {
 void BackupJob::copy_in_full(GroupId group, const Error& why) {
   if (!is_corruption(why) && why.code() != Errc::kOtherHistory) ended_ = why;
   outcome_.warnings.push_back(
-      fmt::format("group {} is copied in full: {}", group.value(), why.message()));
+      fmt::format("group {} {}: {}", group.value(),
+                  publishes() ? "continues from its tier" : "is copied in full", why.message()));
 }
 
 RaftGroupBackup::Last BackupJob::known_of(GroupId group, const Source& source) {
@@ -223,24 +383,41 @@ RaftGroupBackup::Last BackupJob::known_of(GroupId group, const Source& source) {
     if (auto list = repository_.list(*source.last)) {
       known = {.list = *std::move(list), .state = source.last_state};
       for (const schema::BundleRecord& bundle : known.list.bundles()) {
-        last_bundles_.insert(BackupRepository::name_of(bundle.object()));
+        if (bundle.damaged()) continue;
+        for (const schema::ObjectName& object : objects_of(bundle))
+          last_bundles_.insert(BackupRepository::name_of(object));
       }
     } else {
       copy_in_full(group, list.error());
     }
   }
+  if (publishes()) {
+    // The last backup may name objects that are being deleted. Only its hash chains are of use.
+    if (end_of(known.list) != end_of(source.tier)) known.state.Clear();
+    known.list = source.tier;
+    known.is_published = true;
+  }
+  // The leader may have refused what the first attempt has resumed.
+  if (!publishes() || attempt_ == 1) resume(source, known);
+  if (!is_tiered()) confirm(known.list);
+  return known;
+}
+
+void BackupJob::resume(const Source& source, RaftGroupBackup::Last& known) {
   for (const std::string& name : source.open) {
     const auto open = repository_.open_backup(name);
     if (!open || open->lists_size() != 1) continue;
     if (open->cluster_key() != info_.key || open->key_id() != repository_.keys().writing_id())
       continue;
+    if (is_tiered() != (open->format() > kFirstBackupFormat)) continue;
+    // What was written under an earlier version may be deleted at any time.
+    if (is_tiered() && open->lists(0).tier_version_us() != version_of(source)) continue;
     // A concurrent backup may have advanced beyond this one's cutoff time.
     const WallTime end = end_of(open->lists(0));
     if (end <= end_of(known.list) || end > moment_) continue;
     known.list = open->lists(0);
+    known.is_published = false;
   }
-  confirm(known.list);
-  return known;
 }
 
 Result<WallTime> BackupJob::confirm(const schema::ObjectName& object) {
@@ -275,13 +452,16 @@ void BackupJob::confirm(schema::BundleList& list) {
 
 void BackupJob::read_states() {
   for (const GroupId group : info_.groups) {
-    auto state = cluster_.state(group);
+    // The tier is read first, so that the state knows all its shards and erasures.
+    auto tier = is_tiered() ? cluster_.tier(group) : schema::BundleList();
+    auto state = tier ? cluster_.state(group) : std::unexpected(tier.error());
     if (state && state->has_compacted_shards) {
       pauses_.pause(group);
       // A compaction may have ended just before the pause.
       state = cluster_.state(group);
     }
     if (state) {
+      sources_[group].tier = *std::move(tier);
       sources_[group].has_compacted_shards = state->has_compacted_shards;
       sources_[group].now = std::move(state->state);
     } else {
@@ -333,6 +513,7 @@ Result<void> BackupJob::hold_last() {
   // expire_backups() deletes a backup before it reads open/. So if the last backup is still there,
   // the file will be seen.
   if (!last_name_.empty()) TRY(repository_.find(Part::kBackups, last_name_));
+  if (publishes()) return {};
   TRY_ASSIGN(data, repository_.objects(Part::kData));
   data_ = std::move(data);
   return {};
@@ -375,19 +556,23 @@ Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Sou
     if (!stored) ended_ = stored.error();
     return stored;
   };
-  RaftGroupBackup copy({.cluster = cluster_,
-                        .repository = repository_,
-                        .group = group,
-                        .object_exists =
-                            [this](const schema::ObjectName& object) {
-                              return !lost_.contains(BackupRepository::name_of(object));
-                            },
-                        .bundle_bytes = options_.bundle_bytes,
-                        .progress = progress,
-                        .keep = keep,
-                        .has_compacted_shards = source.has_compacted_shards});
-  auto copied = copy.copy(known, *source.now, moment_);
-  if (!copied && (copy.store_failed() || copied.error().code() == Errc::kCancelled)) {
+  const RaftGroupBackup::Deps deps{.cluster = cluster_,
+                                   .repository = repository_,
+                                   .group = group,
+                                   .object_exists =
+                                       [this](const schema::ObjectName& object) {
+                                         return !lost_.contains(BackupRepository::name_of(object));
+                                       },
+                                   .bundle_bytes = options_.bundle_bytes.value_or(
+                                       is_tiered() ? kColumnBundleBytes : kBundleBytes),
+                                   .progress = progress,
+                                   .keep = keep,
+                                   .has_compacted_shards = source.has_compacted_shards};
+  sources_[group].losses.clear();
+  const auto copy = is_tiered() ? std::make_unique<TieredGroupBackup>(deps, tier_deps(group))
+                                : std::make_unique<RaftGroupBackup>(deps);
+  auto copied = copy->copy(known, *source.now, moment_);
+  if (!copied && (copy->store_failed() || copied.error().code() == Errc::kCancelled)) {
     ended_ = copied.error();
   }
   return copied;
@@ -397,12 +582,25 @@ schema::GroupBackup BackupJob::last_of(GroupId group, const Source& source, cons
   schema::GroupBackup backup;
   auto list = source.last ? repository_.list(*source.last) : schema::BundleList();
   if (!list && !is_corruption(list.error())) ended_ = list.error();
-  if (list) confirm(*list);
-  const auto is_usable = [this](const schema::BundleRecord& bundle) {
-    return !lost_.contains(BackupRepository::name_of(bundle.object()));
+  BackupRepository::Bundles all;
+  const auto exists = [this](const schema::ObjectName& object) {
+    const auto written = confirm(object);
+    if (!written && written.error().code() != Errc::kNotFound) ended_ = written.error();
+    return written.has_value();
+  };
+  const auto is_usable = [&](const schema::BundleRecord& entry) {
+    auto records = repository_.bundles_of(group, entry);
+    if (!records && !is_corruption(records.error())) ended_ = records.error();
+    if (!records) return false;
+    if (is_sublist(entry)) records->push_back(entry);
+    return std::ranges::all_of(*records, [&](schema::BundleRecord& record) {
+      record.clear_shards();
+      return std::ranges::all_of(objects_of(all.emplace_back(record)), exists);
+    });
   };
   // Referencing a lost bundle would prevent the other groups from being restored.
   if (source.last && list && std::ranges::all_of(list->bundles(), is_usable)) {
+    for (const schema::BundleRecord& record : all) need(record);
     backup = *source.last;
     add_totals(*list, source.last_state);
   }
@@ -414,8 +612,7 @@ schema::GroupBackup BackupJob::last_of(GroupId group, const Source& source, cons
 void BackupJob::add_totals(const schema::BundleList& list, const schema::GroupState& state) {
   schema::BackupRecord& backup = outcome_.backup;
   for (const schema::BundleRecord& bundle : list.bundles()) {
-    if (!bundle.has_object()) continue;
-    needed_.emplace(BackupRepository::name_of(bundle.object()), bundle.object());
+    if (!bundle.damaged()) need(bundle);
     for (const schema::BundleShard& shard : bundle.shards()) {
       backup.set_bytes(backup.bytes() + shard.bytes());
     }
@@ -427,14 +624,17 @@ void BackupJob::add_totals(const schema::BundleList& list, const schema::GroupSt
   }
 }
 
-Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
-  if (!source.now) return last_of(group, source, source.now.error());
+Result<RaftGroupBackup::Copied> BackupJob::copy_matching(GroupId group, const Source& source) {
   auto copied = copy_records(group, source, known_of(group, source));
   if (!copied && !ended_ && copied.error().code() == Errc::kOtherHistory) {
     copy_in_full(group, copied.error());
-    copied = copy_records(group, source, {});
+    // The published sublists are part of the group's state, so they share its history.
+    copied = copy_records(group, source,
+                          {.list = publishes() ? source.tier : schema::BundleList(),
+                           .state = {},
+                           .is_published = true});
   }
-  if (copied && !copied->missing.empty() && !copied->overtaken && !ended_) {
+  if (copied && !copied->missing.empty() && !copied->overtaken && !ended_ && !publishes()) {
     // Deleted records reappear if the log was rolled back to an earlier state.
     auto whole = copy_records(group, source, {});
     if (whole && whole->missing.empty()) {
@@ -443,10 +643,24 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
       copied = std::move(whole);
     }
   }
+  return copied;
+}
+
+Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
+  if (!source.now) return last_of(group, source, source.now.error());
+  auto copied = copy_matching(group, source);
   if (ended_) return std::unexpected(*ended_);
   if (!copied) return last_of(group, source, copied.error());
+  if (!source.losses.empty()) {
+    const auto& [loss, cause] = *source.losses.begin();
+    copied->missing = fmt::format(
+        "{} are lost ({}); put the objects back, or run 'logctl backups create --accept-loss'",
+        loss, cause);
+    outcome_.losses.merge(source.losses);
+  }
+  if (publishes()) TRY(publish(source, *copied));
   // A backup must not have a cutoff time at which the deleted stream or records still existed.
-  if (copied->overtaken && !is_last_attempt_) return fail(Errc::kNotFound, copied->missing);
+  if (copied->overtaken && attempt_ < kAttempts) return fail(Errc::kNotFound, copied->missing);
   superseded_.insert(source.open.begin(), source.open.end());
   std::ranges::move(copied->warnings, std::back_inserter(outcome_.warnings));
   schema::GroupBackup backup;
@@ -485,10 +699,16 @@ Result<void> BackupJob::lock_objects(Duration period) {
   WallTime until = needed + period / 8;
   const bool last_suffices = last_locked_until_ >= needed;
   if (last_suffices) until = std::min(until, last_locked_until_);
+  std::vector<const schema::ObjectName*> objects;
   for (const auto& [name, object] : needed_) {
-    if (last_suffices && last_bundles_.contains(name)) continue;
-    const auto locked = repository_.lock(object, until);
-    if (locked) continue;
+    // A sidecar can be rebuilt from its bundle.
+    if (sidecars_.contains(name) || (last_suffices && last_bundles_.contains(name))) continue;
+    objects.push_back(&object);
+  }
+  auto locked = repository_.for_each(objects.size(), [&](BackupRepository& own, std::size_t i) {
+    return own.lock(*objects[i], until);
+  });
+  if (!locked) {
     const Errc code = locked.error().code();
     if (code != Errc::kPermissionDenied && code != Errc::kIo) return locked;
     outcome_.warnings.push_back(fmt::format(
@@ -513,16 +733,20 @@ Result<void> BackupJob::copy_metadata() {
   TRY_ASSIGN(metadata, cluster_.state(kMetaGroup));
   TRY_ASSIGN(state, repository_.put_state(metadata.state));
   schema::BackupRecord& backup = outcome_.backup;
-  backup.set_format(kFirstBackupFormat);
   backup.set_cluster_id(info_.id);
   backup.set_cluster_key(info_.key);
   backup.set_key_id(repository_.keys().writing_id());
   backup.set_cutoff_us(to_micros(moment_));
   if (moment_ <= last_order_) backup.set_order_us(to_micros(last_order_ + Duration(1)));
-  // Keys of streams begin with 't' (server/state/meta/meta_state.h).
-  backup.set_streams(static_cast<std::uint64_t>(std::ranges::count_if(
-      metadata.state.pairs(),
-      [](const schema::StatePair& pair) { return pair.key().starts_with('t'); })));
+  for (const schema::StatePair& pair : metadata.state.pairs()) {
+    // The key of a stream is 't' and its ID (server/state/meta/meta_state.h).
+    if (!pair.key().starts_with('t')) continue;
+    backup.set_streams(backup.streams() + 1);
+    schema::StreamRecord stream;
+    if (pair.key().size() > sizeof(std::uint64_t) && stream.ParseFromString(pair.value()))
+      stream_names_[load_be<std::uint64_t>(std::as_bytes(std::span(pair.key())), 1)] =
+          stream.name();
+  }
   backup.add_groups()->set_group(kMetaGroup.value());
   *backup.mutable_groups(0)->mutable_state() = state;
   return {};
@@ -538,6 +762,15 @@ Result<void> BackupJob::finish() {
     for (const schema::ObjectName& object : {group.state(), group.list()}) {
       if (object.bytes() > 0) needed_.emplace(BackupRepository::name_of(object), object);
     }
+  }
+  std::set<std::string> key_ids;
+  for (const auto& [name, object] : needed_) key_ids.insert(object.key_id());
+  for (const std::string& id : key_ids) {
+    if (id == outcome_.backup.key_id()) continue;
+    if (!id.empty()) outcome_.backup.add_other_key_ids(id);
+    outcome_.warnings.push_back(
+        fmt::format("older records {}, until later backups have rewritten them",
+                    id.empty() ? "remain unencrypted" : "still need backup key " + id));
   }
   TRY(check_objects());
   TRY_ASSIGN(policy, store_.policy());
@@ -559,12 +792,14 @@ Result<void> BackupJob::finish() {
 }
 
 Result<BackupResult> BackupJob::run(int attempt) {
-  is_last_attempt_ = attempt == kAttempts;
+  attempt_ = attempt;
   TRY_ASSIGN(now, store_.now());
   outcome_.backup.set_started_us(to_micros(now));
+  TRY(locate_tier());
   TRY(find_last());
   TRY(find_unfinished());
   TRY(choose_moment());
+  if (is_tiered()) TRY(claim_tier());
   TRY(copy_metadata());
   TRY(hold_last());
   count_records();

@@ -6,12 +6,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "net/backup/backup_crypto.h"
-#include "net/backup/bundle.h"
 #include "net/backup/cluster_reader.h"
+#include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -26,18 +28,32 @@ struct BackupProgress {
   std::uint64_t bytes_done = 0;
 };
 
+// Records that neither the cluster nor the store has. The key describes their streams and times,
+// and the value is the cause.
+using BackupLosses = std::map<std::string, std::string>;
+
 struct BackupOptions {
   // Called after each request. An error aborts the backup, and the next backup resumes it.
   std::function<Result<void>(const BackupProgress&)> progress = [](const BackupProgress&) {
     return Result<void>();
   };
   // The size at which a bundle is closed. A bundle is a stored object that holds compressed record
-  // batches of one group.
-  std::size_t bundle_bytes = kBundleBytes;
+  // batches of one group. Empty: the default of the backup's format.
+  std::optional<std::size_t> bundle_bytes{};
   // The first key encrypts the backup. Empty: it is not encrypted.
   std::vector<BackupKey> keys{};
   // The backup warns if a group's list of bundles is larger than this.
   std::uint64_t list_warning_bytes = storage::kObjectBytesMax / 2;
+
+  // The remaining options apply to clusters with tiered streams.
+  // The store is a node's backup.url, so the backup fails if it cannot be the tier.
+  bool scheduled = false;
+  // Losses, from an earlier result, that become permanent gaps. If set, even to none, the store may
+  // have lost the whole tier.
+  std::optional<BackupLosses> accepted_losses{};
+  std::size_t sublist_bundles = kSublistBundles;
+  // Each group rewrites as many bytes of old bundles as it has new ones, but at least this many.
+  std::uint64_t rewrite_bytes_min = std::uint64_t{1} << 30;
 };
 
 struct BackupResult {
@@ -49,6 +65,10 @@ struct BackupResult {
   BackupProgress copied;
   // Messages for the operator.
   std::vector<std::string> warnings;
+  // The losses that have not been accepted. They make the backup incomplete.
+  BackupLosses losses{};
+  // For expire_backups(). Empty unless the backup was published.
+  storage::StoredObjects listed_before{};
 
   // True if no records are missing from the backup.
   [[nodiscard]] bool complete() const;
@@ -66,6 +86,10 @@ struct BackupResult {
 // Objects are reused only from a backup that was signed with the same cluster key and encrypted
 // with the same backup key. kInvalidArgument if the last backup is encrypted and `options` has no
 // key.
+//
+// If the cluster has tiered streams and most nodes read `store` as their backup.url, the backup
+// extends the groups' tiers, whatever their keys, and publishes the result to the groups. In any
+// other store it is an independent copy (docs/design/0057-tiering.md).
 [[nodiscard]] Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& store,
                                                const BackupOptions& options);
 

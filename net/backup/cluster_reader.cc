@@ -1,5 +1,6 @@
 #include "net/backup/cluster_reader.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -7,8 +8,10 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include <fmt/format.h>
+#include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
@@ -52,6 +55,41 @@ Entry entry_of(const wire::GroupBatch& batch, Payload payload) {
   return entry;
 }
 
+wire::Request tier_request(GroupId group) {
+  wire::Request request;
+  request.set_min_feature_level(kTieringLevel.value());
+  request.mutable_read_group()->set_group(group.value());
+  return request;
+}
+
+// Returns the commands that turn `old` into `list`. Each replaces the shortest possible period, so
+// that it fits into a log entry, and every record stays covered between two commands.
+std::vector<schema::PublishBundles> publications(const schema::BundleList& old,
+                                                 const schema::BundleList& list) {
+  std::vector<schema::PublishBundles> commands;
+  auto next_old = old.bundles().begin();
+  std::int64_t removed_until = 0;
+  for (int i = 0; i < list.bundles_size(); ++i) {
+    const schema::BundleRecord& sublist = list.bundles(i);
+    if (next_old != old.bundles().end() && is_same_record(*next_old, sublist)) {
+      ++next_old;
+      continue;
+    }
+    if (commands.empty() || removed_until <= sublist.after_us())
+      commands.emplace_back().set_first(static_cast<std::uint32_t>(i));
+    schema::PublishBundles& command = commands.back();
+    *command.add_sublists() = sublist;
+    for (; next_old != old.bundles().end() && next_old->after_us() < sublist.until_us();
+         ++next_old) {
+      removed_until = next_old->until_us();
+      command.set_removed(command.removed() + 1);
+    }
+  }
+  // The version must advance in any case, to shut out a paused backup before objects are deleted.
+  if (commands.empty()) commands.emplace_back();
+  return commands;
+}
+
 }  // namespace
 
 Result<ClusterReader::Cluster> ClusterReader::cluster() {
@@ -68,7 +106,8 @@ Result<ClusterReader::Cluster> ClusterReader::cluster() {
     Cluster cluster{.id = record.cluster_id(),
                     .groups = {},
                     .key = page.reply.cluster_key(),
-                    .feature_level = level};
+                    .feature_level = level,
+                    .has_tiered_streams = page.reply.has_tiered_streams()};
     for (const std::uint32_t group : record.groups()) cluster.groups.emplace_back(group);
     return cluster;
   }
@@ -151,13 +190,14 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
   return true;
 }
 
-Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, WallTime after,
-                                                      WallTime until) {
+Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, WallTime after, WallTime until,
+                                                      bool with_offloaded) {
   wire::Request request;
   request.mutable_read_group()->set_group(group.value());
   wire::GroupBatchRange& spec = *request.mutable_read_group()->mutable_batches();
   spec.set_after_us(to_micros(after));
   spec.set_until_us(to_micros(until));
+  spec.set_with_offloaded(with_offloaded);
   TRY_ASSIGN(page, read_group(std::move(request)));
   Batches found{.batches = {}, .next_after = wall_time(page.reply.next_after_us())};
   std::size_t used = 0;
@@ -180,6 +220,62 @@ Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, WallTime af
     return unexpected_backup_reply();
   }
   return found;
+}
+
+Result<schema::BundleList> ClusterReader::tier(GroupId group) {
+  schema::BundleList list;
+  while (true) {
+    wire::Request request = tier_request(group);
+    request.mutable_read_group()->set_tier_from(static_cast<std::uint32_t>(list.bundles_size()));
+    TRY_ASSIGN(page, read_group(std::move(request)));
+    schema::BundleList part;
+    if (!parse_proto(part, page.payload.bytes())) return unexpected_backup_reply();
+    if (!list.bundles().empty() && part.tier_version_us() != list.tier_version_us()) {
+      list.Clear();
+      continue;
+    }
+    list.MergeFrom(part);
+    if (part.bundles().empty()) return list;
+  }
+}
+
+Result<void> ClusterReader::publish(const schema::BundleList& old, const schema::BundleList& list) {
+  std::int64_t version = old.tier_version_us();
+  for (schema::PublishBundles& command : publications(old, list)) {
+    command.set_version_us(version);
+    wire::Request request = tier_request(GroupId(list.group()));
+    request.mutable_read_group()->set_publish(command.SerializeAsString());
+    TRY_ASSIGN(page, read_group(std::move(request)));
+    if (page.reply.tier_version_us() <= version) return unexpected_backup_reply();
+    version = page.reply.tier_version_us();
+  }
+  return {};
+}
+
+Result<void> ClusterReader::probe(const schema::BundleRecord& sublist) {
+  wire::Request request = tier_request(kMetaGroup);
+  wire::TierProbe& question = *request.mutable_read_group()->mutable_probe();
+  question.set_sublist(sublist.SerializeAsString());
+  std::uint32_t found = 0;
+  std::uint32_t failed = 0;
+  std::optional<Error> failure;
+  while (true) {
+    auto page = read_group(request);
+    // A node whose store hangs does not reply, but refers the second request to another node.
+    if (!page && page.error().code() == Errc::kTimeout) page = read_group(request);
+    if (!page && page.error().code() == Errc::kCancelled) failure.reset();
+    if (!page) return std::unexpected(failure.value_or(page.error()));
+    const wire::TierProbeReply& reply = page->reply.probe();
+    if (reply.nodes() == 0 || std::ranges::count(question.asked(), reply.node()) > 0)
+      return unexpected_backup_reply();
+    question.add_asked(reply.node());
+    if (reply.error().empty()) {
+      if (2 * ++found > reply.nodes()) return {};
+    } else {
+      failure = Error(Errc::kUnavailable, fmt::format("node {}: {}", reply.node(), reply.error()));
+      if (2 * ++failed >= reply.nodes()) return std::unexpected(*failure);
+    }
+  }
 }
 
 }  // namespace lignum::net

@@ -33,6 +33,7 @@ class ClusterReader {
     std::vector<GroupId> groups;  // data groups, ascending
     std::string key;              // its public key
     FeatureLevel feature_level = kFirstFeatureLevel;
+    bool has_tiered_streams = false;
   };
   // Returns the identity of the cluster and its data groups. kUnsupported if this build does not
   // support the cluster's feature level, because it might then omit parts of the data.
@@ -62,8 +63,21 @@ class ClusterReader {
     WallTime next_after{};       // `until` if there are no more
   };
   // Returns the next batches appended after `after`, up to and including `until`. To continue, the
-  // caller passes Batches::next_after as `after`.
-  [[nodiscard]] Result<Batches> batches(GroupId group, WallTime after, WallTime until);
+  // caller passes Batches::next_after as `after`. With `with_offloaded`, the node reads its tier if
+  // necessary, and fails with kCorrupt if an object is lost.
+  [[nodiscard]] Result<Batches> batches(GroupId group, WallTime after, WallTime until,
+                                        bool with_offloaded = false);
+
+  // Returns the sublists that were published to the group, with its tier version.
+  [[nodiscard]] Result<schema::BundleList> tier(GroupId group);
+  // Replaces `old`, which came from tier(), by `list`, which must not end earlier. Advances the
+  // tier version even if they are equal. kOtherHistory if another backup has published meanwhile,
+  // or if `list` does not match the group's log. After an error, some of the changes may have been
+  // made.
+  [[nodiscard]] Result<void> publish(const schema::BundleList& old, const schema::BundleList& list);
+  // Succeeds if a majority of the nodes can read this sublist of group 0 through their own
+  // backup.url.
+  [[nodiscard]] Result<void> probe(const schema::BundleRecord& sublist);
 
   // Makes the group's current leader finish no compaction for this long, because that would delete
   // records that the backup has yet to copy. Zero ends the pause.

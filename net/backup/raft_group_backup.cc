@@ -9,6 +9,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -110,28 +111,6 @@ namespace {
 
 // This many consecutive small bundles are merged. Each backup adds one.
 constexpr std::size_t kSmallBundlesMax = 8;
-// The checkpoint interval, and thus the work lost to an interruption: a fixed number of bundles
-// plus a fraction of the list.
-constexpr std::size_t kSaveAfterBundles = 16;
-constexpr std::size_t kSaveAfterFraction = 16;
-
-std::uint64_t bytes_of(const schema::BundleRecord& bundle) {
-  std::uint64_t bytes = 0;
-  for (const schema::BundleShard& shard : bundle.shards()) bytes += shard.bytes();
-  return bytes;
-}
-
-schema::BundleRecord empty_bundle(WallTime after, WallTime until) {
-  schema::BundleRecord bundle;
-  bundle.set_after_us(to_micros(after));
-  bundle.set_until_us(to_micros(until));
-  return bundle;
-}
-
-Result<void> other_records(ShardKey shard) {
-  return fail(Errc::kOtherHistory, fmt::format("shard {}/{} has diverged from the last backup",
-                                               shard.stream.value(), shard.shard.value()));
-}
 
 // Returns true if `covered` includes all offsets of the shard, and ends where the shard does.
 bool covers_shard(const ListCoverage& covered, ShardKey key, const schema::ShardEnd& end) {
@@ -159,11 +138,59 @@ ListCoverage coverage_of(const std::vector<schema::BundleRecord>& bundles) {
 
 }  // namespace
 
+WallTime end_of(const schema::BundleList& list) {
+  return list.bundles().empty() ? WallTime() : wall_time(list.bundles().rbegin()->until_us());
+}
+
+std::uint64_t RaftGroupBackup::bytes_of(const schema::BundleRecord& bundle) {
+  std::uint64_t bytes = 0;
+  for (const schema::BundleShard& shard : bundle.shards()) bytes += shard.bytes();
+  return bytes;
+}
+
+schema::BundleRecord RaftGroupBackup::empty_bundle(WallTime after, WallTime until) {
+  schema::BundleRecord bundle;
+  bundle.set_after_us(to_micros(after));
+  bundle.set_until_us(to_micros(until));
+  return bundle;
+}
+
+Result<void> RaftGroupBackup::other_records(ShardKey shard) {
+  return fail(Errc::kOtherHistory, fmt::format("shard {}/{} has diverged from the last backup",
+                                               shard.stream.value(), shard.shard.value()));
+}
+
+bool RaftGroupBackup::has_lost_records(const schema::BundleRecord& bundle) {
+  return std::ranges::any_of(bundle.shards(), [](const auto& shard) { return shard.lost() > 0; });
+}
+
+Offset RaftGroupBackup::start_of(ShardKey key) const {
+  const auto start = starts_.find(key);
+  return start == starts_.end() ? Offset(UINT64_MAX) : start->second;
+}
+
+bool RaftGroupBackup::is_live(const schema::BundleRecord& bundle) const {
+  return std::ranges::any_of(bundle.shards(), [this](const schema::BundleShard& shard) {
+    return start_of(key_of(shard)).value() < shard.end();
+  });
+}
+
+bool RaftGroupBackup::is_small(const schema::BundleRecord& bundle) const {
+  if (bundle.has_sidecar() && bundle.object().bytes() >= kBundleBytes / 4) return false;
+  return bytes_of(bundle) + bundle.batches() * kBatchFrameBytes < deps_.bundle_bytes / 2 &&
+         !has_lost_records(bundle);
+}
+
+void RaftGroupBackup::warn_of_erased_records(std::string_view remedy) {
+  std::string warning = fmt::format("a bundle of group {} still holds erased records; {}",
+                                    deps_.group.value(), remedy);
+  if (warnings_.empty() || warnings_.back() != warning) warnings_.push_back(std::move(warning));
+}
+
 std::uint64_t RaftGroupBackup::live_bytes(const schema::BundleRecord& bundle) const {
   std::uint64_t bytes = 0;
   for (const schema::BundleShard& shard : bundle.shards()) {
-    const auto start = starts_.find(key_of(shard));
-    if (start != starts_.end() && start->second.value() < shard.end()) bytes += shard.bytes();
+    if (start_of(key_of(shard)).value() < shard.end()) bytes += shard.bytes();
   }
   return bytes;
 }
@@ -195,7 +222,7 @@ std::vector<bool> RaftGroupBackup::choose(const schema::BundleList& last) const 
     chosen.push_back(live > 0 && (live < all / 2 || holds_erased_records(bundle) ||
                                   !deps_.object_exists(bundle.object())));
     if (live == 0) continue;
-    if (all < deps_.bundle_bytes / 2) {
+    if (is_small(bundle)) {
       small.push_back(chosen.size() - 1);
     } else {
       join();
@@ -255,7 +282,7 @@ Result<RaftGroupBackup::Bundles> RaftGroupBackup::copy_range(WallTime after, Wal
   BundleWriter writer(deps_.group);
   WallTime started = after;
   while (after < until) {
-    TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, after, until));
+    TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, after, until, true));
     std::uint64_t records = 0;
     std::uint64_t bytes = 0;
     for (Entry& batch : page.batches) {
@@ -321,11 +348,7 @@ Result<RaftGroupBackup::Bundles> RaftGroupBackup::copy_again(const Bundles& old)
   warnings_.push_back(
       fmt::format("group {} has lost records that the last backup has: they stay in the backup",
                   deps_.group.value()));
-  if (holds_erased_records(old.front())) {
-    warnings_.push_back(fmt::format(
-        "a bundle of group {} still holds erased records; a restore hides and removes them",
-        deps_.group.value()));
-  }
+  if (holds_erased_records(old.front())) warn_of_erased_records("a restore hides and removes them");
   return old;
 }
 
@@ -348,17 +371,12 @@ Result<RaftGroupBackup::Copied> RaftGroupBackup::copy(const Last& last,
   }
   chain_tracker_ = ShardChainTracker(last.state, now);
   list_.set_group(deps_.group.value());
-  const int count = last.list.bundles_size();
-  if (count > 0) known_until_ = wall_time(last.list.bundles(count - 1).until_us());
+  known_until_ = end_of(last.list);
   if (known_until_ > moment) {
     return fail(Errc::kOtherHistory, "its log ends before the last backup");
   }
-  TRY(check_newest_batch(last.list));
-  TRY(carry_over(last.list));
-  if (known_until_ < moment) {
-    TRY_ASSIGN(bundles, copy_range(known_until_, moment));
-    for (const schema::BundleRecord& each : bundles) append(each);
-  }
+  if (!last.is_published) TRY(check_newest_batch(last.list));
+  TRY(extend(last.list, now, moment));
   TRY(check_history());
   if (bundles_since_saved_ > 0) TRY(deps_.keep(list_));
   Copied copied{
@@ -366,6 +384,14 @@ Result<RaftGroupBackup::Copied> RaftGroupBackup::copy(const Last& last,
   TRY(settle(copied));
   copied.warnings = std::move(warnings_);
   return copied;
+}
+
+Result<void> RaftGroupBackup::extend(const schema::BundleList& last,
+                                     const schema::GroupState& /*now*/, WallTime moment) {
+  TRY(carry_over(last));
+  TRY_ASSIGN(bundles, copy_range(known_until_, moment));
+  for (const schema::BundleRecord& each : bundles) append(each);
+  return {};
 }
 
 Result<void> RaftGroupBackup::carry_over(const schema::BundleList& last) {
@@ -389,19 +415,18 @@ Result<void> RaftGroupBackup::carry_over(const schema::BundleList& last) {
 }
 
 Result<void> RaftGroupBackup::check_newest_batch(const schema::BundleList& last) {
-  const auto is_live = [this](const schema::BundleShard& shard) {
-    const auto start = starts_.find(key_of(shard));
-    return start != starts_.end() && start->second.value() < shard.end();
+  const auto must_exist = [this](const schema::BundleShard& shard) {
+    return start_of(key_of(shard)).value() < shard.end() && shard.lost() == 0;
   };
   schema::BundleShard newest;
   for (const schema::BundleRecord& bundle : last.bundles()) {
     for (const schema::BundleShard& shard : bundle.shards()) {
-      if (shard.last_append_us() > newest.last_append_us() && is_live(shard)) newest = shard;
+      if (shard.last_append_us() > newest.last_append_us() && must_exist(shard)) newest = shard;
     }
   }
   const WallTime time = wall_time(newest.last_append_us());
   if (time == WallTime()) return {};
-  TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, time - Duration(1), time));
+  TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, time - Duration(1), time, true));
   for (const Entry& batch : page.batches) {
     const Offset end = batch.header.base_offset + batch.header.record_count;
     if (batch.header.shard == key_of(newest) && end.value() == newest.end()) return {};
@@ -409,7 +434,7 @@ Result<void> RaftGroupBackup::check_newest_batch(const schema::BundleList& last)
   // The batch may have just been deleted. Keep the start offsets that the backup will record.
   const std::map<ShardKey, Offset> stated = starts_;
   TRY(read_starts());
-  const bool is_lacking = is_live(newest);
+  const bool is_lacking = must_exist(newest);
   starts_ = stated;
   return is_lacking ? other_records(key_of(newest)) : Result<void>();
 }

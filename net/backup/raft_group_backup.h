@@ -13,6 +13,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/backup/bundle.h"
@@ -26,6 +27,9 @@
 #include "storage/format/offset_set.h"
 
 namespace lignum::net {
+
+// Returns the append time up to which the list has its group's records.
+[[nodiscard]] WallTime end_of(const schema::BundleList& list);
 
 // Tracks the hash chains of a group's shards from the previous backup to the cutoff time of the new
 // one. A hash chain is a running hash over all batches of a shard.
@@ -76,6 +80,7 @@ class ShardChainTracker {
 // small bundles. Call copy() only once per object.
 class RaftGroupBackup {
  public:
+  using Bundles = BackupRepository::Bundles;
   struct Deps {
     ClusterReader& cluster;
     BackupRepository& repository;
@@ -93,11 +98,16 @@ class RaftGroupBackup {
     bool has_compacted_shards = false;
   };
   explicit RaftGroupBackup(const Deps& deps) : deps_(deps) {}
+  RaftGroupBackup(const RaftGroupBackup&) = delete;
+  RaftGroupBackup& operator=(const RaftGroupBackup&) = delete;
+  virtual ~RaftGroupBackup() = default;
 
   // The group's bundles and state in the last backup. Default-constructed if there was no backup.
   struct Last {
     schema::BundleList list;
     schema::GroupState state;
+    // True if the list comes from the group itself, so that it cannot be of another history.
+    bool is_published = false;
   };
   // The group's bundles and state in the new backup.
   struct Copied {
@@ -121,8 +131,28 @@ class RaftGroupBackup {
   // True if copy() failed because of the store rather than the cluster.
   [[nodiscard]] bool store_failed() const { return store_failed_; }
 
- private:
-  using Bundles = std::vector<schema::BundleRecord>;
+ protected:
+  // The checkpoint interval, and thus the work lost to an interruption: a fixed number of bundles
+  // plus a fraction of the list.
+  static constexpr std::size_t kSaveAfterBundles = 16;
+  static constexpr std::size_t kSaveAfterFraction = 16;
+  // In format 2, a batch counts toward the size of its bundle with this much more than its bytes.
+  static constexpr std::size_t kBatchFrameBytes = 160;
+
+  [[nodiscard]] static std::uint64_t bytes_of(const schema::BundleRecord& bundle);
+  [[nodiscard]] static bool has_lost_records(const schema::BundleRecord& bundle);
+  [[nodiscard]] static schema::BundleRecord empty_bundle(WallTime after, WallTime until);
+  [[nodiscard]] static Result<void> other_records(ShardKey shard);
+
+  // Builds list_ up to `moment`. The arguments are those of copy().
+  [[nodiscard]] virtual Result<void> extend(const schema::BundleList& last,
+                                            const schema::GroupState& now, WallTime moment);
+  // Returns the shard's first retained offset, or the greatest offset if it does not exist.
+  [[nodiscard]] Offset start_of(ShardKey key) const;
+  // True if the bundle lists an offset that is retained.
+  [[nodiscard]] bool is_live(const schema::BundleRecord& bundle) const;
+  [[nodiscard]] bool is_small(const schema::BundleRecord& bundle) const;
+  void warn_of_erased_records(std::string_view remedy);
   // Bytes of a bundle that belong to records that still exist.
   [[nodiscard]] std::uint64_t live_bytes(const schema::BundleRecord& bundle) const;
   // Returns how many offsets of this part of a bundle are erased.

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <future>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -17,6 +18,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
 #include "storage/object/object_store.h"
@@ -50,8 +52,14 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
   AsioClient client(std::move(options));
   TRY(client.start());
   ClusterReader cluster([&](wire::Request request) {
-    auto reply =
-        client.send_request_async(std::move(request), std::nullopt, Retry::kIdempotent, {});
+    // A publication for thousands of shards exceeds the size limit of a header.
+    Payload payload;
+    if (request.read_group().has_publish()) {
+      payload = Payload::copy_of(std::as_bytes(std::span(request.read_group().publish())));
+      request.mutable_read_group()->set_publish("");
+    }
+    auto reply = client.send_request_async(std::move(request), std::nullopt, Retry::kIdempotent,
+                                           std::move(payload));
     while (!backup.stop) {
       if (reply.wait_for(kPollEvery) == std::future_status::ready) return reply.get();
     }
@@ -73,7 +81,11 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
     if (backup.stop) return fail(Errc::kCancelled, "interrupted");
     return {};
   };
-  return make_backup(cluster, store, {.progress = progress, .keys = backup.keys});
+  return make_backup(cluster, store,
+                     {.progress = progress,
+                      .keys = backup.keys,
+                      .scheduled = backup.scheduled,
+                      .accepted_losses = backup.accepted_losses});
 }
 
 std::string describe(const Expired& expired) {

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -57,6 +58,9 @@ struct BackupRunOptions {
   const std::atomic<bool>& stop;
   // The first key encrypts the backup. If there is none, the backup is not encrypted.
   std::vector<BackupKey> keys;
+  // As in BackupOptions.
+  bool scheduled = false;
+  std::optional<BackupLosses> accepted_losses{};
 };
 
 // Connects to the cluster, and calls make_backup(). Blocks.

@@ -23,6 +23,11 @@ inline constexpr std::size_t kSublistBytes = std::size_t{4} << 20;
   return record.has_copy();
 }
 
+[[nodiscard]] inline bool is_same_record(const schema::BundleRecord& one,
+                                         const schema::BundleRecord& other) {
+  return one.SerializeAsString() == other.SerializeAsString();
+}
+
 // Returns the objects that `record` itself names: a bundle and its sidecar, or both copies of a
 // sublist.
 [[nodiscard]] std::vector<schema::ObjectName> objects_of(const schema::BundleRecord& record);

@@ -83,7 +83,7 @@ class BackupSchedule::Worker {
       EXCLUDES(mutex_);
   Result<void> back_up(storage::ObjectStore& store, const Node& node, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
-  void expire(net::BackupRepository repository, const std::string& newest) EXCLUDES(mutex_);
+  void expire(net::BackupRepository repository, const net::BackupResult& newest) EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
   void report(Severity severity, const std::string& text) EXCLUDES(mutex_);
 
@@ -209,7 +209,8 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
                                             .rate = options_.backup_rate.value_or(0),
                                             .meter = meter,
                                             .stop = interrupted_,
-                                            .keys = keys.encryption},
+                                            .keys = keys.encryption,
+                                            .scheduled = true},
                                            store));
   if (!outcome.complete())
     report(Severity::kError, "INCOMPLETE: " + net::missing_in(outcome.backup));
@@ -225,18 +226,19 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
     warnings_ = fmt::format("{}", fmt::join(outcome.warnings, "; "));
     warnings_of_ = net::backup_start_time(outcome.backup);
   }
-  if (outcome.complete()) expire({store, cluster_, keys}, outcome.name);
+  if (outcome.complete()) expire({store, cluster_, keys}, outcome);
   return {};
 }
 
-void BackupSchedule::Worker::expire(net::BackupRepository repository, const std::string& newest) {
+void BackupSchedule::Worker::expire(net::BackupRepository repository,
+                                    const net::BackupResult& newest) {
   // Expiry reads the object lists of all backups, so it does not run after each of frequent
   // backups.
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
   // Even with keep = forever, interrupted backups leave orphan objects.
   const Duration keep = options_.backup_retention.value_or(std::chrono::days(36500));
-  const auto expired = net::expire_backups(repository, newest, keep);
+  const auto expired = net::expire_backups(repository, newest.name, keep, newest.listed_before);
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min(keep, 30 * kDay) / kExpiriesPerKeep;
   const std::string error = expired ? expired->error : expired.error().message();
@@ -247,7 +249,7 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository, const std:
   if (expired->backups == 0) return report(Severity::kInfo, deleted);
   const std::string text =
       fmt::format("{}: backup.retention ({}) exceeded, and backup {} is complete", deleted,
-                  human_duration(std::chrono::ceil<std::chrono::milliseconds>(keep)), newest);
+                  human_duration(std::chrono::ceil<std::chrono::milliseconds>(keep)), newest.name);
   report(Severity::kInfo, text);
   const MutexLock lock(mutex_);
   expiries_.push_back(text);

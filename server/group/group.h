@@ -73,6 +73,7 @@ class Group : public ReplicaOwner {
   [[nodiscard]] virtual PendingRequestCounts pending_counts() const = 0;
   // For observers such as the simulator, which must not modify the replica.
   [[nodiscard]] Replica& replica() { return replica_; }
+  [[nodiscard]] Env& env() const { return env_; }
   // Reads the whole group, for backups.
   [[nodiscard]] GroupBackupReader& group_reader() { return group_reader_; }
   // The leader, as far as this node knows. May be called from any thread.

@@ -31,6 +31,7 @@
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/format/log_position.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
@@ -47,6 +48,7 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   end.set_shard(key.shard.value());
   end.set_start(shard->stored_from().value());
   end.set_next(shard->next.value());
+  end.set_local_start(shard->local_start.value());
   end.set_last_append_us(to_micros(shard->last_append));
   end.set_event_lead_us(to_micros(shard->event_time_lead));
   end.set_chain_low(shard->chain.low);
@@ -116,6 +118,8 @@ GroupStatePage GroupBackupReader::page_after(const std::string& after_key) const
   std::size_t bytes = 0;
   machine_.for_each([&](std::string_view key, std::string_view value) {
     if (page.more || key <= after_key) return;
+    // A restore builds the tier from the backup's list, which is newer.
+    if (shards_ != nullptr && TierTable::owns_key(key)) return;
     auto retained = backup_value(key, value);
     if (!retained) return;
     // The ShardEnd of a shard repeats its erased offsets.
@@ -146,18 +150,31 @@ void GroupBackupReader::batches(const GroupBatchesRequest& request, Reply<GroupB
 }
 
 void GroupBackupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> reply) {
+  // Any entry gets at least this time, even if the group's times are ahead of every clock.
+  const WallTime next_append_time = replica_.last_append_time() + Duration(1);
+  if (replica_.admitting() &&
+      request.until > std::max(closed_time_request_max(replica_, env_.now()), next_append_time)) {
+    return reply(
+        refuse(Errc::kSkew, "the requested backup time is ahead of every clock in the cluster"));
+  }
+  Entry closed_time_entry;
+  closed_time_entry.header.kind = EntryKind::kNoOp;
+  commit(std::move(closed_time_entry), request.until, request.deadline,
+         [this, request,
+          reply = std::move(reply)](const std::expected<WallTime, Refusal>& closed) mutable {
+           if (!closed) return reply(std::unexpected(closed.error()));
+           fetch(request, std::move(reply));
+         });
+}
+
+void GroupBackupReader::commit(Entry entry, WallTime earliest, MonotonicTime deadline,
+                               Reply<WallTime> reply) {
   if (!replica_.admitting()) {
     return reply(
         std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
   }
-  // Any entry gets at least this time, even if the group's times are ahead of every clock.
-  const WallTime next_append_time = replica_.last_append_time() + Duration(1);
-  if (request.until > std::max(closed_time_request_max(replica_, env_.now()), next_append_time)) {
-    return reply(
-        refuse(Errc::kSkew, "the requested backup time is ahead of every clock in the cluster"));
-  }
   // Use the reserve, because a backup is needed most when the disk is full.
-  switch (replica_.space(0, EntryUse::kFreesSpace)) {
+  switch (replica_.space(entry.payload.size(), EntryUse::kFreesSpace)) {
     case storage::SpaceStatus::kReady:
       break;
     case storage::SpaceStatus::kPreparing:
@@ -169,15 +186,14 @@ void GroupBackupReader::close(const GroupBatchesRequest& request, Reply<GroupBat
   if (!replica_.can_wait()) {
     return reply(refuse(Errc::kOverloaded, "too many pending requests; retry"));
   }
-  Entry closed_time_entry;
-  closed_time_entry.header.kind = EntryKind::kNoOp;
-  const auto id = replica_.propose_at_least(request.until, std::move(closed_time_entry));
+  const auto id = replica_.propose_at_least(earliest, std::move(entry));
   if (!id) return reply(refuse(id.error()));
   const auto waits = replica_.wait_for(
-      *id, request.deadline,
-      [this, request, reply = std::move(reply)](ProposalOutcome outcome) mutable {
-        if (outcome == ProposalOutcome::kApplied) return fetch(request, std::move(reply));
-        reply(refuse(Errc::kUnavailable, "the group could not advance its closed time; retry"));
+      *id, deadline,
+      [appended = replica_.last_append_time(),
+       reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome == ProposalOutcome::kApplied) return reply(appended);
+        reply(refuse(Errc::kUnavailable, "the group could not commit an entry; retry"));
       });
   CHECK(waits.has_value());
 }
@@ -191,9 +207,6 @@ void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBat
   }
   const Index to = replica_.applied().index;
   if (first > to) return finish(request, {}, to, std::move(reply));
-  // Sending and receiving kBytesMax at once would occupy a core for milliseconds. Even smaller
-  // replies would slow a distant backup, which waits a round trip for each one.
-  constexpr std::size_t kBatchesBytes = std::size_t{1} << 20;
   using Items = Result<std::vector<storage::RetainedItem>>;
   env_.run<Items>(Pool::kRead,
                   replica_.log().read_retained(Index(first.value() - 1), to, kBatchesBytes),

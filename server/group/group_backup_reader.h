@@ -60,6 +60,9 @@ class GroupBackupReader {
   // Limits of one reply. Each batch takes up to 70 bytes of the message's header.
   static constexpr std::size_t kBytesMax = std::size_t{4} << 20;
   static constexpr std::size_t kBatchesMax = 2048;
+  // Sending and receiving kBytesMax at once would occupy a core for milliseconds. Even smaller
+  // replies would slow a distant backup, which waits a round trip for each one.
+  static constexpr std::size_t kBatchesBytes = std::size_t{1} << 20;
 
   GroupBackupReader(Replica& replica, Env& env, const StateMachine& machine);
 
@@ -71,10 +74,16 @@ class GroupBackupReader {
   // are greater than `after_key`.
   void state(const std::string& after_key, MonotonicTime deadline, Reply<GroupStatePage> reply);
   // Replies when no later record can get an append time up to `until`; the leader commits a
-  // closed-time entry if necessary. Omits trimmed batches. Erased records may still be in the
-  // batches: the caller replaces them, using the offsets in the state. Errors: kNotLeader, kSkew if
-  // `until` is ahead of every clock, and kCorrupt or kIo if the log cannot be read.
+  // closed-time entry if necessary. Omits trimmed batches, and may omit offloaded ones. Erased
+  // records may still be in the batches: the caller replaces them, using the offsets in the state.
+  // Errors: kNotLeader, kSkew if `until` is ahead of every clock, and kCorrupt or kIo if the log
+  // cannot be read.
   void batches(const GroupBatchesRequest& request, Reply<GroupBatches> reply);
+  // False if all records of the batch have been deleted.
+  [[nodiscard]] bool is_retained(const EntryHeader& batch) const;
+  // Proposes an entry with an append time of at least `earliest`, even on a full disk. Replies with
+  // that time once the entry is applied. After kUnavailable, it may still be.
+  void commit(Entry entry, WallTime earliest, MonotonicTime deadline, Reply<WallTime> reply);
 
  private:
   void close(const GroupBatchesRequest& request, Reply<GroupBatches> reply);
@@ -82,7 +91,6 @@ class GroupBackupReader {
              storage::FooterSet footers = {});
   void finish(const GroupBatchesRequest& request, Result<std::vector<storage::RetainedItem>> items,
               Index to, Reply<GroupBatches> reply);
-  [[nodiscard]] bool is_retained(const EntryHeader& batch) const;
   [[nodiscard]] GroupStatePage page_after(const std::string& after_key) const;
 
   Replica& replica_;

@@ -103,6 +103,22 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
   return slot;
 }
 
+bool TierCache::probe(Env& env, BundleRecordPtr sublist, WorkDone done) {
+  if (probing_.exchange(true)) return false;
+  env.run<Result<TierObject>>(
+      Pool::kStore,
+      [self = shared_from_this(), sublist = std::move(sublist)] {
+        return self->store_->load(kMetaGroup, {.record = sublist});
+      },
+      [self = shared_from_this(),
+       done = std::move(done)](const Result<Result<TierObject>>& ran) mutable {
+        self->probing_ = false;
+        if (ran && *ran) return done({});
+        done(std::unexpected(ran ? ran->error() : ran.error()));
+      });
+  return true;
+}
+
 bool TierCache::reserve(Slot& slot, MonotonicTime now) {
   const std::size_t bytes = slot.bytes + slot.scratch_bytes;
   const auto is_evictable = [&](const Ticket& other) {

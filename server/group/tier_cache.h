@@ -3,6 +3,7 @@
 // Downloads the objects of the tier for all groups of a node, and keeps them in memory. They are
 // never written to a disk, where erased records would then reappear.
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -69,6 +70,11 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   // Drops old failures and unused objects. Call it about once a second.
   void expire(MonotonicTime now) EXCLUDES(mutex_);
 
+  // Reads a sublist of group 0, which a backup has written to recognize the node's backup location.
+  // It needs no room, and its failure is not counted. Returns false, and does not call `done`, if
+  // the previous probe has not ended.
+  [[nodiscard]] bool probe(Env& env, BundleRecordPtr sublist, WorkDone done);
+
   [[nodiscard]] Stats stats() const EXCLUDES(mutex_);
 
  private:
@@ -84,6 +90,7 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   const std::size_t bytes_max_;
   // The bytes of the downloads in progress, so that one account cannot claim the whole cache.
   const net::Budget downloads_;
+  std::atomic<bool> probing_ = false;
   mutable Mutex mutex_;
   // The least recently used one is first.
   std::list<Ticket> slots_ GUARDED_BY(mutex_);

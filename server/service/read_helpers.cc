@@ -13,6 +13,9 @@
 
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
+#include "net/proto/parse_proto.h"
+#include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
@@ -21,11 +24,13 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/data/data_group.h"  // IWYU pragma: keep
+#include "server/group/data/tier_backup.h"
 #include "server/group/group.h"
 #include "server/group/group_backup_reader.h"
 #include "server/group/meta/meta_group.h"  // IWYU pragma: keep
 #include "server/group/requests.h"
 #include "server/group/router.h"
+#include "server/group/tier_cache.h"
 #include "server/group/tier_usage.h"
 #include "server/service/call.h"
 #include "server/service/node_handlers.h"
@@ -202,6 +207,10 @@ ServiceReply encode(const Router& router, const GroupStatePage& page,
       std::max(router.feature_level(), table ? table->feature_level() : FeatureLevel()).value());
   reply.set_cluster_key(cluster_key);
   reply.set_has_compacted_shards(has_compacted_shards(router, page.state));
+  if (table && GroupId(page.state.group()) == kMetaGroup) {
+    reply.set_has_tiered_streams(std::ranges::any_of(
+        table->streams(), [](const auto* stream) { return is_tiered(*stream); }));
+  }
   const std::string bytes = page.state.SerializeAsString();
   result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(bytes))));
   return result;
@@ -215,9 +224,13 @@ void read(const Router& router, Group& group, const wire::ReadGroupRequest& want
     const GroupBatchesRequest request{.after = wall_time(wanted.batches().after_us()),
                                       .until = wall_time(wanted.batches().until_us()),
                                       .deadline = deadline};
-    return reader.batches(request, [back](std::expected<GroupBatches, Refusal> found) {
+    const auto respond = [back](std::expected<GroupBatches, Refusal> found) {
       (*back)(found ? encode(std::move(*found)) : failure(found.error()));
-    });
+    };
+    auto* const data = dynamic_cast<DataGroup*>(&group);
+    if (data == nullptr || !wanted.batches().with_offloaded())
+      return reader.batches(request, respond);
+    return read_all_batches(*data, request, respond);
   }
   if (wanted.has_state()) {
     return reader.state(
@@ -253,6 +266,72 @@ ServiceReply sign_backup_digest(const NodeInfo& info, const std::string& digest)
   return result;
 }
 
+void serve_tier_probe(const Router& router, NodeId node, const Call& call,
+                      const std::shared_ptr<Respond>& back) {
+  const wire::TierProbe& probe = call.request.read_group().probe();
+  const auto table = router.table();
+  std::vector<NodeId> unasked;
+  for (const net::NodeRoute& each : table->nodes()) {
+    if (std::ranges::count(probe.asked(), each.replica.node.value()) == 0)
+      unasked.push_back(each.replica.node);
+  }
+  const auto record = std::make_shared<schema::BundleRecord>();
+  if (unasked.empty() || !parse_proto(*record, probe.sublist()))
+    return (*back)(failure(Error(Errc::kInvalidArgument, "the probe of the tier is malformed")));
+  // The choice varies, so that the client gets past a node that is down, or whose store hangs.
+  const auto any = static_cast<std::size_t>(to_micros(router.now().wall)) % unasked.size();
+  const Refusal referral{.error = Error(Errc::kNotLeader, "too few nodes respond"),
+                         .leader = unasked[any]};
+  if (std::ranges::count(unasked, node) == 0) return (*back)(failure(referral));
+  const auto answer = [back, node, nodes = table->nodes().size()](const Result<void>& found) {
+    ServiceReply result;
+    wire::TierProbeReply& reply = *result.response.mutable_read_group()->mutable_probe();
+    reply.set_node(node.value());
+    reply.set_nodes(static_cast<std::uint32_t>(nodes));
+    if (!found) reply.set_error(found.error().message());
+    (*back)(std::move(result));
+  };
+  if (router.tier_cache() == nullptr) return answer(fail(Errc::kNotFound, "backup.url is not set"));
+  router.on_meta([&router, record, answer, referral, back](Group& group) {
+    if (!router.tier_cache()->probe(group.env(), record, answer)) (*back)(failure(referral));
+  });
+}
+
+void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Respond>& back) {
+  const wire::ReadGroupRequest& request = call.request.read_group();
+  // The backup has seen the level in the metadata, so this node is about to reach it.
+  if (const auto level = router.require_feature_level(kTieringLevel, "tiered storage"); !level)
+    return (*back)(failure(Error(Errc::kUnavailable, level.error().message())));
+  const Bytes bytes = request.publish().empty() ? call.payload.bytes()
+                                                : std::as_bytes(std::span(request.publish()));
+  schema::PublishBundles command;
+  if (bytes.size() > GroupBackupReader::kBytesMax || !parse_proto(command, bytes))
+    return (*back)(
+        failure(Error(Errc::kInvalidArgument, "the publication is malformed, or exceeds 4 MiB")));
+  const auto published = [back](const std::expected<WallTime, Refusal>& version) {
+    if (!version) return (*back)(failure(version.error()));
+    ServiceReply result;
+    result.response.mutable_read_group()->set_tier_version_us(to_micros(*version));
+    (*back)(std::move(result));
+  };
+  const auto listed = [back](const std::expected<schema::BundleList, Refusal>& page) {
+    if (!page) return (*back)(failure(page.error()));
+    ServiceReply result;
+    result.response.mutable_read_group();
+    const std::string text = page->SerializeAsString();
+    result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
+    (*back)(std::move(result));
+  };
+  const auto sent = router.on_group(
+      GroupId(request.group()), [request, command = std::move(command), deadline = call.deadline,
+                                 published, listed](DataGroup& group) mutable {
+        if (request.has_tier_from())
+          return read_sublists(group, request.tier_from(), deadline, listed);
+        publish_sublists(group, std::move(command), deadline, published);
+      });
+  if (!sent) (*back)(failure(sent.error()));
+}
+
 }  // namespace
 
 void serve_read_group(const Router& router, const NodeInfo& info, const Call& call,
@@ -261,13 +340,15 @@ void serve_read_group(const Router& router, const NodeInfo& info, const Call& ca
     return respond(sign_backup_digest(info, call.request.read_group().sign()));
   }
   auto back = std::make_shared<Respond>(std::move(respond));
+  const wire::ReadGroupRequest& request = call.request.read_group();
+  if (request.has_probe()) return serve_tier_probe(router, NodeId(info.node_id), call, back);
+  if (request.has_publish() || request.has_tier_from()) return serve_tier(router, call, back);
   const auto use = [&router, wanted = call.request.read_group(), deadline = call.deadline,
                     cluster_key = info.cluster_key(), back](Group& group) {
     read(router, group, wanted, deadline, cluster_key, back);
   };
   const GroupId group(call.request.read_group().group());
   if (group == kMetaGroup) return router.on_meta(use);
-  const wire::ReadGroupRequest& request = call.request.read_group();
   const auto pause = [duration = request.pause_compaction_ms() * kMillisecond,
                       back](DataGroup& data) {
     const auto paused = data.pause_compaction(duration);
