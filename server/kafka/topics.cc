@@ -161,8 +161,10 @@ Checked<void> create_topic(Job<CreateTopics>& job, const CreateTopics::Topic& to
   wire::CreateStreamRequest params;
   params.set_name(topic.name);
   params.set_shards(static_cast<std::uint32_t>(stream.shards.size()));
-  net::encode_config(net::ConfigChanges(stream.config.begin(), stream.config.end()),
-                     *params.mutable_config());
+  // `stream.config` lacks the settings for tiering.
+  TRY_ASSIGN(config, changes_in(topic.settings));
+  std::erase_if(config, [](const auto& each) { return !each.second; });
+  net::encode_config(config, *params.mutable_config());
   auto on_reply = [&job, &response, stream = std::move(stream)](
                       const Result<wire::CreateStreamReply>& made) mutable {
     if (!made) return set_error(response, kafka_error_of(made.error()));
@@ -173,8 +175,8 @@ Checked<void> create_topic(Job<CreateTopics>& job, const CreateTopics::Topic& to
     }
     response.id = topic_id_of(StreamId(made->stream().id()));
     // The metadata leader can have other defaults than this node.
-    stream.retention_ms = made->stream().retention_ms();
-    stream.retention_bytes = made->stream().retention_bytes();
+    stream.local_retention_ms.reset();
+    net::decode_current_settings(made->stream(), stream);
     describe_new_topic(job, stream, response);
   };
   create_stream(job, std::move(params), std::move(on_reply));

@@ -49,8 +49,8 @@ const char* role_name(raft::Role role) {
 }
 
 // Total size limit for the corruption and error messages of all groups. A reply's header holds 256
-// KiB, and 1,024 groups take about 130 KiB without them.
-constexpr std::size_t kCorruptionBytesMax = std::size_t{96} << 10;
+// KiB, and 1,024 groups take about 160 KiB without them.
+constexpr std::size_t kCorruptionBytesMax = std::size_t{80} << 10;
 // Maximum length of the data directory's path in a reply.
 constexpr std::size_t kPathBytesMax = 4096;
 

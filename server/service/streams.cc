@@ -46,7 +46,7 @@ namespace lignum::server {
 namespace {
 
 // Total size limit for the error messages of all shards of a stream. A reply's header holds 256
-// KiB, and 1,024 shards take about 85 KiB without them.
+// KiB, and 1,024 shards take about 115 KiB without them.
 constexpr std::size_t kErrorBytesMax = std::size_t{96} << 10;
 
 // The reply to a describe request, under construction. Each shard writes its own message.

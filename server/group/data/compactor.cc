@@ -243,7 +243,7 @@ void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const 
     return;
   }
   const auto config = config_to_compact(table, key, shard);
-  if (!config) return;
+  if (!config || shard.has_offloaded()) return;
   if (const CompactedRange* const range = range_in_progress(&shard)) {
     (deps_.state.compaction_position(key) == range->below ? copied_ : due_).insert(key);
   } else if (due_range(key, shard, *config, deps_.env.now(), footers) && !footers.incomplete()) {

@@ -335,6 +335,13 @@ Result<void> check_same_settings(const net::StreamRoute& stream,
   // The texts are exact, so two valid values differ if and only if their texts do.
   std::vector<SettingText> texts = describe_settings(wanted, &stream);
   for (const auto& [name, value] : wanted.config) {
+    if (name == kLocalRetentionMs && stream.local_retention_ms) {
+      // A default may have made the stream tiered, and it then does not store this setting.
+      texts.push_back({.name = name,
+                       .value = value == "-2" ? "-1" : value.value_or("-1"),
+                       .old_value = std::to_string(*stream.local_retention_ms)});
+      continue;
+    }
     const auto found = stream.config.find(name);
     texts.push_back({.name = name,
                      .value = value.value_or("the default"),

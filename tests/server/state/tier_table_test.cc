@@ -189,6 +189,8 @@ TEST(TierSettingsTest, StreamStaysTieredAndIsNeverCompacted) {
   EXPECT_FALSE(update_stream(app, {.local_retention_ms = -2}));
   EXPECT_FALSE(update_stream({.name = std::string(kAuditStream)}, {.local_retention_ms = 5}));
   EXPECT_EQ(update_stream(app, {.config = {{"remote.storage.enable", std::nullopt}}}).value(), app);
+  EXPECT_TRUE(check_same_settings(app, {.config = {{"local.retention.ms", "5"}}}));
+  EXPECT_FALSE(check_same_settings(app, {.config = {{"local.retention.ms", "6"}}}));
   const auto reset = update_stream(app, {.config = {{"local.retention.ms", std::nullopt}}});
   EXPECT_EQ(reset.value().local_retention_ms, -1);
 }
