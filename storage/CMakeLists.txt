@@ -226,6 +226,7 @@ lignum_library(lignum_object FRONT_END
     object/ca_bundle.cc
     object/directory_store.cc
     object/store_url.cc
+    object/s3_credentials.cc
     object/s3_store.cc
   PUBLIC lignum_base
   PRIVATE lignum_files lignum_formats lignum_text Boost::headers fmt::fmt OpenSSL::Crypto PkgConfig::CURL)

@@ -68,8 +68,9 @@ The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login
 and those of --cluster-key or LOGCTL_CLUSTER_KEY. With --key-file, or the setting backup.key_file,
 a backup is also encrypted. Without that key it cannot be restored.
 
-S3 requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL for providers other
-than Amazon. Set them in the environment or as NAME=VALUE lines in /etc/lignum/backup.env.
+S3 requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or an IAM role of the pod, container or
+instance. Providers other than Amazon also require AWS_ENDPOINT_URL. Set the variables in the
+environment or as NAME=VALUE lines in /etc/lignum/backup.env.
 
 Examples:
   logctl backups create /mnt/backup/lignum    # for example, before an upgrade

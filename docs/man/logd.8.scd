@@ -306,13 +306,18 @@ Each setting has a *LOGD\_\** variable; see *SETTINGS*.
 	The configuration file, unless *--config* is given.
 
 *AWS_ACCESS_KEY_ID*, *AWS_SECRET_ACCESS_KEY*, *AWS_SESSION_TOKEN*
-	Credentials for backups in S3.
+	Credentials for backups in S3. Without them, the IAM role of the pod, container or instance is
+	used (docs/operating/backup.md).
 
 *AWS_ENDPOINT_URL*, *AWS_REGION*, *AWS_CA_BUNDLE*
 	The address, region and CA certificates of the S3 store (docs/operating/backup.md).
 
+*LIGNUM_S3_ADDRESSING*
+	With the value *virtual*, the bucket is prepended to the host name of *AWS_ENDPOINT_URL*.
+	Default: *path*.
+
 *LIGNUM_BACKUP_ENV*
-	A file with NAME=VALUE lines for these AWS variables, which is read on each use. The
+	A file with NAME=VALUE lines for these variables, which is read on each use. The
 	environment takes precedence. Default: /etc/lignum/backup.env.
 
 *LIGNUM_CORE_DUMPS*

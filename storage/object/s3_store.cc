@@ -34,6 +34,7 @@
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
 #include "storage/object/object_store.h"
+#include "storage/object/s3_credentials.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
@@ -51,6 +52,8 @@ constexpr long kConnectSeconds = 10;
 constexpr long kStalledSeconds = 60;
 // Amazon refuses requests that were signed more than 15 minutes from its own time.
 constexpr std::chrono::minutes kClockOffMax{14};
+// EC2 offers new credentials at least this long before the old ones expire.
+constexpr Duration kRenewalMargin = 5 * kMinute;
 
 std::string digest(const char* algorithm, Bytes bytes) {
   std::array<unsigned char, EVP_MAX_MD_SIZE> out{};
@@ -124,6 +127,12 @@ std::optional<std::string_view> advice_for(std::string_view code) {
   if (code == "SignatureDoesNotMatch") return "AWS_SECRET_ACCESS_KEY is not the secret of this key";
   if (code == "ExpiredToken") return "AWS_SESSION_TOKEN has expired";
   return std::nullopt;
+}
+
+// True if new credentials may help. The reply to HEAD has no body, and thus no code.
+bool refuses_credentials(const S3Reply& reply) {
+  return advice_for(reply.code) || reply.code == "InvalidToken" ||
+         (reply.code.empty() && (reply.status == 400 || reply.status == 403));
 }
 
 // True if the same request may succeed later.
@@ -242,6 +251,10 @@ class S3Store final : public ObjectStore {
   void set_connection_options();
   // One attempt. kUnavailable if there is no reply.
   [[nodiscard]] Result<S3Reply> exchange(const S3Request& request);
+  // Like exchange(), but renews the credentials when they are due or refused.
+  [[nodiscard]] Result<S3Reply> authenticated_exchange(const S3Request& request);
+  [[nodiscard]] Result<void> renew_credentials();
+  [[nodiscard]] Result<void> renew_credentials_if_due();
   // Returns a header of the last reply, or an empty string.
   [[nodiscard]] std::string header(const char* name) const;
   [[nodiscard]] Error explain(const S3Request& request, const S3Reply& reply) const;
@@ -260,6 +273,8 @@ class S3Store final : public ObjectStore {
 
   S3Options options_;
   const std::atomic<bool>& stop_;
+  S3Credentials credentials_;
+  WallTime renew_at_{};
   // One handle for all requests, which keeps the connection.
   std::unique_ptr<CURL, void (*)(CURL*)> curl_{nullptr, curl_easy_cleanup};
   // At least one request has received a reply.
@@ -273,7 +288,10 @@ class S3Store final : public ObjectStore {
 };
 
 std::string S3Store::bucket_url() const {
-  if (!options_.endpoint.empty()) return options_.endpoint + "/" + options_.bucket;
+  if (std::string url = options_.endpoint; !url.empty()) {
+    return options_.virtual_hosted ? url.insert(url.find("//") + 2, options_.bucket + ".")
+                                   : url + "/" + options_.bucket;
+  }
   const std::string host = fmt::format("s3.{}.amazonaws.com", options_.region);
   // Amazon's certificate is not valid for names with more dots.
   if (options_.bucket.contains('.')) return fmt::format("https://{}/{}", host, options_.bucket);
@@ -282,8 +300,8 @@ std::string S3Store::bucket_url() const {
 
 void S3Store::set_connection_options() {
   set(CURLOPT_AWS_SIGV4, fmt::format("aws:amz:{}:s3", options_.region).c_str());
-  set(CURLOPT_USERNAME, options_.key_id.c_str());
-  set(CURLOPT_PASSWORD, options_.secret.c_str());
+  set(CURLOPT_USERNAME, credentials_.key_id.c_str());
+  set(CURLOPT_PASSWORD, credentials_.secret.c_str());
   if (!options_.authorities.empty()) set(CURLOPT_CAINFO, options_.authorities.c_str());
   set(CURLOPT_USERAGENT, "lignum");
   set(CURLOPT_NOSIGNAL, 1L);
@@ -316,8 +334,8 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
   // libcurl 7.88 does not send the hash by itself (curl/curl#8810).
   std::vector<std::string> lines = {"x-amz-content-sha256: " +
                                     encode_hex(digest("SHA256", request.body))};
-  if (!options_.session_token.empty())
-    lines.push_back("x-amz-security-token: " + options_.session_token);
+  if (!credentials_.session_token.empty())
+    lines.push_back("x-amz-security-token: " + credentials_.session_token);
   if (request.method == "PUT") {
     // The one checksum that all stores verify. Buckets with Object Lock demand it.
     lines.push_back("Content-MD5: " + encode_base64(request.md5));
@@ -370,6 +388,33 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
                               : ""));
 }
 
+Result<void> S3Store::renew_credentials() {
+  const auto renewed = options_.credentials();
+  if (renewed) credentials_ = *renewed;
+  const WallTime now = own_time();
+  const Duration left = credentials_.expires.value_or(WallTime::max()) - now;
+  // Halving spaces out the attempts if the source fails, or returns short-lived credentials.
+  renew_at_ = now + std::max<Duration>({left - kRenewalMargin, left / 2, kSecond});
+  TRY(renewed);
+  return {};
+}
+
+Result<void> S3Store::renew_credentials_if_due() {
+  if (credentials_.key_id.empty()) return renew_credentials();
+  // A failure is reported only once the store refuses the old credentials.
+  if (own_time() >= renew_at_) static_cast<void>(renew_credentials());
+  return {};
+}
+
+Result<S3Reply> S3Store::authenticated_exchange(const S3Request& request) {
+  TRY(renew_credentials_if_due());
+  TRY_ASSIGN(reply, exchange(request));
+  if (!refuses_credentials(reply)) return reply;
+  const S3Credentials refused = credentials_;
+  TRY(renew_credentials());
+  return credentials_ == refused ? reply : exchange(request);
+}
+
 std::string S3Store::header(const char* name) const {
   curl_header* found = nullptr;
   const CURLHcode code = curl_easy_header(curl_.get(), name, 0, CURLH_HEADER, -1, &found);
@@ -398,15 +443,16 @@ Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
                         "check the time service (timedatectl)",
                         what, clock_distance(ahead))};
   }
-  if (const auto advice = advice_for(reply.code)) {
+  // The advice names variables, which a role does not use.
+  if (const auto advice = advice_for(reply.code); advice && !credentials_.expires) {
     return {Errc::kPermissionDenied, fmt::format("{}: {}", what, *advice)};
   }
   const std::string stated = reply.code.empty() ? fmt::format("HTTP status {}", reply.status)
                                                 : fmt::format("{}: {}", reply.code, reply.message);
   const std::string_view operation = request.name.empty() ? "LIST" : request.method;
-  if (reply.status == 401 || reply.status == 403) {
-    return {Errc::kPermissionDenied,
-            fmt::format("the key {} may not {} {} ({})", options_.key_id, operation, what, stated)};
+  if (reply.status == 401 || reply.status == 403 || advice_for(reply.code)) {
+    return {Errc::kPermissionDenied, fmt::format("the key {} may not {} {} ({})",
+                                                 credentials_.key_id, operation, what, stated)};
   }
   return {is_retryable(reply) ? Errc::kUnavailable : Errc::kIo,
           fmt::format("{} {} failed ({})", operation, what, stated)};
@@ -418,7 +464,7 @@ Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
   std::chrono::milliseconds pause = kFirstPause;
   for (int attempt = 1;; ++attempt, pause *= 2) {
     if (stop_) return fail(Errc::kCancelled, "interrupted");
-    auto reply = exchange(request);
+    auto reply = authenticated_exchange(request);
     if (reply && reply->status / 100 == 2) return std::move(reply->body);
     // Amazon names the right region.
     const std::string region = reply ? header("x-amz-bucket-region") : "";
@@ -646,9 +692,12 @@ S3Store::OldVersion S3Store::get_old_version(const std::string& name,
 Result<void> S3Store::for_each(std::size_t count, const Work& work) {
   constexpr std::size_t kConnections = 16;
   if (count == 1) return work(*this, 0);
+  TRY(renew_credentials_if_due());
   std::atomic<std::size_t> next = 0;
   const auto run = [&](Result<void>& outcome) {
     S3Store connection(options_, stop_);
+    connection.credentials_ = credentials_;
+    connection.renew_at_ = renew_at_;
     connection.reached_ = reached_;
     connection.old_versions_ = old_versions_;
     connection.lock_mode_ = lock_mode_;

@@ -4,11 +4,13 @@
 // open_store() creates one for an s3:// URL.
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <string>
 
 #include "raft/base/error.h"
 #include "storage/object/object_store.h"
+#include "storage/object/s3_credentials.h"
 
 namespace lignum::storage {
 
@@ -18,11 +20,12 @@ struct S3Options {
   std::string prefix;
   // "https://host:port". If empty, Amazon's endpoint for `region` is used.
   std::string endpoint;
+  // The bucket is prepended to the host name of `endpoint`, and not to the path.
+  bool virtual_hosted = false;
   std::string region;
-  std::string key_id;
-  std::string secret;
-  // For temporary credentials. May be empty.
-  std::string session_token;
+  // Called for the first request, before the last result expires, and if the store refuses it. Must
+  // be thread-safe. Fails as fetch_role_credentials() does.
+  std::function<Result<S3Credentials>()> credentials;
   // A PEM file with the trusted CA certificates. Empty: libcurl's default, if it has one.
   std::string authorities;
 };

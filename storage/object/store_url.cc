@@ -8,9 +8,11 @@
 #include <expected>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <initializer_list>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -21,6 +23,7 @@
 #include "storage/object/ca_bundle.h"
 #include "storage/object/directory_store.h"
 #include "storage/object/object_store.h"
+#include "storage/object/s3_credentials.h"
 #include "storage/object/s3_store.h"
 #include "storage/text/encoding.h"
 
@@ -83,17 +86,28 @@ Result<Variables> read_variables(const std::string& path) {
   return variables;
 }
 
-// Sets the endpoint and region. The environment takes precedence over the file.
+// Returns the first of these variables that is set. The environment takes precedence over the file.
+std::string first_variable(Variables& file, std::initializer_list<const char*> names) {
+  for (const char* const name : names) {
+    if (std::string value = from_environment(name); !value.empty()) return value;
+  }
+  for (const char* const name : names) {
+    if (!file[name].empty()) return file[name];
+  }
+  return {};
+}
+
+// Sets the endpoint and region.
 Result<void> add_server(S3Options& options, Variables& file) {
-  const auto first_of = [&file](std::initializer_list<const char*> names) -> std::string {
-    for (const char* const name : names) {
-      if (std::string value = from_environment(name); !value.empty()) return value;
-    }
-    for (const char* const name : names) {
-      if (!file[name].empty()) return file[name];
-    }
-    return {};
+  const auto first_of = [&file](std::initializer_list<const char*> names) {
+    return first_variable(file, names);
   };
+  const std::string addressing = first_of({"LIGNUM_S3_ADDRESSING"});
+  options.virtual_hosted = addressing == "virtual";
+  if (!options.virtual_hosted && !addressing.empty() && addressing != "path") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("LIGNUM_S3_ADDRESSING: '{}' must be path or virtual", addressing));
+  }
   options.authorities = first_of({"AWS_CA_BUNDLE"});
   if (options.authorities.empty()) options.authorities = first_of({"SSL_CERT_FILE"});
   if (options.authorities.empty()) options.authorities = find_ca_bundle();
@@ -113,28 +127,43 @@ Result<void> add_server(S3Options& options, Variables& file) {
               fmt::format("AWS_ENDPOINT_URL: '{}' must begin with https:// or http://", endpoint));
 }
 
-Result<void> add_access(S3Options& options) {
+// `get` returns a variable. All three parts of a key come from the same source.
+std::optional<S3Credentials> access_key_in(const std::function<std::string(const char*)>& get) {
+  const S3Credentials key{.key_id = get("AWS_ACCESS_KEY_ID"),
+                          .secret = get("AWS_SECRET_ACCESS_KEY"),
+                          .session_token = get("AWS_SESSION_TOKEN")};
+  return key.key_id.empty() && key.secret.empty() ? std::nullopt : std::optional(key);
+}
+
+// Reads the file each time, so that a store that stays open finds a rotated key.
+Result<S3Credentials> find_s3_credentials(RoleOptions role, const std::atomic<bool>& stop) {
+  auto key = access_key_in(from_environment);
+  if (!key) {
+    TRY_ASSIGN(file, read_variables(role.keys_file));
+    key = access_key_in([&](const char* name) { return file[name]; });
+    role.variable = [&](const char* name) { return first_variable(file, {name}); };
+    if (!key) return fetch_role_credentials(role, stop);
+  }
+  if (!key->key_id.empty() && !key->secret.empty()) return *key;
+  return fail(Errc::kPermissionDenied,
+              fmt::format("S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both in the "
+                          "environment, or both in {}",
+                          role.keys_file));
+}
+
+Result<void> add_access(S3Options& options, const std::atomic<bool>& stop) {
   std::string path = from_environment("LIGNUM_BACKUP_ENV");
   if (path.empty()) path = "/etc/lignum/backup.env";
-  const bool has_key = !from_environment("AWS_ACCESS_KEY_ID").empty() ||
-                       !from_environment("AWS_SECRET_ACCESS_KEY").empty();
   auto read = read_variables(path);
-  if (!read && !has_key) return std::unexpected(read.error());
+  if (!read && !access_key_in(from_environment)) return std::unexpected(read.error());
   Variables file = std::move(read).value_or(Variables());
-  // All three parts of the credentials come from the same source.
-  const auto secret = [&](const char* name) {
-    return has_key ? from_environment(name) : file[name];
-  };
-  options.key_id = secret("AWS_ACCESS_KEY_ID");
-  options.secret = secret("AWS_SECRET_ACCESS_KEY");
-  options.session_token = secret("AWS_SESSION_TOKEN");
-  if (options.key_id.empty() || options.secret.empty()) {
-    return fail(Errc::kPermissionDenied,
-                fmt::format("S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both in the "
-                            "environment, or both in {}",
-                            path));
-  }
-  return add_server(options, file);
+  TRY(add_server(options, file));
+  const RoleOptions role{.variable = {},
+                         .region = options.region,
+                         .authorities = options.authorities,
+                         .keys_file = path};
+  options.credentials = [role, &stop] { return find_s3_credentials(role, stop); };
+  return {};
 }
 
 Result<S3Options> parse_s3_url(std::string_view url) {
@@ -173,7 +202,7 @@ Result<std::unique_ptr<ObjectStore>> open_store(const std::string& url,
   TRY(check_store_url(url));
   if (url.starts_with(kS3Scheme)) {
     TRY_ASSIGN(options, parse_s3_url(url));
-    TRY(add_access(options));
+    TRY(add_access(options, stop));
     return open_s3_store(std::move(options), stop);
   }
   const std::string path = url.starts_with(kFileScheme) ? url.substr(kFileScheme.size()) : url;

@@ -19,11 +19,11 @@ namespace lignum::storage {
 // Opens the store. kNotFound if there is no such directory or bucket. Setting `stop` cancels S3
 // requests; it must outlive the store.
 //
-// S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; AWS_SESSION_TOKEN, AWS_REGION,
-// AWS_ENDPOINT_URL and AWS_CA_BUNDLE (or SSL_CERT_FILE) are optional. The variables come from the
-// environment, or else from NAME=VALUE lines in the file that LIGNUM_BACKUP_ENV names, by default
-// /etc/lignum/backup.env. kPermissionDenied if there are no credentials, or if that file is
-// world-readable. No thread may change the environment meanwhile.
+// S3 uses AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or else an IAM role (s3_credentials.h).
+// These and the other variables of docs/operating/backup.md come from the environment, or else from
+// NAME=VALUE lines in the file that LIGNUM_BACKUP_ENV names, by default /etc/lignum/backup.env.
+// kPermissionDenied if there are no credentials, or if that file is world-readable. No thread may
+// change the environment while the store is in use.
 [[nodiscard]] Result<std::unique_ptr<ObjectStore>> open_store(const std::string& url,
                                                               const std::atomic<bool>& stop);
 

@@ -104,6 +104,9 @@ if(TARGET logd AND TARGET logctl)
     add_test(NAME scale COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/scale_test.py
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(scale PROPERTIES LABELS e2e TIMEOUT 1200)
+    add_test(NAME s3_roles COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/s3_roles_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(s3_roles PROPERTIES LABELS e2e TIMEOUT 120)
     # Skipped without SeaweedFS; see the script for installation instructions.
     add_test(NAME backup_s3 COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/s3_test.py
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
