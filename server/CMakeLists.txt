@@ -385,6 +385,7 @@ lignum_library(lignum_restore FRONT_END
   SOURCES
     backup/backup_tier_store.cc
     backup/restore.cc
+    backup/tier_copier.cc
   PUBLIC lignum_backup lignum_group)
 
 # The logd process: startup and shutdown.
@@ -406,7 +407,7 @@ lignum_library(lignum_app FRONT_END
   PUBLIC lignum_process lignum_service
   PRIVATE lignum_alert_service
     lignum_backup_runner lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc
-    lignum_syslog lignum_text)
+    lignum_syslog lignum_tail lignum_text)
 
 add_executable(logd main.cc)
 target_link_libraries(logd PRIVATE lignum_app)

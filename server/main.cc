@@ -120,6 +120,7 @@ int restore(const Command& command) {
                   {.data = options.data,
                    .token_file = options.token_file,
                    .key_file = options.backup_key_file,
+                   .backup_url = options.backup_url,
                    .now = read_clocks(),
                    .make_number = generate_number,
                    .make_token = generate_token,

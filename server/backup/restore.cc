@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "net/backup/repository.h"
+#include "net/backup/sublist.h"
 #include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/commands.pb.h"
@@ -28,8 +29,10 @@
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/entry.h"
+#include "server/backup/tier_copier.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
+#include "server/base/stream_validation.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/state/meta/meta_state.h"
@@ -38,6 +41,7 @@
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/frame_codec.h"
@@ -225,13 +229,18 @@ Result<void> begin(storage::Directory& root) {
   return root.sync();
 }
 
+// False for a list of format 1.
+bool lists_sublists(const schema::BundleList& list) {
+  return std::ranges::any_of(list.bundles(), net::is_sublist);
+}
+
 class Restore {
  public:
-  Restore(storage::Directory& root, net::BackupRepository& repository,
-          const schema::BackupRecord& backup, const RestoreOptions& options)
-      : root_(root), repository_(repository), backup_(backup), options_(options) {}
+  Restore(net::BackupRepository& repository, const schema::BackupRecord& backup,
+          const RestoreOptions& options)
+      : repository_(repository), backup_(backup), options_(options) {}
 
-  Result<RestoreOutcome> run() {
+  Result<RestorePlan> plan() {
     TRY(net::check_record(backup_));
     for (const schema::GroupBackup& group : backup_.groups()) {
       if (group.has_state()) groups_.emplace(group.group(), &group);
@@ -239,27 +248,39 @@ class Restore {
     TRY(read_metadata());
     TRY(find_added_shards());
     TRY(find_sections());
+    return estimate();
+  }
+
+  Result<RestoreOutcome> run(storage::Directory& root) {
+    TRY_ASSIGN(planned, plan());
     // Nothing has been modified before this point.
-    TRY(begin(root_));
-    TRY_ASSIGN(votes, storage::HardStateFile::create(root_));
+    TRY(begin(root));
+    if (planned.offloaded_records > 0) {
+      const auto& id = options_.cluster.bytes;
+      tier_ = std::make_unique<net::BackupRepository>(
+          *options_.tier, net::cluster_name({reinterpret_cast<const char*>(id.data()), id.size()}),
+          repository_.keys());
+      TRY(tier_->put_tier_marker());
+    }
+    TRY_ASSIGN(votes, storage::HardStateFile::create(root));
     for (const GroupId group : metadata_.data_groups()) TRY(votes->make_space(group));
-    TRY(write_groups());
-    TRY(finish());
+    TRY(write_groups(root));
+    TRY(finish(root));
     return std::move(outcome_);
   }
 
  private:
-  Result<void> finish() {
-    TRY(root_.sync());
+  Result<void> finish(storage::Directory& root) {
+    TRY(root.sync());
     TRY(options_.write_token_file());
-    TRY(storage::store_identity(root_,
+    TRY(storage::store_identity(root,
                                 {.cluster = options_.cluster,
                                  .node = self_.node,
                                  .incarnation = self_.incarnation,
                                  .feature_level = stored_feature_level(backup_.feature_level()),
                                  .members = {}}));
-    TRY(root_.remove(storage::kRestoringFileName));
-    return root_.sync();
+    TRY(root.remove(storage::kRestoringFileName));
+    return root.sync();
   }
 
   Result<void> read_metadata() {
@@ -276,7 +297,6 @@ class Restore {
     metadata_.rebuild_for_restore(
         options_.cluster.bytes,
         {.replica = self_, .address = {}, .max_feature_level = kMaxFeatureLevel});
-    outcome_.streams = metadata_.table()->stream_count();
     return {};
   }
 
@@ -292,9 +312,9 @@ class Restore {
     return metadata_.restore(pair.key(), user.SerializeAsString());
   }
 
-  Result<void> write_groups() {
-    TRY_ASSIGN(logs, root_.open_directory(kGroupsDirectoryName));
-    TRY_ASSIGN(snapshot_files, root_.open_directory(kSnapshotFilesDirectoryName));
+  Result<void> write_groups(storage::Directory& root) {
+    TRY_ASSIGN(logs, root.open_directory(kGroupsDirectoryName));
+    TRY_ASSIGN(snapshot_files, root.open_directory(kSnapshotFilesDirectoryName));
     const auto begin_group = [&](GroupId group) {
       return GroupWriter::create({.logs = *logs,
                                   .snapshot_files = *snapshot_files,
@@ -308,7 +328,9 @@ class Restore {
     for (const GroupId group : metadata_.data_groups()) {
       TRY_ASSIGN(writer, begin_group(group));
       TRY(copy_batches(group, *writer));
+      TRY_ASSIGN(publication, copy_tier(group));
       TRY_ASSIGN(shards, make_shards(group));
+      TRY(add_tier(publication, *shards));
       TRY(add_consumers(group, *shards));
       TRY(writer->finish(wall_time(backup_.cutoff_us()), *shards));
     }
@@ -350,6 +372,9 @@ class Restore {
     std::optional<net::Section> successor{};
     // Set if the records below `end.start()` are restored from a compacted log.
     std::optional<CompactedPart> compacted{};
+    // As in Shard.
+    Offset local_start{};
+    WallTime last_offloaded{};
   };
   // By the number of the section.
   using Sections = std::map<std::uint32_t, Part>;
@@ -369,8 +394,14 @@ class Restore {
         shards_[net::shard_of(stored)][net::section_of(stored)] = {.group = group, .end = end};
       }
       TRY(find_compacted_logs(*found->second, state));
+      TRY_ASSIGN(list, repository_.list(*found->second));
+      TRY(net::check_coverage(list, state));
+      if (lists_sublists(list)) TRY(find_offloaded(state));
+      select_streams(state);
+      for (const schema::BundleRecord& entry : list.bundles()) TRY(skip_losses(group, entry));
     }
     for (const net::StreamRoute* const stream : table->streams()) {
+      if (is_selected(*stream)) ++outcome_.streams;
       for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
         const ShardKey key{.stream = stream->id, .shard = ShardNumber(number)};
         Sections& parts = shards_[key];
@@ -415,6 +446,62 @@ class Restore {
     return {};
   }
 
+  Result<void> find_offloaded(const schema::GroupState& state) {
+    for (const schema::StatePair& pair : state.pairs()) {
+      const auto key = parse_state_key(pair.key());
+      if (!key || key->producer) continue;
+      Part* const part = part_of(key->shard, GroupId(state.group()));
+      if (part == nullptr) continue;
+      Shard shard;
+      TRY(decode_shard_record(pair.value(), shard));
+      if (shard.local_start.value() <= part->end.start()) continue;
+      if (options_.skip_offloaded) {
+        part->end.set_start(shard.local_start.value());
+      } else if (options_.tier != nullptr) {
+        part->local_start = shard.local_start;
+        part->last_offloaded = shard.last_offloaded;
+      }
+    }
+    return {};
+  }
+
+  void select_streams(const schema::GroupState& state) {
+    for (const schema::ShardEnd& end : state.shards()) {
+      Part* const part = part_of(net::key_of(end), GroupId(state.group()));
+      if (part == nullptr || is_selected(*metadata_.table()->find(StreamId(end.stream()))))
+        continue;
+      part->end.set_start(end.next());
+      part->compacted.reset();
+    }
+  }
+
+  [[nodiscard]] bool is_selected(const net::StreamRoute& stream) const {
+    return options_.selects(stream.name) || is_internal_stream(stream.name);
+  }
+
+  // Only the tier can have a gap where the operator has accepted a loss. A replica would take a gap
+  // in its log for corruption, so a shard on the disk must begin after it.
+  Result<void> skip_losses(GroupId group, const schema::BundleRecord& entry) {
+    if (std::ranges::none_of(entry.shards(), &schema::BundleShard::lost)) return {};
+    TRY_ASSIGN(bundles, repository_.bundles_of(group, entry));
+    for (const schema::BundleRecord& bundle : bundles) {
+      for (const schema::BundleShard& range : bundle.shards()) {
+        const ShardKey key = net::key_of(range);
+        const std::uint64_t after = range.first() + range.lost();
+        Part* const part = part_of(key, group);
+        if (part == nullptr || range.lost() == 0 || after <= local_from(key, group)) continue;
+        TRY(options_.on_damage(
+            {Errc::kCorrupt,
+             fmt::format("offsets {} to {} of {}/{} are lost, so the earlier ones cannot be "
+                         "restored to a disk",
+                         range.first(), after - 1, metadata_.table()->find(key.stream)->name,
+                         net::shard_of(key).shard.value())}));
+        part->end.set_start(after);
+      }
+    }
+    return {};
+  }
+
   // Turns `parts` into a contiguous list of sections that begins with records, and returns it. The
   // newest section accepts appends again.
   std::vector<net::Section> join(Sections& parts) const {
@@ -436,6 +523,7 @@ class Restore {
       if (!parts.contains(number)) {
         Part& empty = parts[number] = *before;
         empty.end.set_start(empty.end.next());
+        empty.local_start = {};
       }
       Part& part = parts.at(number);
       part.section = {
@@ -452,51 +540,147 @@ class Restore {
   }
 
   // Null if the section is not restored.
-  [[nodiscard]] const Part* part_of(ShardKey stored, GroupId group) const {
+  [[nodiscard]] Part* part_of(ShardKey stored, GroupId group) {
     const auto shard = shards_.find(net::shard_of(stored));
     if (shard == shards_.end()) return nullptr;
     const auto part = shard->second.find(net::section_of(stored));
     return part == shard->second.end() || part->second.group != group ? nullptr : &part->second;
   }
 
-  // The offsets that are restored under a stored key; null if there are none.
-  [[nodiscard]] const schema::ShardEnd* end_of(ShardKey stored, GroupId group) const {
+  // The first offset that is written to the disk under a stored key. The records before it are
+  // offloaded, not selected, or were deleted before or during the backup.
+  [[nodiscard]] std::uint64_t local_from(ShardKey stored, GroupId group) {
     const bool is_log = net::is_compacted_log(stored);
     const Part* const part = part_of(is_log ? net::owner_of_compacted_log(stored) : stored, group);
-    if (part == nullptr) return nullptr;
-    if (!is_log) return &part->end;
-    return part->compacted ? &part->compacted->log : nullptr;
+    if (part == nullptr) return UINT64_MAX;
+    if (!is_log) return std::max(part->end.start(), part->local_start.value());
+    return part->compacted ? part->compacted->log.start() : UINT64_MAX;
   }
 
-  // A group that was created after the backup's point in time has no batches.
+  // The number of offsets in `range` that are written to the disk.
+  [[nodiscard]] std::uint64_t local_records(const schema::BundleShard& range, GroupId group) {
+    const std::uint64_t from = std::max(range.first(), local_from(net::key_of(range), group));
+    return range.end() - std::min(from, range.end());
+  }
+
+  // A group that was created after the backup's point in time has an empty list.
+  Result<schema::BundleList> list_of(GroupId group) {
+    const auto found = groups_.find(group.value());
+    return found == groups_.end() ? schema::BundleList() : repository_.list(*found->second);
+  }
+
+  Result<RestorePlan> estimate() {
+    RestorePlan plan;
+    for (const Sections& parts : std::views::values(shards_)) {
+      for (const Part& part : std::views::values(parts)) {
+        const Offset start(part.end.start());
+        plan.offloaded_records += std::max(start, part.local_start) - start;
+      }
+    }
+    for (const GroupId group : metadata_.data_groups()) {
+      TRY_ASSIGN(list, list_of(group));
+      for (const schema::BundleRecord& entry : list.bundles()) add_to_plan(group, entry, plan);
+    }
+    return plan;
+  }
+
+  void add_to_plan(GroupId group, const schema::BundleRecord& entry, RestorePlan& plan) {
+    for (const schema::BundleShard& range : entry.shards()) {
+      if (plan.offloaded_records > 0) plan.tier_bytes += range.bytes();
+      const std::uint64_t records = local_records(range, group);
+      if (records == 0) continue;
+      plan.records += records;
+      const std::uint64_t all = range.end() - range.first();
+      plan.bytes += range.bytes() - range.bytes() / all * (all - records);
+    }
+  }
+
   Result<void> copy_batches(GroupId group, GroupWriter& writer) {
     const auto found = groups_.find(group.value());
     if (found == groups_.end()) return {};
     TRY_ASSIGN(state, repository_.state(*found->second));
     TRY_ASSIGN(list, repository_.list(*found->second));
-    TRY(net::check_coverage(list, state));
+    const auto needed = std::views::filter([&](const schema::BundleRecord& entry) {
+      return std::ranges::any_of(entry.shards(), [&](const schema::BundleShard& range) {
+        return local_records(range, group) > 0;
+      });
+    });
     net::ShardChains chains;
-    for (const schema::BundleRecord& bundle : list.bundles()) {
-      if (!bundle.has_object()) continue;
-      TRY_ASSIGN(batches, repository_.bundle(group, bundle));
-      chains.pass(net::ShardChains::after(chains.before(bundle), batches));
-      for (Entry& batch : batches) {
-        const EntryHeader& header = batch.header;
-        bytes_read_ += batch.payload.size();
-        const schema::ShardEnd* const end = end_of(header.shard, group);
-        // Skip records that were deleted before the backup, or whose stream was deleted during it.
-        if (end == nullptr || header.base_offset.value() + header.record_count <= end->start())
-          continue;
-        if (!net::is_compacted_log(header.shard)) {
-          outcome_.records += header.base_offset.value() + header.record_count -
-                              std::max(header.base_offset.value(), end->start());
-        }
-        outcome_.bytes += batch.payload.size();
-        TRY(writer.add(std::move(batch)));
+    for (const schema::BundleRecord& entry : list.bundles() | needed) {
+      TRY_ASSIGN(bundles, repository_.bundles_of(group, entry));
+      for (const schema::BundleRecord& bundle : bundles | needed) {
+        TRY_ASSIGN(batches, repository_.bundle(group, bundle));
+        chains.pass(net::ShardChains::after(chains.before(bundle), batches));
+        TRY(write_batches(group, std::move(batches), writer));
       }
-      TRY(options_.progress(bytes_read_));
     }
     return chains.check(state);
+  }
+
+  Result<void> write_batches(GroupId group, std::vector<Entry> batches, GroupWriter& writer) {
+    for (Entry& batch : batches) {
+      const EntryHeader& header = batch.header;
+      const std::uint64_t from = local_from(header.shard, group);
+      if (header.base_offset.value() + header.record_count <= from) continue;
+      if (!net::is_compacted_log(header.shard)) {
+        outcome_.records += header.base_offset.value() + header.record_count -
+                            std::max(header.base_offset.value(), from);
+      }
+      outcome_.bytes += batch.payload.size();
+      TRY(writer.add(std::move(batch)));
+    }
+    return options_.progress(outcome_.bytes + tier_bytes_);
+  }
+
+  // The bundles of local records are copied too. Otherwise the new cluster could offload nothing
+  // until its first backup had uploaded them again, which can take days.
+  Result<schema::PublishBundles> copy_tier(GroupId group) {
+    schema::PublishBundles publication;
+    if (!tier_) return publication;
+    TRY_ASSIGN(list, list_of(group));
+    if (!lists_sublists(list)) return publication;
+    TierCopier copier({.from = repository_,
+                       .to = *tier_,
+                       .origin = {.group = group, .tier_version = wall_time(backup_.cutoff_us())},
+                       .on_damage = options_.on_damage,
+                       .progress = [this](std::uint64_t bytes) {
+                         tier_bytes_ += bytes;
+                         return options_.progress(outcome_.bytes + tier_bytes_);
+                       }});
+    net::ListCoverage covered;
+    for (const schema::BundleRecord& entry : list.bundles()) {
+      TRY_ASSIGN(copied, copier.copy(entry));
+      net::cover(covered, copied);
+      *publication.add_sublists() = std::move(copied);
+    }
+    for (const auto& [key, range] : covered) {
+      if (net::is_compacted_log(key)) reserve_compacted_offsets(group, key, range.end);
+    }
+    return publication;
+  }
+
+  // A compacted log is not restored if its first compaction was in progress, but the tier keeps its
+  // chunks. A new log must begin after them, or no later backup could be published.
+  void reserve_compacted_offsets(GroupId group, ShardKey log, Offset end) {
+    Part* const part = part_of(net::owner_of_compacted_log(log), group);
+    if (part == nullptr || part->compacted) return;
+    CompactedPart empty{.start = Offset(part->end.start()), .state = {}, .log = {}};
+    empty.state.current.below = empty.start;
+    empty.state.current.stored_at = end;
+    empty.log.set_start(end.value());
+    empty.log.set_next(end.value());
+    part->compacted = empty;
+  }
+
+  Result<void> add_tier(const schema::PublishBundles& publication, ShardState& shards) const {
+    if (publication.sublists().empty()) return {};
+    Result<void> outcome = shards.check_publish(publication);
+    if (!outcome) return fail(Errc::kCorrupt, "invalid tier: " + outcome.error().message());
+    TRY_ASSIGN(table, TierTable().with(publication, wall_time(backup_.cutoff_us())));
+    table.for_each([&](std::string_view key, std::string_view value) {
+      if (outcome) outcome = shards.restore(key, value);
+    });
+    return outcome;
   }
 
   Result<std::unique_ptr<ShardState>> make_shards(GroupId group) {
@@ -510,6 +694,8 @@ class Restore {
         shard.retention_bytes = table->find(key)->retention_bytes;
         shard.start = Offset(part.end.start());
         shard.next = Offset(part.end.next());
+        shard.local_start = part.local_start;
+        shard.last_offloaded = part.last_offloaded;
         shard.chain = {.low = part.end.chain_low(), .high = part.end.chain_high()};
         shard.last_append = wall_time(part.end.last_append_us());
         for (const Part& each : std::views::values(parts)) {
@@ -561,7 +747,6 @@ class Restore {
     return {};
   }
 
-  storage::Directory& root_;
   net::BackupRepository& repository_;
   const schema::BackupRecord& backup_;
   const RestoreOptions& options_;
@@ -571,7 +756,9 @@ class Restore {
   MetaState metadata_;
   std::map<ShardKey, Sections> shards_;
   RestoreOutcome outcome_;
-  std::uint64_t bytes_read_ = 0;
+  // The directory of the new cluster; null unless the tier is copied.
+  std::unique_ptr<net::BackupRepository> tier_;
+  std::uint64_t tier_bytes_ = 0;
 };
 
 }  // namespace
@@ -590,10 +777,16 @@ Result<void> check_restorable(const storage::Directory& root) {
   return {};
 }
 
+Result<RestorePlan> plan_restore(net::BackupRepository& repository,
+                                 const schema::BackupRecord& backup,
+                                 const RestoreOptions& options) {
+  return Restore(repository, backup, options).plan();
+}
+
 Result<RestoreOutcome> restore_backup(storage::Directory& root, net::BackupRepository& repository,
                                       const schema::BackupRecord& backup,
                                       const RestoreOptions& options) {
-  return Restore(root, repository, backup, options).run();
+  return Restore(repository, backup, options).run(root);
 }
 
 }  // namespace lignum::server

@@ -6,7 +6,7 @@
 //   1. the marker file `restoring`
 //   2. groups/<n>, the log of each Raft group: a hole (missing entries, so that the group cannot
 //      start without its snapshot file), the record batches, and an entry that makes all future
-//      append times later than those in the backup
+//      append times later than those in the backup; and a copy of its tier (tier_copier.h)
 //   3. snapshots/<n> (the group's snapshot file), `token` (the cluster's shared secret) and
 //      `identity` (the ids of the cluster and the node)
 //   4. `restoring` is removed
@@ -17,6 +17,7 @@
 // single-threaded and blocking.
 
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <string>
 #include <vector>
@@ -28,6 +29,7 @@
 #include "server/group/host/group_files.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
+#include "storage/object/object_store.h"
 
 namespace lignum::server {
 
@@ -37,7 +39,8 @@ struct RestoreOptions {
   NodeIncarnation incarnation;
   // Writes the token of the new cluster into the directory.
   std::function<Result<void>()> write_token_file = [] { return Result<void>(); };
-  // Called with the bytes of batches read so far. An error ends the restore.
+  // Called with the bytes of batches written so far, to the disk or the tier. An error ends the
+  // restore.
   std::function<Result<void>(std::uint64_t bytes)> progress = [](std::uint64_t) {
     return Result<void>();
   };
@@ -46,9 +49,32 @@ struct RestoreOptions {
   // If false, users keep their permissions but lose their keys, and the providers of single
   // sign-on are dropped. Set it only for a backup that is verified not to be forged.
   bool keep_user_keys = false;
+  // The backup location of the new cluster, which receives a copy of the tier if the backup has
+  // offloaded records. If null, they are written to the disk.
+  storage::ObjectStore* tier = nullptr;
+  // Only the streams for whose names it returns true, and the internal ones, get their
+  // records. The others are restored as if they had been trimmed.
+  std::function<bool(const std::string&)> selects = [](const std::string&) { return true; };
+  // Each shard begins after its offloaded records.
+  bool skip_offloaded = false;
+  // Called for a loss in the tier that need not end the restore. It continues unless this fails.
+  std::function<Result<void>(const Error&)> on_damage = [](const Error& error) {
+    return Result<void>(std::unexpected(error));
+  };
+};
+
+struct RestorePlan {
+  // The records for the disk, and the estimated bytes of their batches.
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  // The records that stay offloaded. If there are any, the whole tier is copied.
+  std::uint64_t offloaded_records = 0;
+  // Of the batches in that copy.
+  std::uint64_t tier_bytes = 0;
 };
 
 struct RestoreOutcome {
+  // Those on the disk.
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;  // of their batches
   std::uint64_t streams = 0;
@@ -58,6 +84,11 @@ struct RestoreOutcome {
 
 // Fails with kAlreadyExists unless the directory is empty or holds only an interrupted restore.
 [[nodiscard]] Result<void> check_restorable(const storage::Directory& root);
+
+// Returns what restore_backup() would write. Reads no bundle, and writes nothing.
+[[nodiscard]] Result<RestorePlan> plan_restore(net::BackupRepository& repository,
+                                               const schema::BackupRecord& backup,
+                                               const RestoreOptions& options);
 
 // Restores `backup`, which `repository` returned. The caller must hold the directory's lock.
 //

@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <ranges>
+#include <set>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -23,6 +24,7 @@
 #include "net/backup/repository.h"
 #include "net/backup/runner.h"
 #include "net/backup/verify.h"
+#include "net/client/tail/stream_selector.h"
 #include "net/proto/backup.pb.h"
 #include "net/tls/cluster_keys.h"
 #include "net/wire/cluster_lineage.h"
@@ -249,7 +251,7 @@ std::optional<std::filesystem::space_info> space_of(std::filesystem::path path) 
 // Decides how the segments are written. Compression makes a restore several times slower, so it is
 // left to the running node if the disk has ample room for the plain records.
 Result<SegmentStoreOptions> plan_segments(const RestoreRequest& request, const RestoreDeps& deps,
-                                          const schema::BackupRecord& backup) {
+                                          const RestorePlan& plan) {
   // The reserve, the margins and the first segments of a node.
   constexpr std::uint64_t kOverheadBytes = std::uint64_t{64} << 20;
   // The size of a backup excludes the frame and the footer entry of each batch. At worst, every
@@ -267,10 +269,10 @@ Result<SegmentStoreOptions> plan_segments(const RestoreRequest& request, const R
                 fmt::format("{}: the restore needs more than {}, but only {} are free", deps.data,
                             human_bytes(kOverheadBytes), free));
   }
-  const std::uint64_t plain = backup.bytes() + kOverheadBytes;
+  const std::uint64_t plain = plan.bytes + kOverheadBytes;
   segments.segment_bytes_max =
       storage::SpaceOptions().segment_bytes(again ? space->capacity : space->available);
-  segments.compress = plain + backup.records() * kBytesPerBatch > space->available / 4 * 3;
+  segments.compress = plain + plan.records * kBytesPerBatch > space->available / 4 * 3;
   segments.search_keys = columns::key_extractor();
   if (plain > space->available) {
     deps.warn(fmt::format(
@@ -311,6 +313,8 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
                          grouped(outcome.records), human_bytes(outcome.bytes),
                          counted_streams(outcome.streams),
                          rfc3339(wall_time(backup.cutoff_us()), Zone::kLocal)));
+  if (!request.streams.empty()) deps.print("the other streams are empty (--stream)\n");
+  if (request.skip_offloaded) deps.print("offloaded records were left out (--skip-offloaded)\n");
   if (!outcome.users.empty()) {
     deps.print(fmt::format("restored users (including any deleted since the backup): {}\n",
                            fmt::join(outcome.users, ", ")));
@@ -324,6 +328,55 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
   deps.print(fmt::format("the token {} is in {}/{}; other nodes need it to join\n",
                          request.old_cluster_is_gone ? "of the old cluster" : "of the new cluster",
                          deps.data, storage::kTokenFileName));
+}
+
+// Sets the options that select records, and returns what they select.
+Result<RestorePlan> select_records(const RestoreRequest& request, const RestoreDeps& deps,
+                                   net::BackupRepository& repository,
+                                   const schema::BackupRecord& backup, RestoreOptions& options) {
+  options.skip_offloaded = request.skip_offloaded;
+  // The restore repeats the plan, and would repeat its warnings.
+  const auto reported = std::make_shared<std::set<std::string>>();
+  options.on_damage = [&request, &deps, reported](const Error& error) -> Result<void> {
+    if (!request.allow_incomplete)
+      return fail(error.code(), error.message() + "; --allow-incomplete restores the rest");
+    if (reported->insert(error.message()).second) deps.warn("INCOMPLETE: " + error.message());
+    return {};
+  };
+  const auto unmatched = std::make_shared<std::vector<std::string>>(request.streams);
+  options.selects = [&request, unmatched](const std::string& name) {
+    const auto matches = [&](const std::string& pattern) { return matches_pattern(pattern, name); };
+    std::erase_if(*unmatched, matches);
+    return request.streams.empty() || std::ranges::any_of(request.streams, matches);
+  };
+  auto plan = plan_restore(repository, backup, options);
+  if (!plan) return explain_corruption(plan.error());
+  if (unmatched->empty()) return plan;
+  return fail(Errc::kNotFound, fmt::format("no stream in this backup matches '{}'. For a deleted "
+                                           "stream, choose an earlier backup with --at",
+                                           unmatched->front()));
+}
+
+Result<RestoreOutcome> write_directory(const RestoreDeps& deps, net::BackupRepository& repository,
+                                       const schema::BackupRecord& backup, const RestorePlan& plan,
+                                       const std::string& token, RestoreOptions options) {
+  TRY_ASSIGN(root, storage::open_posix_directory(deps.data));
+  TRY(check_restorable(*root));
+  TRY_ASSIGN(lock, root->lock());
+  TokenFile token_file(*root, deps.data);
+  options.write_token_file = [&] { return token_file.store(token); };
+  net::ProgressMeter meter(
+      "restored", deps.progress ? net::ProgressMeter::kOnTerminal : net::ProgressMeter::kInFile,
+      deps.progress ? deps.progress : deps.warn);
+  options.progress = [&](std::uint64_t bytes) {
+    const std::uint64_t total = std::max(plan.bytes + plan.tier_bytes, bytes);
+    meter.update(bytes, static_cast<double>(bytes) / static_cast<double>(total));
+    return Result<void>();
+  };
+  auto outcome = restore_backup(*root, repository, backup, options);
+  if (deps.progress) deps.progress("");
+  if (!outcome) return explain_corruption(outcome.error());
+  return outcome;
 }
 
 }  // namespace
@@ -351,36 +404,43 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
         "end with that key. --cluster-key performs this check",
         backup.cluster_key()));
   }
-  TRY_ASSIGN(segments, plan_segments(request, deps, backup));
   net::BackupRepository repository(*store, chosen.cluster, keys);
+  RestoreOptions options{.cluster = cluster,
+                         .incarnation = NodeIncarnation(deps.make_number()),
+                         .segments = {},
+                         // choose_token() has matched the token with the signer.
+                         .keep_user_keys = request.old_cluster_is_gone};
+  // `store` includes old versions, so it cannot be used for writing.
+  std::unique_ptr<storage::ObjectStore> tier;
+  const std::string& tier_url = deps.backup_url.empty() ? request.url : deps.backup_url;
+  if (backup.format() > net::kFirstBackupFormat && request.streams.empty() &&
+      !request.skip_offloaded) {
+    TRY_ASSIGN(opened, storage::open_store(tier_url, never));
+    tier = std::move(opened);
+  }
+  options.tier = tier.get();
+  TRY_ASSIGN(plan, select_records(request, deps, repository, backup, options));
+  TRY_ASSIGN(segments, plan_segments(request, deps, plan));
+  options.segments = segments;
+  if (plan.offloaded_records > 0) {
+    deps.print(
+        fmt::format("the tier ({} before compression) will be copied to {} as cluster {:02x}\n",
+                    human_bytes(plan.tier_bytes), tier_url, fmt::join(cluster.bytes, "")));
+  }
   if (request.dry_run) {
     const auto present = net::PresenceCheck(repository).check(backup);
     if (!present) return explain_corruption(present.error());
     deps.print("dry run: nothing was changed\n");
     return {};
   }
-  TRY_ASSIGN(root, storage::open_posix_directory(deps.data));
-  TRY(check_restorable(*root));
-  TRY_ASSIGN(lock, root->lock());
-  TokenFile token_file(*root, deps.data);
-  net::ProgressMeter meter(
-      "restored", deps.progress ? net::ProgressMeter::kOnTerminal : net::ProgressMeter::kInFile,
-      deps.progress ? deps.progress : deps.warn);
-  const auto progress = [&](std::uint64_t bytes) {
-    meter.update(bytes, static_cast<double>(bytes) / static_cast<double>(backup.bytes()));
-    return Result<void>();
-  };
-  const auto outcome = restore_backup(*root, repository, backup,
-                                      {.cluster = cluster,
-                                       .incarnation = NodeIncarnation(deps.make_number()),
-                                       .write_token_file = [&] { return token_file.store(token); },
-                                       .progress = progress,
-                                       .segments = segments,
-                                       // choose_token() has matched the token with the signer.
-                                       .keep_user_keys = request.old_cluster_is_gone});
-  if (deps.progress) deps.progress("");
-  if (!outcome) return explain_corruption(outcome.error());
-  print_outcome(request, deps, backup, *outcome);
+  TRY_ASSIGN(outcome, write_directory(deps, repository, backup, plan, token, options));
+  print_outcome(request, deps, backup, outcome);
+  if (plan.offloaded_records > 0) {
+    deps.print(fmt::format(
+        "{} more records are offloaded; to read them, every node needs backup.url = \"{}\"{}\n",
+        grouped(plan.offloaded_records), tier_url,
+        keys.encryption.empty() ? "" : " and this backup.key_file"));
+  }
   return {};
 }
 

@@ -24,6 +24,8 @@ struct RestoreDeps {
   std::string token_file;
   // Path of the file with the keys of encrypted backups (backup.key_file); may be empty.
   std::string key_file{};
+  // The backup location of the new cluster (backup.url). If empty, that of the backup.
+  std::string backup_url{};
   Now now;
   // Generators for random numbers and for a new token.
   std::function<std::uint64_t()> make_number;

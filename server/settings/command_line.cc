@@ -119,12 +119,24 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
                     "allow a backup with missing records");
   restore->add_flag("--old-cluster-is-gone", request.old_cluster_is_gone,
                     "replace the old cluster, reusing its token from --token-file");
+  // A cluster that lacks records must not stop the nodes that still have them.
+  restore
+      ->add_option("--stream", request.streams,
+                   "restore only the records of these streams, all onto the disk; repeatable")
+      ->type_name("PATTERN")
+      ->allow_extra_args(false)
+      ->excludes("--old-cluster-is-gone");
+  restore
+      ->add_flag("--skip-offloaded", request.skip_offloaded,
+                 "for a test: leave out the offloaded records, and write nothing to the store")
+      ->excludes("--old-cluster-is-gone");
   restore->add_flag(
       "--dry-run", request.dry_run,
       "print the selected backup and the disk space it needs, without changing anything");
   restore->footer(
       "--data sets the new data directory, --token-file its token, and --backup-key-file the keys\n"
-      "of an encrypted backup: see logd --help.");
+      "of an encrypted backup: see logd --help. Offloaded records are copied to --backup-url, or\n"
+      "else to a new directory in URL.");
   restore->fallthrough();
   return restore;
 }
@@ -132,9 +144,10 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
 // CLI11's own message names the flag but suggests nothing.
 std::unexpected<Error> refuse(const CommandInput& input, const CLI::ParseError& error) {
   std::vector<std::string> known = {
-      "--config",    "--print-config", "--version",          "--help",
-      "--survivors", "--group",        "--dry-run",          "--at",
-      "--cluster",   "--cluster-key",  "--allow-incomplete", "--old-cluster-is-gone"};
+      "--config",    "--print-config",  "--version",          "--help",
+      "--survivors", "--group",         "--dry-run",          "--at",
+      "--cluster",   "--cluster-key",   "--allow-incomplete", "--old-cluster-is-gone",
+      "--stream",    "--skip-offloaded"};
   for (const SettingInfo& info : setting_infos()) known.push_back(info.flag);
   for (const std::string& argument : input.arguments) {
     const std::string flag = argument.substr(0, argument.find('='));

@@ -58,6 +58,9 @@ struct RestoreRequest {
   // --token-file.
   bool old_cluster_is_gone = false;
   bool dry_run = false;
+  // Names or shell patterns. If there are any, only these streams get their records.
+  std::vector<std::string> streams{};
+  bool skip_offloaded = false;
 };
 
 // The parsed command line. `recover` and `restore` apply only to the action of the same name.
