@@ -59,7 +59,7 @@ lignum_library(lignum_group
     group/data/shard_reader.cc
     group/data/tail_pacer.cc
     group/data/tier_backup.cc
-    group/data/tier_reader.cc
+    group/data/tier_reader.cc group/data/tier_search.cc
     group/data/trimmer.cc
     group/compaction_queue.cc
     group/disk_limit.cc

@@ -209,6 +209,8 @@ struct ReadOutcome {
   std::optional<WallTime> next_after;
   ShardBounds bounds;
   WallTime closed_time{};
+  // From a search of offloaded records: a lower bound for the append time of the record at `next`.
+  std::optional<WallTime> next_time = std::nullopt;
 };
 
 // One job of a search, for distinct shards of a group. It does not wait for records.

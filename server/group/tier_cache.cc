@@ -121,6 +121,15 @@ bool TierCache::probe(Env& env, BundleRecordPtr sublist, WorkDone done) {
 
 bool TierCache::reserve(Slot& slot, MonotonicTime now) {
   const std::size_t bytes = slot.bytes + slot.scratch_bytes;
+  // Prefetching leaves half of the cache to the objects that readers are in the middle of.
+  if (!slot.demanded) {
+    std::size_t unused = bytes;
+    for (const Ticket& other : slots_) {
+      const bool is_fresh = !other->loaded || now < other->touched + kGrace;
+      if (!other->used && is_fresh) unused += other->memory.units();
+    }
+    if (unused > bytes_max_ / 2) return false;
+  }
   const auto is_evictable = [&](const Ticket& other) {
     if (other.use_count() > 1 || !other->loaded || !*other->loaded) return false;
     return other->used || now >= other->touched + kGrace || (slot.demanded && !other->demanded);

@@ -4,7 +4,6 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <span>
@@ -111,10 +110,13 @@ MemoryCheck Scan::meter(std::size_t& held) {
   };
 }
 
-bool Scan::ignores_until(TimeMs latest) const {
-  return query_.match_extent_of({.earliest = std::numeric_limits<TimeMs>::min(),
-                                 .latest = latest,
-                                 .levels = kLevelMaskAll}) == MatchExtent::kNone;
+bool Scan::ignores(const Summary& records) const {
+  const columns::SearchScope& scope = options_.scope;
+  return records.last_append < scope.since || records.first_append >= scope.until ||
+         (records.levels & scope.level_mask) == 0 ||
+         query_.match_extent_of(
+             {.earliest = records.earliest, .latest = records.latest, .levels = records.levels}) ==
+             MatchExtent::kNone;
 }
 
 bool Scan::full() {
@@ -195,6 +197,14 @@ columns::ScopedRun Scan::part_of(const RunRange& range) const {
           .scope = scope,
           .stream = options_.stream_name(key.stream),
           .shard = key.shard};
+}
+
+bool Scan::needs_records(const RunRange& range) {
+  if (has_stopped_stages_) return true;
+  const columns::ScopedRun part = part_of(range);
+  if (search_->extent_of(*range.run, part.scope) == MatchExtent::kNone) return false;
+  return options_.sink == nullptr || has_erased(range) ||
+         !search_->has_counts(part, *options_.sink);
 }
 
 std::size_t Scan::select(std::span<RunRange> ranges, bool may_open_block) {

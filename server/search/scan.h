@@ -90,7 +90,8 @@ class Scan final : private storage::BatchCollector {
   std::size_t select(std::span<RunRange> ranges, bool may_open_block) override;
   std::optional<Excerpt> excerpt(const columns::Run& run, std::span<const Offset> offsets) override;
   Verdict collect(const storage::SearchedShard& shard, Entry& batch, bool has_match) override;
-  [[nodiscard]] bool ignores_until(TimeMs latest) const override;
+  bool needs_records(const RunRange& range) override;
+  [[nodiscard]] bool ignores(const Summary& records) const override;
   bool full() override;
 
   [[nodiscard]] columns::ScopedRun part_of(const RunRange& range) const;

@@ -210,7 +210,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
       return;
     }
-    // A bulk request does not wait for the store, which would delay its other shards.
+    // The lookups run one after the other, so they must not wait for the store.
     if (ShardHistory::finds_offloaded(*section->state, request)) return;
     const OffsetsOutcome outcome = group.offsets_now(*section->state, request, footers);
     if (footers.incomplete()) return;
@@ -245,12 +245,16 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       const Shard& state = *section->state;
       result.set_stream_shards(static_cast<std::uint32_t>(state.announced.groups.size()));
       const Offset from(shard.from_offset());
+      // A search must take the shards through each bundle together. Plain reads of offloaded
+      // records would wait for the store one wave after the other, so they are declined.
+      const Offset lowest = call_.search ? state.start : state.local_from();
       if (from == state.next && shard.has_after_us() == (state.last_append != WallTime()) &&
           wall_time(shard.after_us()) == state.last_append) {
         result.set_unchanged(true);
-      } else if (from >= state.local_from() && from <= state.next && !section->compacted &&
+      } else if (from >= lowest && from <= state.next && !section->compacted &&
                  (!call_.search || searched.insert(section->stored).second)) {
         result.set_postponed(true);
+        has_offloaded_ |= from < state.local_start;
         unread_.push_back({.index = i, .stored = section->stored});
       }
     }
@@ -285,6 +289,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   // The client asks all groups at once, so together they use every slot. More jobs would only
   // repeat the work on the search indexes.
   [[nodiscard]] std::size_t jobs_per_wave() const {
+    // Jobs that drift apart would each download the same bundles.
+    if (has_offloaded_) return 1;
     const std::size_t groups = std::max<std::size_t>(table_->groups().size(), 1);
     return std::clamp<std::size_t>(context_.budgets.searches.options().units / groups, 1, kJobsMax);
   }
@@ -395,6 +401,10 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       const int index = task.shards[i].index;
       wire::BulkResult& result = *reply_.mutable_results(index);
       std::optional<ReadOutcome>& read = (*task.outcome)[i];
+      if (read && read->next_time) {
+        result.set_next_time_us(to_micros(*read->next_time));
+        result.set_stream_shards(read->bounds.stream_shards);
+      }
       if (!read) {
         result.clear_outcome();
       } else if (!task.job || read->next.value() != request_.shards(index).from_offset()) {
@@ -477,6 +487,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   // The remaining members serve reads only.
   std::shared_ptr<const bool> group_alive_;
   std::vector<Unread> unread_;
+  bool has_offloaded_ = false;
   // The first of unread_ after the current wave.
   std::size_t next_ = 0;
   std::vector<Task> wave_;

@@ -26,6 +26,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/group/data/search_job.h"
+#include "server/group/data/tier_reader.h"
 #include "server/search/scan.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -66,6 +67,10 @@ class Search {
   [[nodiscard]] ScanOptions scan_options(net::MemoryMeter& memory) const;
   // Records that were appended at or after this time are not wanted.
   [[nodiscard]] WallTime until() const { return until_; }
+  // As in SearchJob. Unlike until(), it does not change the results.
+  [[nodiscard]] WallTime reads_until() const {
+    return read_.has_reads_until_us() ? wall_time(read_.reads_until_us()) : WallTime::max();
+  }
 
   void add_stats(const ScanStats& work, Duration cpu_time) EXCLUDES(mutex_);
   // The sum of the jobs so far.
@@ -105,6 +110,10 @@ class PooledSearchJob final : public SearchJob {
   [[nodiscard]] bool admit(std::move_only_function<void()> wake) override;
   [[nodiscard]] Result<std::vector<storage::SearchResult>> run(
       storage::SearchPlan plan, std::span<const storage::SearchedShard> shards) override;
+  [[nodiscard]] TierWait store_wait() const override {
+    return {.account = search_->account().name, .abandoned = search_->cancelled()};
+  }
+  [[nodiscard]] WallTime reads_until() const override { return search_->reads_until(); }
 
   // After run(): what was counted in all shards, as a wire::Counts. Empty if that is nothing.
   [[nodiscard]] const Payload& counts() const { return counts_; }

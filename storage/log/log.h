@@ -149,6 +149,8 @@ struct SearchedShard {
   // For the BatchCollector, which ignores the records from this offset on, and the erased ones.
   Offset ignored_from{UINT64_MAX};
   OffsetSet erased = {};
+
+  friend bool operator==(const SearchedShard&, const SearchedShard&) = default;
 };
 
 // Maximum number of batches that a search returns.
@@ -179,6 +181,8 @@ struct SearchResult {
   // Without `last`: true if the other shards have used up the limits of the search, and false if
   // the first batch is missing or unreadable.
   bool postponed = false;
+  // Only for offloaded records: a lower bound for the append time of the next batch.
+  std::optional<WallTime> next_time = std::nullopt;
 };
 
 class BatchCollector;

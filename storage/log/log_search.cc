@@ -249,7 +249,7 @@ class LogSearch {
   void skip_old_records(ShardCursor& cursor) {
     const auto known = searched_->segment->event_time_bound(cursor.shard.key);
     if (!known || cursor.next < known->from || cursor.next >= known->end ||
-        known->end > cursor.shard.below || !collector_.ignores_until(known->latest)) {
+        known->end > cursor.shard.below || !collector_.ignores({.latest = known->latest})) {
       return;
     }
     cursor.old = known;
@@ -263,7 +263,7 @@ class LogSearch {
     if (!cursor.extends_old || (old && last.end <= old->end)) return;
     // The event times of a batch that was skipped for its levels are unknown, so a gap ends the
     // range.
-    cursor.extends_old = (!old || from <= old->end) && collector_.ignores_until(latest);
+    cursor.extends_old = (!old || from <= old->end) && collector_.ignores({.latest = latest});
     if (!cursor.extends_old) return;
     old = {.from = old ? old->from : from,
            .end = last.end,
@@ -556,6 +556,35 @@ std::vector<SearchResult> search_entries(std::vector<ShardBatches> shards,
   for (ShardBatches& shard : shards) cursors.emplace_back(std::move(shard));
   LogSearch search(std::move(cursors), options, collector);
   search.search_memory();
+  return search.take();
+}
+
+bool needs_records(const Segment& sidecar, std::span<const SearchedShard> shards,
+                   BatchCollector& collector) {
+  const auto file = sidecar.open();
+  const auto reader = file && sidecar.has_search_index() ? columns_of(**file) : nullptr;
+  if (!reader || !collector.begin(reader)) return true;
+  const bool needs = std::ranges::any_of(shards, [&](const SearchedShard& shard) {
+    return std::ranges::any_of(reader->head().runs_of(shard.key, shard.from), [&](const auto& run) {
+      const BatchCollector::RunRange range{.shard = &shard,
+                                           .run = &run,
+                                           .from = std::max(shard.from, run.first),
+                                           .below = std::min(shard.below, run.end)};
+      return range.from < range.below && (!run.searchable || collector.needs_records(range));
+    });
+  });
+  return !collector.end() || needs;
+}
+
+std::vector<SearchResult> search_bundle(const SegmentPtr& bundle,
+                                        std::span<const SearchedShard> shards,
+                                        const SearchOptions& options, BatchCollector& collector) {
+  std::vector<ShardCursor> cursors;
+  cursors.reserve(shards.size());
+  for (const SearchedShard& shard : shards) cursors.emplace_back(ShardBatches{.shard = shard});
+  LogSearch search(std::move(cursors), options, collector);
+  FooterCache unused;
+  search.search_segment(searched_of(bundle), unused, nullptr);
   return search.take();
 }
 

@@ -14,11 +14,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/log.h"
@@ -90,8 +92,19 @@ class BatchCollector {
   // true if select() has found one in it.
   [[nodiscard]] virtual Verdict collect(const SearchedShard& shard, Entry& batch,
                                         bool has_match) = 0;
-  // True if the collector ignores every record whose event time is `latest` or earlier.
-  [[nodiscard]] virtual bool ignores_until(TimeMs latest) const = 0;
+  // True if select() would need the block or the batches of this range. Settles nothing.
+  [[nodiscard]] virtual bool needs_records(const RunRange& range) = 0;
+
+  // Inclusive bounds for the event times, levels and append times of some records.
+  struct Summary {
+    TimeMs earliest = std::numeric_limits<TimeMs>::min();
+    TimeMs latest = std::numeric_limits<TimeMs>::max();
+    std::uint32_t levels = kLevelMaskAll;
+    WallTime first_append = WallTime::min();
+    WallTime last_append = WallTime::max();
+  };
+  // True if the collector ignores all such records.
+  [[nodiscard]] virtual bool ignores(const Summary& records) const = 0;
   // True if the search should stop. Not called before the search has made progress.
   [[nodiscard]] virtual bool full() = 0;
 };
@@ -116,5 +129,14 @@ struct ShardBatches {
 [[nodiscard]] std::vector<SearchResult> search_entries(std::vector<ShardBatches> shards,
                                                        const SearchOptions& options,
                                                        BatchCollector& collector);
+
+// True if a search of these shards needs more of a bundle (column_bundle.h) than its sidecar has.
+[[nodiscard]] bool needs_records(const Segment& sidecar, std::span<const SearchedShard> shards,
+                                 BatchCollector& collector);
+// Searches a bundle or its sidecar. In a sidecar, a shard stops where it needs records.
+[[nodiscard]] std::vector<SearchResult> search_bundle(const SegmentPtr& bundle,
+                                                      std::span<const SearchedShard> shards,
+                                                      const SearchOptions& options,
+                                                      BatchCollector& collector);
 
 }  // namespace lignum::storage

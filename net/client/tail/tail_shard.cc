@@ -175,6 +175,7 @@ void TailShard::Settings::describe_read(wire::ReadRequest& request,
   if (!query.empty()) request.set_query(query);
   if (!count && !filter_stages.empty()) request.set_filter_stages(filter_stages);
   request.set_with_stats(with_stats);
+  if (!count && !query.empty() && until) request.set_reads_until_us(to_micros(*until));
   if (!count) return;
   const CountBy& by = *count;
   wire::CountSpec& spec =

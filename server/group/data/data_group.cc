@@ -539,13 +539,13 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
   outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
   if (request.with_bytes) outcome.bytes = shard_bytes(request.shard, shard);
   if (request.with_bytes) outcome.tier = tier_usage(request.shard);
-  const Offset stored_from = shard.stored_from();
   outcome.offset = history().find_local(shard, request, footers);
   if (outcome.offset) {
     outcome.offset_time = history().append_time_at(request.shard, *outcome.offset, footers);
   }
   if (request.with_splits && (outcome.offset || !request.at)) {
-    const Offset from = std::max(outcome.offset.value_or(stored_from), stored_from);
+    // Offloaded records are not split: the ranges would evict each other's bundles from the cache.
+    const Offset from = std::max(outcome.offset.value_or(Offset()), shard.local_from());
     outcome.splits =
         search_splits(replica_.log().segments_of(request.shard), {.from = from, .to = shard.next});
   }

@@ -10,11 +10,13 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "server/group/data/tier_reader.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
 
-// Runs once. Used by one thread at a time.
+// Runs once, or again after a run in which no shard has advanced. Used by one thread at a time.
 class SearchJob {
  public:
   virtual ~SearchJob() = default;
@@ -28,6 +30,11 @@ class SearchJob {
   // is too expensive.
   [[nodiscard]] virtual Result<std::vector<storage::SearchResult>> run(
       storage::SearchPlan plan, std::span<const storage::SearchedShard> shards) = 0;
+
+  // On whose behalf the job downloads offloaded records.
+  [[nodiscard]] virtual TierWait store_wait() const = 0;
+  // The reader stops at this append time, so later records need not be prefetched.
+  [[nodiscard]] virtual WallTime reads_until() const = 0;
 };
 
 }  // namespace lignum::server

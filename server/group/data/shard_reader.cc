@@ -29,6 +29,7 @@
 #include "server/group/data/search_job.h"
 #include "server/group/data/tail_pacer.h"
 #include "server/group/data/tier_reader.h"
+#include "server/group/data/tier_search.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/tier_cache.h"
@@ -544,9 +545,12 @@ void ShardReader::fetch_compacted(const ReadRequest& request, const ShardBounds&
 struct ShardReader::PendingSearch {
   SearchRequest request;
   Reply<SearchOutcome> reply;
-  // The shards of the plan, and the index of each in the request.
+  // The shards of the plan, and the index of each in the request. The postponed parts follow.
   std::vector<storage::SearchedShard> shards = {};
   std::vector<std::size_t> parts = {};
+  // Set if those shards are offloaded. `awaited` keeps the last download in the cache.
+  std::shared_ptr<TierSearch> tier = {};
+  TierObjectPtr awaited = {};
 };
 
 void ShardReader::fetch_matches(ReadRequest request, Reply<ReadOutcome> reply) {
@@ -620,6 +624,7 @@ void ShardReader::admit_search(const SearchPtr& search) {
         if (!results) return search->reply(refuse(results.error()));
         if (!*alive || replica_.retired()) return search->reply(shutting_down());
         if (!*results) return search->reply(refuse(results->error()));
+        if (search->tier && download_for(search)) return;
         auto outcome = finish_search(*search, **std::move(results));
         if (!outcome) return search->reply(refuse(outcome.error()));
         search->reply(*std::move(outcome));
@@ -630,25 +635,62 @@ storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
   storage::SearchOptions options = search.request.options;
   options.bytes_max = limit_read_bytes(options.bytes_max);
   const std::vector<SearchRequest::Part>& parts = search.request.parts;
+  const std::vector<storage::SearchedShard> earlier = std::exchange(search.shards, {});
+  const std::shared_ptr<TierSearch> repeated = std::exchange(search.tier, nullptr);
+  search.parts.clear();
+  std::vector<SearchRequest::Part> offloaded;
+  std::vector<std::size_t> postponed;
   for (std::size_t index = 0; index < parts.size(); ++index) {
     storage::SearchedShard shard = parts[index].shard;
     // The shard may have changed while the job was waiting.
     const auto bounds = bounds_of_(shard.key);
-    if (!bounds || shard.from < std::max(bounds->start, bounds->local_start)) continue;
-    shard.below = std::min(shard.below, bounds->next);
+    if (!bounds || shard.from < bounds->start) continue;
+    const bool is_local = shard.from >= bounds->local_start;
+    shard.below = std::min(shard.below, is_local ? bounds->next : bounds->local_start);
     shard.erased = bounds->erased;
     const bool compacted = shard.from < bounds->dirty_from();
     if (shard.from >= shard.below || (compacted && parts.size() > 1)) continue;
+    if (!search.shards.empty() && is_local != offloaded.empty()) {
+      postponed.push_back(index);
+      continue;
+    }
+    // As in continues(), a trimmed record is not compared.
+    const auto after = shard.from > bounds->start ? parts[index].after : std::nullopt;
+    if (!is_local) offloaded.push_back({.shard = shard, .after = after});
     search.shards.push_back(shard);
     search.parts.push_back(index);
     if (compacted) return CompactedRead::search(replica_.log(), shard, *bounds, options);
   }
-  return replica_.log().search_shards(search.shards, options);
+  search.parts.insert(search.parts.end(), postponed.begin(), postponed.end());
+  if (offloaded.empty()) return replica_.log().search_shards(search.shards, options);
+  // A trim or an erasure during a download makes the job start over.
+  search.tier = repeated && search.shards == earlier
+                    ? repeated
+                    : std::make_shared<TierSearch>(tier_.table().sublists(), offloaded, options,
+                                                   search.request.job->reads_until());
+  return std::bind_front(&TierSearch::run, search.tier, tier_.finder());
+}
+
+bool ShardReader::download_for(const SearchPtr& search) {
+  const TierWait wait = search->request.job->store_wait();
+  const std::vector<TierObjectRef> wanted = search->tier->wanted();
+  const std::optional<TierObjectRef> awaited = search->tier->take_awaited();
+  search->awaited.reset();
+  if (awaited) {
+    tier_.load(*awaited, wait, [this, search](std::expected<TierObjectPtr, Refusal> object) {
+      if (!object) return search->reply(std::unexpected(object.error()));
+      search->awaited = *std::move(object);
+      admit_search(search);
+    });
+  }
+  for (const TierObjectRef& object : wanted) tier_.prefetch(object, wait.account);
+  return awaited.has_value();
 }
 
 Result<SearchOutcome> ShardReader::finish_search(const PendingSearch& search,
                                                  std::vector<storage::SearchResult> results) const {
   SearchOutcome outcome(search.request.parts.size());
+  results.resize(search.parts.size(), {.postponed = true});
   std::size_t bytes = 0;
   for (std::size_t i = 0; i < results.size(); ++i) {
     storage::SearchResult& found = results[i];
@@ -662,7 +704,8 @@ Result<SearchOutcome> ShardReader::finish_search(const PendingSearch& search,
                                 .next = found.last ? found.last->end : shard.from,
                                 .next_after = found.last ? found.last->append_time : after,
                                 .bounds = *current,
-                                .closed_time = current->closed_time(replica_.closed_time())};
+                                .closed_time = current->closed_time(replica_.closed_time()),
+                                .next_time = found.next_time};
   }
   const std::shared_ptr<net::Grant>& memory = search.request.memory;
   if (memory && bytes > 0 && !memory->grow(bytes)) return std::unexpected(no_memory_for_read());

@@ -117,7 +117,8 @@ class ShardReader {
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // Runs one job. After an error, the caller must discard whatever the job has counted. Fails like
   // SearchJob::run(), and with kShuttingDown or kUnavailable. Compacted records are searched only
-  // if the request has a single part.
+  // if the request has a single part. A job searches either local or offloaded records, as its
+  // first part requires, and postpones the other parts.
   void search(SearchRequest request, Reply<SearchOutcome> reply);
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
@@ -200,6 +201,8 @@ class ShardReader {
   [[nodiscard]] bool may_be_too_stale(const ReadRequest& request, const ShardBounds& bounds) const;
   void fetch_matches(ReadRequest request, Reply<ReadOutcome> reply);
   [[nodiscard]] storage::SearchPlan plan_search(PendingSearch& search);
+  // Starts the downloads that a job has asked for. Returns true if it runs again after the first.
+  [[nodiscard]] bool download_for(const SearchPtr& search);
   [[nodiscard]] Result<SearchOutcome> finish_search(
       const PendingSearch& search, std::vector<storage::SearchResult> results) const;
   // The job with this key in queued_searches_ has got its slot.

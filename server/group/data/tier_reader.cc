@@ -153,9 +153,12 @@ void TierReader::serve_all() {
   for (Waiter& waiter : std::exchange(waiters_, {})) serve(std::move(waiter));
 }
 
-TierObjectPtr TierReader::cached(const TierObjectRef& object) const {
+std::function<TierObjectPtr(const TierObjectRef&)> TierReader::finder() const {
   TierCache* const cache = deps_.cache();
-  return cache == nullptr ? nullptr : cache->find(object, deps_.env.now().monotonic);
+  return [kept = cache == nullptr ? nullptr : cache->shared_from_this(),
+          now = deps_.env.now().monotonic](const TierObjectRef& object) {
+    return kept ? kept->find(object, now) : nullptr;
+  };
 }
 
 void TierReader::prefetch(const TierObjectRef& object, const std::string& account) const {

@@ -72,8 +72,9 @@ class TierReader {
 
   // Replies with the object. If a sidecar is missing or corrupt, its bundle stands in for it.
   void load(TierObjectRef object, TierWait wait, Reply<TierObjectPtr> reply);
-  // Returns the object if it is in memory, and otherwise null.
-  [[nodiscard]] TierObjectPtr cached(const TierObjectRef& object) const;
+  // The result returns an object if it is in memory, and otherwise null. Any thread may call it.
+  [[nodiscard]] std::function<TierObjectPtr(const TierObjectRef&)> finder() const;
+  [[nodiscard]] const TierTable& table() const { return deps_.table; }
   // Starts a download if there is room for it.
   void prefetch(const TierObjectRef& object, const std::string& account) const;
 

@@ -188,18 +188,28 @@ MatchExtent ColumnSearch::extent_of(const Run& run, const SearchScope& scope) {
                   within ? MatchExtent::kAll : MatchExtent::kUnknown);
 }
 
-Result<bool> ColumnSearch::add_counted(const ScopedRun& part, query::Sink& sink,
-                                       std::size_t bytes_max) {
+bool ColumnSearch::count(const ScopedRun& part, const query::Sink& sink, query::RecordRows& rows) {
   if (extent_of(*part.run, part.scope) != MatchExtent::kAll) return false;
   const auto wanted = sink.counted_rows(part.run->earliest, part.run->latest);
   if (!wanted) return false;
-  rows_->arena().reset();
-  query::RecordRows rows(rows_->arena());
   const Result<bool> made = make_counted_rows(*reader_, rows_->values(), part, *wanted, rows);
   // The precomputed counts are derived data, so the block stands in if they cannot be read.
   if (!made && (made.error().code() == Errc::kCorrupt || made.error().code() == Errc::kIo))
     skipped_counts_ = true;
-  if (!made.value_or(false)) return false;
+  return made.value_or(false);
+}
+
+bool ColumnSearch::has_counts(const ScopedRun& part, const query::Sink& sink) {
+  rows_->arena().reset();
+  query::RecordRows rows(rows_->arena());
+  return count(part, sink, rows);
+}
+
+Result<bool> ColumnSearch::add_counted(const ScopedRun& part, query::Sink& sink,
+                                       std::size_t bytes_max) {
+  rows_->arena().reset();
+  query::RecordRows rows(rows_->arena());
+  if (!count(part, sink, rows)) return false;
   TRY(sink.add(rows, rows.rows(), bytes_max));
   return true;
 }

@@ -26,6 +26,7 @@
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/format/compression.h"
+#include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/sink.h"
 #include "storage/query/exec/vector.h"
@@ -104,8 +105,10 @@ class ColumnSearch {
   // what the sink reads. Fails only as Sink::add().
   [[nodiscard]] Result<bool> add_counted(const ScopedRun& part, query::Sink& sink,
                                          std::size_t bytes_max);
+  // True if add_counted() would add the run.
+  [[nodiscard]] bool has_counts(const ScopedRun& part, const query::Sink& sink);
 
-  // Valid until the next call of add_counted(), select() or excerpt().
+  // Valid until the next call of add_counted(), has_counts(), select() or excerpt().
   struct Matches {
     // May be null if there are no rows.
     query::RowBlock* block = nullptr;
@@ -129,6 +132,9 @@ class ColumnSearch {
   [[nodiscard]] const ColumnReader& reader() const { return *reader_; }
 
  private:
+  // Fills `rows`, which must use the arena of rows_, with what add_counted() adds.
+  [[nodiscard]] bool count(const ScopedRun& part, const query::Sink& sink, query::RecordRows& rows);
+
   const std::shared_ptr<const ColumnReader> reader_;
   const query::Query query_;
   const std::unique_ptr<ColumnRows> rows_;
