@@ -92,6 +92,8 @@ json::object limit_members(const StreamOptions& settings) {
   if (settings.shards) out["shard_count"] = *settings.shards;
   if (settings.retention) out["retention"] = age_limit_text(settings.retention->count());
   if (settings.retention_bytes) out["retention_bytes"] = size_limit_text(*settings.retention_bytes);
+  if (settings.local_retention)
+    out["local_retention"] = age_limit_text(settings.local_retention->count());
   if (settings.evict_after) out["evict"] = eviction_policy_text(*settings.evict_after);
   return out;
 }
@@ -123,8 +125,9 @@ Result<StreamOptions> requested_stream(const PlanStep& step) {
   StreamOptions settings;
   for (const auto& [key, value] : step.request) {
     const std::string name(key);
-    const char* const text_form = name == "retention_ms" ? "retention" : "evict";
-    if ((name == "retention_ms" || name == "evict_after_ms") && step.request.contains(text_form)) {
+    const std::string text_form =
+        name == "evict_after_ms" ? "evict" : name.substr(0, name.rfind("_ms"));
+    if (name.ends_with("_ms") && step.request.contains(text_form)) {
       return bad_member(name, fmt::format("'{}' is also given; remove one of them", text_form));
     }
     // Kafka clients can store limits that a file cannot request, such as a retention of 0. An
@@ -141,7 +144,8 @@ StreamChanges as_stream_changes(const StreamOptions& settings) {
           .retention_bytes = settings.retention_bytes,
           .evict_after = settings.evict_after,
           .shards = settings.shards,
-          .config = settings.config};
+          .config = settings.config,
+          .local_retention = settings.local_retention};
 }
 
 Result<ObjectsByName> fetch_streams(Session& session) {
@@ -167,6 +171,10 @@ Result<void> check_stream_step(Session& session, const Plan& /*plan*/, PlanStep&
   }
   if (step.before && step.before->at("shard_count") != result.at("shard_count")) {
     step.remark = "keys will map to other shards, and shards cannot be removed again";
+  }
+  if (step.before && !step.before->contains("local_retention") && stream.local_retention) {
+    if (!step.remark.empty()) step.remark += "; ";
+    step.remark += "the stream becomes tiered, which cannot be undone";
   }
   step.after = std::move(after);
   return {};
@@ -586,6 +594,7 @@ json::object stream_members(const StreamDescription& stream) {
     settings.retention_bytes =
         stream.retention_bytes ? static_cast<std::int64_t>(*stream.retention_bytes) : -1;
     settings.evict_after = stream.evict_after.value_or(kNeverEvict);
+    settings.local_retention = stream.local_retention;
   }
   json::object members = limit_members(settings);
   members["compact"] = compacted;

@@ -220,11 +220,11 @@ class Planner {
 
   // Requests the limits in which a stream differs from the policies of these files.
   void request_policy_limits(PlanStep& step, const json::object& stream) {
-    for (const char* member : kLimitMembers) {
+    if (stream.contains("compact")) return;
+    for (const char* member : {"retention", "retention_bytes", "local_retention", "evict"}) {
       const auto* const policy = deciding_policy(result_["policies"], step.name, member);
-      // A compacted stream has none of these members.
       if (policy == nullptr || !defined_.contains("policies/" + policy->first) ||
-          !stream.contains(member) || stream.at(member) == policy->second.at(member)) {
+          text_member(stream, member) == text_member(policy->second, member)) {
         continue;
       }
       step.request[member] = policy->second.at(member);

@@ -70,10 +70,11 @@ struct DocumentFlag {
 };
 
 // NOLINTBEGIN(modernize-use-designated-initializers): tables
-constexpr std::array<DocumentFlag, 4> kPolicyFlags = {{
+constexpr std::array<DocumentFlag, 5> kPolicyFlags = {{
     {"-s,--shards", "shard_count", false, "Number of shards"},
     {"--retention", "retention", false, "Keep records this long, or 'forever'"},
     {"--retention-bytes", "retention_bytes", false, "Keep at most this much, or 'unlimited'"},
+    {"--local-retention", "local_retention", false, "Move older records to the backup location"},
     {"--evict", "evict", false, "When a disk limit may delete records: after:DURATION or never"},
 }};
 constexpr std::array<DocumentFlag, 8> kSavedSearchFlags = {{
@@ -142,7 +143,7 @@ Result<json::object> find_document(Client& client, DocumentKind kind, const std:
 }
 
 std::string policies_table(const json::array& policies) {
-  Table table({"PATTERN", "SHARDS", "RETENTION", "MAX-SIZE", "EVICT", "SET"});
+  Table table({"PATTERN", "SHARDS", "RETENTION", "MAX-SIZE", "EVICT", "LOCAL", "SET"});
   for (const json::value& policy : policies) {
     const auto limit = [&policy](const char* member, std::string (*print)(std::int64_t)) {
       const json::value* const value = policy.get_object().if_contains(member);
@@ -153,7 +154,8 @@ std::string policies_table(const json::array& policies) {
     };
     table.add({cell_in(policy, "name"), cell_in(policy, "shard_count"),
                limit("retention_ms", age_limit_text), limit("retention_bytes", size_limit_text),
-               limit("evict_after_ms", eviction), cell_in(policy, "set")});
+               limit("evict_after_ms", eviction), limit("local_retention_ms", age_limit_text),
+               cell_in(policy, "set")});
   }
   return table.text();
 }
@@ -212,8 +214,9 @@ Outcome store_document(Session& session, const DocumentOptions& options, json::o
                        PutMode mode) {
   const std::string id = cell_in(document, "id", options.id);
   for (const auto& [member, value] : options.changes) {
-    // The node accepts these two as text, and returns them in milliseconds.
+    // The node accepts these as text, and returns them in milliseconds.
     if (member == "retention") document.erase("retention_ms");
+    if (member == "local_retention") document.erase("local_retention_ms");
     if (member == "evict") document.erase("evict_after_ms");
     document.erase(member);
     if (!value.is_null()) document[member] = value;

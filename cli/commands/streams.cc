@@ -63,6 +63,7 @@ The oldest records are deleted when they are older than --retention, or when the
 than --retention-bytes.
 --evict after:6h also lets a node that is above its disk limit (logd --limits-disk) delete records
 that are at least six hours old.
+For --local-retention, see 'logctl streams set --help'.
 
 With --compact, every record needs a key, and may be removed once a later record with its key is an
 hour old (--config min.compaction.lag.ms=...). A compacted stream stays compacted.
@@ -76,6 +77,10 @@ deleted within seconds.
 A pattern such as 'k8s-*' changes all existing streams that match. If that may delete records at
 once, it asks for confirmation. For streams that are created later, see 'logctl policies'.
 
+--local-retention moves older records from the disks to the nodes' backup location (backup.url),
+where reads and searches still find them. That location then has their only copy, and the stream
+stays tiered; 'forever' stops further offloading. Read docs/operating/tiering.md first.
+
 --shards adds shards while the stream is in use; they cannot be removed again. Existing records stay
 where they are, and keys then map to other shards. 'logctl read' and 'logctl tail' still return the
 records of each key in order, unless a Kafka client has written them. Kafka consumers may get them
@@ -84,6 +89,7 @@ out of order across the change, as in Kafka.
 Examples:
   logctl streams set app --retention 1d
   logctl streams set app --retention forever --retention-bytes 10GiB
+  logctl streams set app --retention 365d --local-retention 7d
   logctl streams set app --shards 12
   logctl streams set 'k8s-*' --retention 3d --dry-run
   logctl streams set prices --config min.compaction.lag.ms=60000
@@ -122,6 +128,7 @@ struct StreamsListOptions {
 struct StreamsDescribeOptions {
   std::string stream;
   ListFormat format = ListFormat::kTable;
+  WallTime now{};
 };
 
 struct StreamsSetOptions {
@@ -154,6 +161,8 @@ std::string retention_text(const StreamDescription& stream) {
   if (is_compacted_stream(stream)) return "newest per key";
   std::string text = stream.retention ? human_duration(*stream.retention) : "forever";
   if (stream.retention_bytes) text += ", " + human_bytes(*stream.retention_bytes);
+  if (stream.local_retention)
+    text += fmt::format(" ({} local)", age_limit_text(stream.local_retention->count()));
   return text;
 }
 
@@ -236,6 +245,13 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
     differ.push_back(fmt::format("evict {}, not {}", eviction_text(stream), asked));
     changes += " --evict " + asked;
   }
+  if (wanted.local_retention && wanted.local_retention != stream.local_retention) {
+    const std::string asked = retention_flag(*wanted.local_retention);
+    differ.push_back(fmt::format("local-retention {}, not {}",
+                                 stream.local_retention.transform(retention_flag).value_or("off"),
+                                 asked));
+    changes += " --local-retention " + asked;
+  }
   if (differ.empty()) return error;
   std::string text =
       fmt::format("stream '{}' exists with {}", options.stream, fmt::join(differ, " and "));
@@ -254,6 +270,10 @@ void tell(Session& session, const StreamDescription& stream, ListFormat format) 
       fmt::format("stream {}: {} shard{}, kept {}{}", stream.name, stream.shards.size(),
                   stream.shards.size() == 1 ? "" : "s", retention_text(stream),
                   stream.evict_after ? ", evict " + eviction_text(stream) : ""));
+  if (stream.retention && stream.local_retention >= stream.retention) {
+    session.terminal.status(
+        "its records are deleted before they reach the local retention; raise --retention");
+  }
 }
 
 struct StreamSize {
@@ -291,9 +311,9 @@ Result<std::vector<StreamDescription>> streams_to_set(Session& session,
                                                       const StreamsSetOptions& options) {
   TRY_ASSIGN(streams, current_streams(session.client));
   const StreamChanges& changes = options.changes;
-  const bool skips_compacted =
-      has_pattern({options.stream}) &&
-      (changes.retention || changes.retention_bytes || changes.evict_after || changes.shards);
+  const bool skips_compacted = has_pattern({options.stream}) &&
+                               (changes.retention || changes.retention_bytes ||
+                                changes.local_retention || changes.evict_after || changes.shards);
   std::erase_if(streams, [&](const StreamDescription& stream) {
     if (!pattern_selects(options.stream, stream)) return true;
     if (!skips_compacted || !is_compacted_stream(stream)) return false;
@@ -373,7 +393,15 @@ const char* why_no_streams(const Session& session) {
 
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   TRY_ASSIGN(streams, session.client.list_streams());
-  Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "EVICT", "CREATED"});
+  const bool any_tiered = std::ranges::any_of(
+      streams, [](const StreamDescription& stream) { return stream.local_retention.has_value(); });
+  const auto row = [any_tiered](std::vector<std::string> cells) {
+    constexpr int kOffloadedColumn = 4;
+    if (!any_tiered) cells.erase(cells.begin() + kOffloadedColumn);
+    return cells;
+  };
+  Table table(row({"STREAM", "SHARDS", "RECORDS", any_tiered ? "LOCAL" : "SIZE", "OFFLOADED",
+                   "RETENTION", "EVICT", "CREATED"}));
   if (!streams.empty() && streams.front().unconfirmed) {
     session.terminal.status(
         "this list may be out of date: the node cannot reach the metadata leader; see 'logctl "
@@ -385,13 +413,14 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
       json::object out = json_stream(stream);
       add_stream_counters(stream, out);
       session.terminal.data(json::serialize(out) + "\n");
-    } else {
-      const std::optional<StreamSize> size = size_of(stream);
-      table.add({stream.name, std::to_string(stream.shards.size()),
-                 size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
-                 retention_text(stream), eviction_text(stream),
-                 short_time(stream.created, session.global.zone)});
+      continue;
     }
+    const std::optional<StreamSize> size = size_of(stream);
+    const std::string offloaded = size ? human_bytes(tier_totals(stream).offloaded_bytes) : "?";
+    table.add(row({stream.name, std::to_string(stream.shards.size()),
+                   size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
+                   stream.local_retention ? offloaded : "-", retention_text(stream),
+                   eviction_text(stream), short_time(stream.created, session.global.zone)}));
   }
   if (options.format == ListFormat::kJson) return ExitCode::kOk;
   if (streams.empty()) {
@@ -414,6 +443,22 @@ std::string compaction_table(const StreamDescription& stream, const Session& ses
                state.running_below ? fmt::format("at offset {} of {}", state.running_offset.value(),
                                                  state.running_below->value())
                                    : "-"});
+  }
+  return table.text();
+}
+
+std::string tier_table(const StreamDescription& stream, WallTime now) {
+  Table table({"SHARD", "LOCAL", "OFFLOADED", "OFFLOADED RECORDS", "UNPUBLISHED", "LAG"});
+  for (const auto& shard : stream.shards) {
+    if (!shard.tier) continue;
+    const StreamDescription::Tier& tier = *shard.tier;
+    // The clock of this machine may be behind that of the cluster.
+    const auto lag = std::chrono::ceil<std::chrono::seconds>(
+        now - std::min(now, tier.unpublished_since.value_or(now)));
+    table.add({std::to_string(shard.number.value()), human_bytes(shard.bytes),
+               human_bytes(tier.offloaded_bytes), std::to_string(tier.offloaded_records),
+               human_bytes(tier.unpublished_bytes),
+               tier.unpublished_since ? human_duration(lag) : "-"});
   }
   return table.text();
 }
@@ -443,15 +488,18 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
                  shard.unavailable->describe()});
       continue;
     }
-    table.add(
-        {std::to_string(shard.number.value()), std::to_string(shard.group.value()),
-         std::to_string(shard.start.value()), std::to_string(shard.next.value()),
-         std::to_string(shard.records()), human_bytes(shard.bytes), std::to_string(shard.producers),
-         shard.last_append == WallTime() ? "-"
-                                         : short_time(shard.last_append, session.global.zone)});
+    table.add({std::to_string(shard.number.value()), std::to_string(shard.group.value()),
+               std::to_string(shard.start.value()), std::to_string(shard.next.value()),
+               std::to_string(shard.records()),
+               human_bytes(shard.bytes + (shard.tier ? shard.tier->offloaded_bytes : 0)),
+               std::to_string(shard.producers),
+               shard.last_append == WallTime()
+                   ? "-"
+                   : short_time(shard.last_append, session.global.zone)});
   }
   session.terminal.data(table.text());
   if (is_compacted_stream(stream)) session.terminal.data("\n" + compaction_table(stream, session));
+  if (stream.local_retention) session.terminal.data("\n" + tier_table(stream, options.now));
   return ExitCode::kOk;
 }
 
@@ -603,6 +651,7 @@ struct StreamsArguments {
   std::optional<std::string> shards;
   std::optional<std::string> retention;
   std::optional<std::string> retention_bytes;
+  std::optional<std::string> local_retention;
   std::optional<std::string> evict;
   std::vector<std::string> config;
   bool compact = false;
@@ -613,6 +662,17 @@ struct StreamsArguments {
   StreamsDeleteOptions remove;
   std::string output = "table";
 };
+
+void declare_common_settings(CLI::App& command, StreamsArguments& arguments) {
+  command.add_option("--local-retention", arguments.local_retention,
+                     "Move records of this age to the backup location; cannot be undone");
+  command
+      .add_option("--config", arguments.config,
+                  "A Kafka topic setting, such as min.compaction.lag.ms=0; may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
+}
 
 void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   CLI::App* streams =
@@ -637,15 +697,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
                      "When a disk limit may delete records: after:DURATION or never [never]");
   create->add_flag("--compact", arguments.compact,
                    "Keep the newest record of each key, instead of a retention");
-  const auto with_config = [&arguments](CLI::App* command) {
-    command
-        ->add_option("--config", arguments.config,
-                     "A Kafka topic setting, such as min.compaction.lag.ms=0; may be repeated")
-        ->expected(1)
-        ->take_all()
-        ->allow_extra_args(false);
-  };
-  with_config(create);
+  declare_common_settings(*create, arguments);
   create->footer(kStreamsCreateHelp);
   with_output(create);
   with_output(streams->add_subcommand("ls", "List streams"));
@@ -653,12 +705,12 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   set->add_option("STREAM", arguments.set.stream, "The stream, or a pattern such as 'k8s-*'")
       ->required();
   set->add_option("-s,--shards", arguments.shards, "The new number of shards; it can only grow");
-  with_config(set);
   set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
   set->add_option("--retention-bytes", arguments.retention_bytes,
                   "Keep at most this much, or 'unlimited'");
   set->add_option("--evict", arguments.evict,
                   "When a disk limit may delete records: after:DURATION or never");
+  declare_common_settings(*set, arguments);
   set->add_flag("-y,--yes", arguments.set.yes, "Do not ask for confirmation");
   set->add_flag("--dry-run", arguments.set.dry_run, "Only show the resulting settings");
   set->footer(kStreamsSetHelp);
@@ -706,6 +758,8 @@ Result<Settings> stream_settings(const StreamsArguments& arguments) {
   TRY(take("--retention", arguments.retention, parse_retention, settings.retention));
   TRY(take("--retention-bytes", arguments.retention_bytes, parse_retention_bytes,
            settings.retention_bytes));
+  TRY(take("--local-retention", arguments.local_retention, parse_local_retention,
+           settings.local_retention));
   TRY(take("--evict", arguments.evict, parse_eviction_policy, settings.evict_after));
   return settings;
 }
@@ -736,11 +790,11 @@ Result<Action> prepare_set(const StreamsArguments& arguments, WallTime now) {
   StreamsSetOptions options = arguments.set;
   options.now = now;
   TRY_ASSIGN(changes, stream_settings<StreamChanges>(arguments));
-  const bool retains = changes.retention || changes.retention_bytes;
+  const bool retains = changes.retention || changes.retention_bytes || changes.local_retention;
   if (!retains && !changes.evict_after && !changes.shards && changes.config.empty()) {
-    return fail(
-        Errc::kInvalidArgument,
-        "nothing to change: add --retention, --retention-bytes, --evict, --shards or --config");
+    return fail(Errc::kInvalidArgument,
+                "nothing to change: add --retention, --retention-bytes, --local-retention, "
+                "--evict, --shards or --config");
   }
   // Topic settings would silently take precedence.
   if (retains && !changes.config.empty()) {
@@ -773,8 +827,9 @@ Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& 
   if (name == "delete") return with_client(run_streams_delete, arguments.remove);
   TRY_ASSIGN(format, parse_list_format(arguments.output));
   if (name == "ls") return with_client(run_streams_list, StreamsListOptions{.format = format});
-  return with_client(run_streams_describe,
-                     StreamsDescribeOptions{.stream = arguments.describe.stream, .format = format});
+  return with_client(
+      run_streams_describe,
+      StreamsDescribeOptions{.stream = arguments.describe.stream, .format = format, .now = now});
 }
 
 class StreamsCommand final : public Command {

@@ -155,6 +155,10 @@ rejected.
 	Default size above which the oldest records of a stream are deleted, or unlimited. The limit
 	applies to all shards together. Default: unlimited.
 
+*--streams-local-retention* _DURATION_ (*LOGD_STREAMS_LOCAL_RETENTION*, _streams.local_retention_)
+	Default age at which the records of a new stream move from the disks to *--backup-url*, which
+	then has their only copy. Applies from feature level 2 on. Default: off.
+
 *--streams-evict* _POLICY_ (*LOGD_STREAMS_EVICT*, _streams.evict_)
 	When *--limits-disk* may delete the records of a stream that a log input has created:
 	after:DURATION, or never. Applies to new streams. Default: after:1h.

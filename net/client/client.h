@@ -188,6 +188,9 @@ struct StreamOptions {
   // new stream then gets the cluster's eviction policy for logs (streams.evict). This needs only
   // the write permission, and never conflicts with an existing stream.
   bool for_logs = false;
+  // Makes the stream tiered, which cannot be undone: records of this age leave the disks, and are
+  // read from the backup location (docs/operating/tiering.md). Negative: no further ones do.
+  std::optional<std::chrono::milliseconds> local_retention{};
 };
 
 // Unset settings are left unchanged.
@@ -199,6 +202,7 @@ struct StreamChanges {
   std::optional<std::uint32_t> shards{};
   // The topic settings to change, as in StreamOptions. The others stay.
   std::map<std::string, std::string> config{};
+  std::optional<std::chrono::milliseconds> local_retention{};
 };
 
 struct StreamDescription {
@@ -220,6 +224,16 @@ struct StreamDescription {
     // Set while a compaction is in progress. It has copied the shard up to `running_offset`.
     std::optional<Offset> running_below;
     Offset running_offset;
+  };
+  // Where the records of a tiered stream are. The sizes are estimates, before compression.
+  struct Tier {
+    // The oldest records, which only the backup location has.
+    std::uint64_t offloaded_records = 0;
+    std::uint64_t offloaded_bytes = 0;
+    // The newest records, which cannot be offloaded until a backup has copied them. They were all
+    // appended after `unpublished_since`, which is unset if there are none.
+    std::uint64_t unpublished_bytes = 0;
+    std::optional<WallTime> unpublished_since{};
   };
   struct Shard {
     ShardNumber number;
@@ -243,6 +257,8 @@ struct StreamDescription {
     bool elsewhere = false;
     // Set once the first compaction has begun.
     std::optional<Compaction> compaction{};
+    // Set if the stream is tiered. `bytes` then counts only the records on the disks.
+    std::optional<Tier> tier{};
 
     [[nodiscard]] std::uint64_t records() const {
       return next - start - (compaction ? compaction->removed_records : 0);
@@ -259,6 +275,8 @@ struct StreamDescription {
   std::optional<std::chrono::milliseconds> evict_after{};
   // True if a Kafka client has created the stream, or if it has topic settings.
   bool is_topic = false;
+  // As in StreamOptions. Unset: the stream is not tiered.
+  std::optional<std::chrono::milliseconds> local_retention{};
 };
 
 // A range of requested records that a tail cannot return. `reason` is kTrimmed if they no longer

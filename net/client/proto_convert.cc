@@ -41,7 +41,8 @@ StreamSettings settings_given_by(const auto& given) {
           .retention_ms = given.retention.transform(to_ms),
           .retention_bytes = given.retention_bytes,
           .config = ConfigChanges(given.config.begin(), given.config.end()),
-          .evict_after_ms = given.evict_after.transform(to_ms)};
+          .evict_after_ms = given.evict_after.transform(to_ms),
+          .local_retention_ms = given.local_retention.transform(to_ms)};
 }
 
 }  // namespace
@@ -51,6 +52,8 @@ wire::Request create_stream_request(std::string_view name, const StreamOptions& 
   request.mutable_create_stream()->set_name(std::string(name));
   request.mutable_create_stream()->set_for_logs(options.for_logs);
   encode_settings(settings_given_by(options), *request.mutable_create_stream());
+  // Version 1.0 would ignore the setting, and report success.
+  if (options.local_retention) request.set_min_feature_level(kTieringLevel.value());
   return request;
 }
 
@@ -58,6 +61,7 @@ wire::Request change_stream_request(std::string_view name, const StreamChanges& 
   wire::Request request;
   request.mutable_change_stream()->set_name(std::string(name));
   encode_settings(settings_given_by(changes), *request.mutable_change_stream());
+  if (changes.local_retention) request.set_min_feature_level(kTieringLevel.value());
   return request;
 }
 
@@ -79,6 +83,9 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
   }
   if (stream.has_evict_after_ms()) {
     description.evict_after = std::chrono::milliseconds(stream.evict_after_ms());
+  }
+  if (stream.has_local_retention_ms()) {
+    description.local_retention = std::chrono::milliseconds(stream.local_retention_ms());
   }
   for (const wire::ConfigEntry& entry : stream.config()) {
     description.config.emplace(entry.name(), entry.value());
@@ -109,6 +116,14 @@ StreamDescription::Compaction compaction_of(const wire::CompactionStatus& status
 
 }  // namespace
 
+StreamDescription::Tier tier_of(const wire::TierStatus& status) {
+  const std::int64_t since_us = status.unpublished_since_us();
+  return {.offloaded_records = status.offloaded_records(),
+          .offloaded_bytes = status.offloaded_bytes(),
+          .unpublished_bytes = status.unpublished_bytes(),
+          .unpublished_since = since_us == 0 ? std::nullopt : std::optional(wall_time(since_us))};
+}
+
 StreamDescription description_of(const wire::DescribeStreamReply& reply) {
   StreamDescription description = description_of(reply.stream());
   for (const wire::ShardStatus& status : reply.shards()) {
@@ -126,6 +141,7 @@ StreamDescription description_of(const wire::DescribeStreamReply& reply) {
     found->producers = status.producers();
     found->chain = encode_hex(status.chain());
     if (status.has_compaction()) found->compaction = compaction_of(status.compaction());
+    if (status.has_tier()) found->tier = tier_of(status.tier());
     if (status.has_unavailable()) {
       found->unavailable =
           Error(code_of(status.unavailable().code()), status.unavailable().message());

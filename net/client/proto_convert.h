@@ -7,6 +7,7 @@
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 
@@ -22,6 +23,7 @@ namespace lignum::net {
 [[nodiscard]] StreamDescription description_of(const wire::StreamInfo& stream);
 // Unlike the overload above, also fills in the state of each shard, such as its offsets.
 [[nodiscard]] StreamDescription description_of(const wire::DescribeStreamReply& reply);
+[[nodiscard]] StreamDescription::Tier tier_of(const wire::TierStatus& status);
 [[nodiscard]] NodeStat stat_of(const wire::StatReply& reply);
 [[nodiscard]] SearchWork work_of(const wire::SearchStats& stats);
 // Decodes a wire::Counts message. kProtocol if it is malformed.

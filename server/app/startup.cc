@@ -428,6 +428,8 @@ net::StreamDefaults stream_defaults(const Options& options) {
                                  ? static_cast<std::int64_t>(*options.stream_retention_bytes)
                                  : -1,
           .logs_evict_after_ms = options.stream_evict.count(),
+          .local_retention_ms = options.stream_local_retention.transform(
+              [](auto age) -> std::int64_t { return age.count(); }),
           .backup_interval = options.backup_url.empty()
                                  ? std::nullopt
                                  : std::optional<Duration>(options.backup_interval)};

@@ -115,6 +115,13 @@ std::optional<ConfigEntry> unset_entry(const ConfigDef& def, const net::StreamRo
     // Rounded up: a tool that writes the value back must not shrink the limit, least of all to 0.
     entry.value = std::to_string(bytes <= 0 ? bytes : (bytes - 1) / shards + 1);
     entry.is_default = bytes == defaults.retention_bytes;
+  } else if (def.name == kRemoteStorageEnable && is_tiered(stream)) {
+    entry.value = "true";
+    entry.is_default = defaults.local_retention_ms.has_value();
+  } else if (def.name == kLocalRetentionMs && stream.local_retention_ms) {
+    // Kafka refuses -1 with a limited retention. Its default of -2 has the same effect.
+    if (*stream.local_retention_ms >= 0) entry.value = std::to_string(*stream.local_retention_ms);
+    entry.is_default = stream.local_retention_ms == defaults.local_retention_ms.value_or(-1);
   }
   return entry;
 }
@@ -217,6 +224,12 @@ Checked<net::StreamSettings> checked_update(const net::StreamRoute& stream,
                                 reset.of_topic.retention_bytes, reset.of_node.retention_bytes));
   update.retention_ms = ms;
   update.retention_bytes = bytes;
+  // A tool that does not know the local retention must not stop offloading, or the disks fill.
+  if (const auto local = update.config.find(kLocalRetentionMs);
+      is_tiered(stream) && local != update.config.end() && !local->second) {
+    update.local_retention_ms =
+        reset.is_explicit ? reset.of_topic.local_retention_ms : stream.local_retention_ms;
+  }
   const auto updated = update_stream(stream, update);
   if (!updated) return kafka_error(Code::kInvalidConfig, updated.error().message());
   return update;
@@ -254,7 +267,8 @@ std::vector<ConfigEntry> describe_broker_config(const net::RoutingTable& table,
                                    .name = {},
                                    .shards = std::vector<GroupId>(defaults.shards),
                                    .retention_ms = defaults.retention_ms,
-                                   .retention_bytes = defaults.retention_bytes};
+                                   .retention_bytes = defaults.retention_bytes,
+                                   .local_retention_ms = defaults.local_retention_ms};
   for (const auto& [topic_name, broker_name] : kBrokerSynonyms) {
     const ConfigDef& def = *find_config_def(topic_name).value();
     if (const auto entry = unset_entry(def, new_topic, defaults)) {

@@ -133,6 +133,7 @@ net::StreamDefaults topic_defaults(const Exchange& exchange, const net::StreamRo
       with_policies({}, *exchange.router().documents()->policies, stream.name);
   defaults.retention_ms = choose(policy.retention_ms, defaults.retention_ms);
   defaults.retention_bytes = choose(policy.retention_bytes, defaults.retention_bytes);
+  if (policy.local_retention_ms) defaults.local_retention_ms = policy.local_retention_ms;
   return defaults;
 }
 

@@ -168,12 +168,14 @@ Result<void> read_query_document(const json::object& members, WallTime now, Docu
 Result<void> read_policy(const json::object& members, schema::ChangeStream& out) {
   // Which of two retentions applies must not depend on their order.
   if ((members.contains("retention") && members.contains("retention_ms")) ||
+      (members.contains("local_retention") && members.contains("local_retention_ms")) ||
       (members.contains("evict") && members.contains("evict_after_ms"))) {
     return invalid_document("give a setting either as text or in milliseconds, not both");
   }
   if (members.empty() || members.contains("compact")) {
     return invalid_document(
-        "a policy sets one or more of shard_count, retention, retention_bytes and evict");
+        "a policy sets one or more of shard_count, retention, retention_bytes, "
+        "local_retention and evict");
   }
   StreamChanges settings;
   for (const auto& [name, value] : members) {
@@ -186,6 +188,7 @@ Result<void> read_policy(const json::object& members, schema::ChangeStream& out)
   if (settings.retention) out.set_retention_ms(settings.retention->count());
   if (settings.retention_bytes) out.set_retention_bytes(*settings.retention_bytes);
   if (settings.evict_after) out.set_evict_after_ms(settings.evict_after->count());
+  if (settings.local_retention) out.set_local_retention_ms(settings.local_retention->count());
   return check_shard_count(settings.shards.value_or(1));
 }
 
@@ -208,6 +211,8 @@ void add_policy_members(const schema::ChangeStream& settings, json::object& out)
   if (settings.has_retention_ms()) out["retention_ms"] = limit(settings.retention_ms());
   if (settings.has_retention_bytes()) out["retention_bytes"] = limit(settings.retention_bytes());
   if (settings.has_evict_after_ms()) out["evict_after_ms"] = limit(settings.evict_after_ms());
+  if (settings.has_local_retention_ms())
+    out["local_retention_ms"] = limit(settings.local_retention_ms());
 }
 
 std::string audited_members(const Document& document) {

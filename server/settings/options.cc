@@ -422,6 +422,9 @@ std::vector<Setting> section_settings() {
        value_or("unlimited", &Options::stream_retention_bytes, parse_default_retention_bytes,
                 exact_size),
        "default size above which a stream's oldest records are deleted (or unlimited)"},
+      {"streams.local_retention",
+       value_or("off", &Options::stream_local_retention, parse_period, exact_period),
+       "default age at which records move from the disks to backup.url (such as 7d, or off)"},
       {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
        "when limits.disk may delete records of streams that log inputs create (or never)"},
       {"syslog.udp", value(&Options::syslog_udp, parse_syslog_listener, print_syslog_listener),
@@ -704,6 +707,10 @@ Result<void> validate(const Settings& settings) {
     return reject("syslog.stream",
                   "senders could write to any stream; begin the name with a prefix, as in "
                   "syslog-{app}, or set syslog.user");
+  }
+  if (options.stream_local_retention && options.backup_url.empty()) {
+    return reject("streams.local_retention",
+                  "older records move to the backup location; set backup.url");
   }
   if (options.peers.empty()) {
     // An unset variable in a template would create a cluster on every node.

@@ -114,6 +114,8 @@ struct Options {
   std::uint32_t stream_shards = 4;
   std::optional<std::chrono::milliseconds> stream_retention = std::chrono::days(7);
   std::optional<std::uint64_t> stream_retention_bytes;
+  // The age at which the records of new streams are offloaded. If unset, they are not tiered.
+  std::optional<std::chrono::milliseconds> stream_local_retention;
   // The minimum age for eviction of the streams that log inputs create. Negative: never.
   std::chrono::milliseconds stream_evict = std::chrono::hours(1);
 

@@ -28,6 +28,7 @@ STORED_PROTOS = {"alert_log.proto", "backup.proto", "commands.proto", "peer.prot
 # In all commands, URL stands for a backup location, and DIR for the data directory.
 SETUP = [
     "streams create app --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h",
+    "streams create tiered --shards 1 --local-retention 1d",
     "streams create table --shards 1 --compact",
     "append app --json --key web1",
     "users add shop --write shop-* --write-rate 1MiB/s --read-rate 1MiB/s --search-cpu 50% --max-shards 8 --expires 90d",
@@ -40,7 +41,7 @@ SETUP = [
     "metrics add lines app level:error --every 1s",
     "alerts add errors app level:error --window 1h --every 1s --above 0 --label a=b --annotation a=b --owner ada",
     "alerts mute errors 1h",
-    "policies add k8s-* --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h",
+    "policies add k8s-* --shards 1 --retention 30d --local-retention 1d --retention-bytes 1GiB --evict after:6h",
     "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada --viewers staff --private",
     "ingest-rules add probes web path=/healthz --drop --yes",
     "contexts add local 127.0.0.1:1",
@@ -48,7 +49,7 @@ SETUP = [
 RECORDS = '{"level":"error","msg":"failed","host":"web1","ms":12}\n{"level":"info","msg":"done","ms":3}\n'
 
 JSON_COMMANDS = [
-    "policies ls", "searches describe slow", "searches ls",
+    "streams describe tiered", "policies ls", "searches describe slow", "searches ls",
     "ingest-rules ls",
     "alerts describe errors", "alerts history errors", "alerts ls", "alerts test errors", "append app --json",
     "backups create URL", "backups ls URL", "backups verify URL", "balance", "cluster status",
@@ -62,6 +63,7 @@ JSON_REQUESTS = [
     "/v1/alerts", "/v1/alerts/errors", "/v1/alerts/errors/history", "/v1/cluster", "/v1/consumers",
     "/v1/consumers/billing", "/v1/receivers", "/v1/roles", "/v1/sso", "/v1/streams/app",
     "/v1/streams/app/counts?by=host&of=ms", "/v1/streams/app/counts?step=1h", "/v1/streams/app/records?cursor=true",
+    "/v1/streams/tiered",
     "/v1/streams/missing", "/v1/streams?counters=true&limit=9", "/v1/users", "/v1/whoami",
 ]
 ROUTES_WITH_PARAMETERS = [

@@ -89,6 +89,7 @@ struct SizeRequest {
       shard->start = Offset(each.offsets().start_offset());
       shard->next = Offset(each.offsets().watermark());
       shard->bytes = each.offsets().bytes();
+      if (each.offsets().has_tier()) shard->tier = tier_of(each.offsets().tier());
       shard->last_append = wall_time(each.offsets().watermark_after_us());
     }
     return declined;

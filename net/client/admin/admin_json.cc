@@ -42,6 +42,16 @@ void add_consumer_lag(const ConsumerLag& lag, json::object& out) {
   if (lag.partial) out["lag_partial"] = true;
 }
 
+json::object json_tier(const StreamDescription::Tier& tier) {
+  json::object out;
+  out["offloaded_records"] = tier.offloaded_records;
+  out["offloaded_bytes"] = tier.offloaded_bytes;
+  out["unpublished_bytes"] = tier.unpublished_bytes;
+  if (tier.unpublished_since)
+    out["unpublished_since"] = rfc3339(*tier.unpublished_since, Zone::kUtc);
+  return out;
+}
+
 Result<std::chrono::milliseconds> milliseconds_or_null(const std::optional<std::string>& text) {
   if (!text) return std::chrono::milliseconds(-1);
   TRY_ASSIGN(count, parse_whole_number(*text, INT64_MAX));
@@ -67,12 +77,17 @@ Result<void> read_common_setting(std::string_view name, const std::optional<std:
   }
   if (name == "retention_bytes")
     return set(settings.retention_bytes, parse_retention_bytes(text.value_or("unlimited")));
+  if (name == "local_retention")
+    return set(settings.local_retention, parse_local_retention(text.value_or("forever")));
+  if (name == "local_retention_ms")
+    return set(settings.local_retention, milliseconds_or_null(text));
   if (name == "evict")
     return set(settings.evict_after, parse_eviction_policy(text.value_or("never")));
   if (name == "evict_after_ms") return set(settings.evict_after, milliseconds_or_null(text));
   return fail(Errc::kInvalidArgument,
               fmt::format("unknown setting '{}'; use shard_count, retention, retention_ms, "
-                          "retention_bytes, evict, evict_after_ms or compact",
+                          "retention_bytes, local_retention, local_retention_ms, evict, "
+                          "evict_after_ms or compact",
                           name));
 }
 
@@ -130,6 +145,8 @@ json::object json_stream(const StreamDescription& stream) {
   if (stream.retention) out["retention_ms"] = stream.retention->count();
   if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
   if (stream.evict_after) out["evict_after_ms"] = stream.evict_after->count();
+  if (const auto age = stream.local_retention)
+    out["local_retention_ms"] = age->count() < 0 ? json::value() : json::value(age->count());
   if (stream.is_topic) out["topic"] = true;
   if (!stream.config.empty()) {
     json::object& config = out["config"].emplace_object();
@@ -155,6 +172,20 @@ void add_stream_counters(const StreamDescription& stream, json::object& out) {
   out["bytes"] = bytes;
   out["appended_records"] = appended;
   if (last != WallTime()) out["last_append"] = rfc3339(last, Zone::kUtc);
+  if (stream.local_retention) out["tier"] = json_tier(tier_totals(stream));
+}
+
+StreamDescription::Tier tier_totals(const StreamDescription& stream) {
+  StreamDescription::Tier sum;
+  for (const auto& shard : stream.shards) {
+    if (!shard.tier) continue;
+    sum.offloaded_records += shard.tier->offloaded_records;
+    sum.offloaded_bytes += shard.tier->offloaded_bytes;
+    sum.unpublished_bytes += shard.tier->unpublished_bytes;
+    if (const auto since = shard.tier->unpublished_since)
+      sum.unpublished_since = std::min(*since, sum.unpublished_since.value_or(*since));
+  }
+  return sum;
 }
 
 json::object json_shard(const StreamDescription::Shard& shard) {
@@ -170,6 +201,7 @@ json::object json_shard(const StreamDescription::Shard& shard) {
   out["bytes"] = shard.bytes;
   if (shard.last_append != WallTime()) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
   out["producers"] = shard.producers;
+  if (shard.tier) out["tier"] = json_tier(*shard.tier);
   if (!shard.compaction) return out;
   const StreamDescription::Compaction& state = *shard.compaction;
   json::object& compaction = out["compaction"].emplace_object();

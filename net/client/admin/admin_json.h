@@ -28,6 +28,8 @@ namespace lignum {
 // Adds the totals over the shards of a stream that Client::measure_streams() has measured. Adds
 // nothing if a shard is unavailable.
 void add_stream_counters(const StreamDescription& stream, boost::json::object& out);
+// Sums the figures of the available shards, and keeps the earliest time.
+[[nodiscard]] StreamDescription::Tier tier_totals(const StreamDescription& stream);
 // A shard as describe_stream() returns it.
 [[nodiscard]] boost::json::object json_shard(const StreamDescription::Shard& shard);
 

@@ -291,6 +291,16 @@ groups:
             "logctl cluster status" has the message.
           runbook: docs/operating/backup.md#monitoring-backups
 
+      # Offloading stops when backups do, so the three rules above also cover it.
+      - alert: LignumTierUnreadable
+        expr: increase(lignum_tier_download_failures_total[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} cannot read offloaded records from the backup location. Its log has the reason.
+          runbook: docs/operating/tiering.md#when-the-store-fails
+
       # Consumer groups
 
       # The node that reports the lag may change, and a scrape may lack it. Neither restarts the alert.

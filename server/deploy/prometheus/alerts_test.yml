@@ -275,6 +275,16 @@ tests:
           - {labels: '{alertname="LignumBackupOld"}', value: 1}
           - {labels: '{alertname="LignumBackupIncomplete"}', value: 1}
 
+  - name: One download of offloaded records fails on one node, and all fail on another
+    interval: 1m
+    input_series:
+      - {series: 'lignum_tier_download_failures_total{job="lignum", instance="a"}', values: '0x11 1x20'}
+      - {series: 'lignum_tier_download_failures_total{job="lignum", instance="b"}', values: '0+1x30'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="LignumTierUnreadable", instance="b"}', value: 1}]
+
   - name: One node's copy of the audit outbox is stale; later the outbox is stuck
     interval: 1m
     input_series:

@@ -107,6 +107,27 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
   });
 }
 
+// Only the groups with a shard of a tiered stream have values.
+void add_offloading(MetricsWriter& out, const wire::StatReply& stat) {
+  using Tier = wire::TierStatus;
+  const auto gauge = [&](std::string_view name, std::string_view help, auto value) {
+    out.begin(MetricType::kGauge, name, help);
+    for (const wire::GroupStatus& group : stat.groups()) {
+      if (!group.has_tier()) continue;
+      out.add(static_cast<double>(value(group.tier())),
+              {{.name = "group", .value = std::to_string(group.group())}});
+    }
+  };
+  gauge("raft_group_offloaded_bytes", "Size of the records that only the backup location has",
+        [](const Tier& tier) { return tier.offloaded_bytes(); });
+  gauge("raft_group_unpublished_bytes",
+        "Size of the records of tiered streams that wait for a backup",
+        [](const Tier& tier) { return tier.unpublished_bytes(); });
+  gauge("raft_group_unpublished_since_timestamp_seconds",
+        "Unix time after which all unpublished records were appended, or 0 if there are none",
+        [](const Tier& tier) { return to_seconds(Duration(tier.unpublished_since_us())); });
+}
+
 void add_rejections(MetricsWriter& out, const Rejections& rejections) {
   out.begin(MetricType::kCounter, "http_rejected_records_total",
             "Records in Loki, OTLP and Elasticsearch requests that were not stored")
@@ -472,6 +493,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_backups(out, stat);
   add_alerting(out, backend.node.info.alerting());
   add_groups(out, stat);
+  add_offloading(out, stat);
   add_consumers(out, backend, exchange.caller(), stat);
   // The standard metrics of the Prometheus client libraries.
   MetricsWriter process("process_");

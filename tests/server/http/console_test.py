@@ -59,6 +59,15 @@ class Console(PageCase):
         page.click("#logout")
         page.expect("[document.getElementById('login').open, sessionStorage.length]", [True, 0])
 
+    def test_stream_becomes_tiered(self):
+        self.logctl("streams", "create", "cold")
+        self.addCleanup(self.logctl, "streams", "delete", "cold", "--yes")
+        self.show("#/streams/cold")
+        self.page.act("edit")
+        self.page.submit(local_retention="36h")
+        self.page.expect_text("Keeps on the disks for 36h")
+        self.page.expect_text("only in the backup location")
+
     def test_stream_is_created_changed_read_and_deleted(self):
         page = self.page
         self.show("#/streams", self.add_user("manager", "--manage", "new-*", "--read", "new-*"))

@@ -17,10 +17,17 @@ import {
 const kAllStreams = ['#/streams', 'Streams'];
 
 // The settings of a stream, as PUT and PATCH take them.
-const settingsOf = ({retention_ms: age, retention_bytes: size, evict_after_ms: evict}) => ({
+const settingsOf = ({
+  retention_ms: age,
+  retention_bytes: size,
+  evict_after_ms: evict,
+  local_retention_ms: local,
+}) => ({
   retention: age === undefined ? 'forever' : exactDuration(age),
   retention_bytes: size === undefined ? 'unlimited' : exactBytes(size),
   evict: evict === undefined ? 'never' : `after:${evict ? exactDuration(evict) : '0s'}`,
+  local_retention:
+    local === undefined ? '' : local === null ? 'forever' : local ? exactDuration(local) : '0s',
 });
 
 function settingFields(values = {}) {
@@ -28,7 +35,7 @@ function settingFields(values = {}) {
     textField(name, label, {
       hint,
       value: values[name],
-      ...(values[name] ? {required: ''} : {placeholder: 'default'}),
+      ...(values[name] ? {required: ''} : {placeholder: name in values ? 'off' : 'default'}),
     });
   return [
     fieldRow(
@@ -39,6 +46,11 @@ function settingFields(values = {}) {
       'evict',
       'Eviction',
       'never, or an age such as after:6h. Older records are deleted early if a node is above its disk limit.',
+    ),
+    field(
+      'local_retention',
+      'Keep on the disks for',
+      'Such as 7d. Older records move to the backup location, which then has their only copy. This cannot be undone.',
     ),
   ];
 }
@@ -169,7 +181,10 @@ function showStreamList(element, signal) {
       return table(
         [
           ['Stream', stream => [stream.name, stream.topic && [' ', badge('topic')]]],
-          ['Size', size, 'number metered'],
+          [rows.some(stream => stream.tier) ? 'Local' : 'Size', size, 'number metered'],
+          ...(rows.some(stream => stream.tier)
+            ? [['Offloaded', ({tier}) => (tier ? bytes(tier.offloaded_bytes) : soft('–')), 'number']]
+            : []),
           [
             'Appended',
             stream => stream.appended_records !== undefined && formatCount(stream.appended_records),
@@ -197,6 +212,8 @@ function showStreamList(element, signal) {
   });
 }
 
+const offloadedBytes = shard => shard.tier?.offloaded_bytes ?? 0;
+
 function shardTable({name}, shards) {
   const link = (shard, offset) =>
     shard.end_offset > shard.start_offset &&
@@ -209,7 +226,7 @@ function shardTable({name}, shards) {
       ['Group', shard => shard.group, 'number'],
       ['First offset', shard => link(shard, shard.start_offset) || soft('–'), 'number'],
       ['Last offset', shard => link(shard, shard.end_offset - 1) || soft('–'), 'number'],
-      ['Size', shard => !shard.unavailable && bytes(shard.bytes), 'number'],
+      ['Size', shard => !shard.unavailable && bytes(shard.bytes + offloadedBytes(shard)), 'number'],
       [
         'Last append',
         shard =>
@@ -222,6 +239,20 @@ function shardTable({name}, shards) {
     ],
     shards,
     {keyOf: ({shard}) => shard},
+  );
+}
+
+function tierTiles(shards, atLeast) {
+  const tiered = shards.filter(shard => shard.tier);
+  if (!tiered.length) return null;
+  const size = valueOf => atLeast + bytes(sum(tiered.map(valueOf)));
+  // Missing times are sorted last.
+  const [since] = tiered.map(({tier}) => tier.unpublished_since).sort();
+  return tiles(
+    ['Local', size(shard => shard.bytes), 'on the disks of the nodes'],
+    ['Offloaded', size(offloadedBytes), 'only in the backup location'],
+    ['Unpublished', size(({tier}) => tier.unpublished_bytes), 'waiting for a backup'],
+    ['Published until', since ? timeAgo(since) : 'now', 'later records cannot be offloaded yet'],
   );
 }
 
@@ -251,7 +282,7 @@ function showStream(element, signal, name) {
         total(
           shard => shard.end_offset - shard.start_offset - (shard.compaction?.removed_records ?? 0),
         ),
-        total(shard => shard.bytes),
+        total(shard => shard.bytes + offloadedBytes(shard)),
       ];
       const last = shards
         .map(shard => shard.last_append)
@@ -263,13 +294,13 @@ function showStream(element, signal, name) {
           {
             ...stream,
             appended_records: total(shard => shard.end_offset),
-            bytes: size,
+            bytes: total(shard => shard.bytes),
             last_append: last,
           },
         ]);
       const atLeast = missing ? '≥ ' : '';
       const [manage, read] = [{refused: refusal('manage', name)}, {refused: refusal('read', name)}];
-      const {retention, evict} = settingsOf(stream);
+      const {retention, evict, local_retention: local} = settingsOf(stream);
       return [
         heading({
           title: name,
@@ -304,6 +335,7 @@ function showStream(element, signal, name) {
             `in ${plural(new Set(shards.map(shard => shard.group)).size, 'Raft group')}`,
           ],
         ),
+        tierTiles(shards, atLeast),
         card(
           'Settings',
           make(
@@ -311,6 +343,7 @@ function showStream(element, signal, name) {
             {class: 'card-body'},
             facts(
               ['Keeps records for', retention],
+              ['Keeps on the disks for', local],
               [
                 'Size limit',
                 stream.retention_bytes === undefined ? 'unlimited' : bytes(stream.retention_bytes),
