@@ -54,7 +54,8 @@ lignum_library(lignum_live FRONT_END
     live/live_command.cc live/final_reads.cc live/operator.cc
     live/features/feature.cc live/features/alerts.cc live/features/backups.cc
     live/features/compaction.cc live/features/erasure.cc live/features/kafka.cc
-    live/features/disk_limit.cc live/features/users.cc live/features/webhook_receiver.cc
+    live/features/disk_limit.cc live/features/tier.cc
+    live/features/users.cc live/features/webhook_receiver.cc
   PUBLIC lignum_processes lignum_check lignum_client lignum_routing
   PRIVATE lignum_live_report lignum_simulator lignum_files lignum_log lignum_text CLI11::CLI11 fmt::fmt)
 

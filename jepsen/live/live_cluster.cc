@@ -60,6 +60,13 @@ LiveCluster::LiveCluster(const Sandbox& sandbox, const Options& options)
   if (sandbox.kind != Sandbox::Kind::kPlain) network_ = std::make_unique<Network>(nodes);
   // Nodes on different addresses use it to authenticate each other.
   cluster::write_file(token_file(), cluster_token() + "\n");
+  if (options.backups) {
+    const std::filesystem::path mount_point = backup_directory().parent_path();
+    std::filesystem::create_directories(mount_point);
+    // The sandbox's own directory is in memory.
+    if (sandbox.disks()) backup_disk_.emplace(sandbox.disk_directory, mount_point);
+    std::filesystem::create_directory(backup_directory());
+  }
   slots_.reserve(nodes);
   for (std::uint32_t number = 1; number <= nodes; ++number) slots_.push_back(make_slot(number));
 }
@@ -93,6 +100,10 @@ std::vector<std::string> LiveCluster::flags(std::optional<std::uint32_t> join) c
     // Each group requires 16 MiB of the limit, and a short run could not fill that of eight.
     flags.insert(flags.end(),
                  {"--groups", "4", "--limits-disk", fmt::format("{}MiB", kDiskLimitBytes >> 20)});
+  }
+  if (options_.backups) {
+    flags.insert(flags.end(), {"--backup-url", backup_directory(), "--backup-interval", "5s",
+                               "--backup-retention", "1m"});
   }
   // Ignored by a node that has its data.
   if (join) flags.insert(flags.end(), {"--join", slots_.at(*join - 1).node->endpoint()});

@@ -38,6 +38,8 @@ class LiveCluster {
     bool webhooks = false;
     // The nodes run with limits.disk set to kDiskLimitBytes.
     bool disk_limit = false;
+    // The nodes back up to backup_directory() every 5 seconds.
+    bool backups = false;
   };
   static constexpr std::uint64_t kDiskLimitBytes = std::uint64_t{64} << 20;
 
@@ -66,6 +68,9 @@ class LiveCluster {
   // ClientOptions::token for the clients that act as the operator. Empty unless secure().
   [[nodiscard]] std::string token() const;
   [[nodiscard]] std::filesystem::path token_file() const { return sandbox_.directory / "token"; }
+  [[nodiscard]] std::filesystem::path backup_directory() const {
+    return sandbox_.directory / "features/tier/store";
+  }
 
   // Sends SIGKILL to all given nodes at once.
   void kill(const Nodes& nodes);
@@ -104,6 +109,7 @@ class LiveCluster {
   const Sandbox sandbox_;
   const Options options_;
   std::unique_ptr<Network> network_;
+  std::optional<Disk> backup_disk_;
   std::vector<NodeSlot> slots_;
   std::vector<std::string> node_errors_;
 };

@@ -105,7 +105,8 @@ class Run {
         cluster_(sandbox, {.nodes = options.nodes,
                            .secure = uses(options, "users"),
                            .webhooks = uses(options, "alerts"),
-                           .disk_limit = uses(options, "disk-limit")}) {}
+                           .disk_limit = uses(options, "disk-limit"),
+                           .backups = uses(options, "tier")}) {}
 
   int run() {
     cluster_.begin();

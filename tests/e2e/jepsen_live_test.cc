@@ -64,15 +64,15 @@ TEST_F(Live, ClusterSurvivesEachKindOfFault) {
 TEST_F(Live, FeaturesWorkDuringFaults) {
   const bool has_kcat = run({.command = {"/usr/bin/env", "kcat", "-V"}}).exit_code == 0;
   const TemporaryDirectory directory;
-  Process run(
-      live(directory, {"--script", script("features"), "--seed", "1", "--features",
-                       has_kcat ? "all" : "users,compaction,erasure,disk-limit,backups,alerts"}));
+  Process run(live(directory,
+                   {"--script", script("features"), "--seed", "1", "--features",
+                    has_kcat ? "all" : "users,compaction,erasure,disk-limit,tier,backups,alerts"}));
   run.exchange({}, kRunPatience);
   const auto ending = run.wait();
   ASSERT_TRUE(ending) << run.output();
   EXPECT_EQ(ending->exit_code, 0) << run.output() << read_file(directory.path() / "errors");
   for (const std::string feature :
-       {"users", "compaction", "erasure", "disk-limit", "backups", "alerts"}) {
+       {"users", "compaction", "erasure", "disk-limit", "tier", "backups", "alerts"}) {
     EXPECT_THAT(run.output(), HasSubstr("\n" + feature + ": "));
   }
   EXPECT_EQ(run.output().contains("\nkafka: "), has_kcat);

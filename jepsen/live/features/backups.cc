@@ -106,9 +106,10 @@ class BackupsFeature final : public Feature {
   Result<void> restore_and_compare() {
     const std::filesystem::path data = directory_ / "restored";
     std::filesystem::remove_all(data);
+    // The compared streams are not tiered, and a copied tier would add a cluster to the store.
     const cluster::RunResult restored =
         run_for({.command = {"logd", "restore", store_, "--data", data, "--backup-key-file",
-                             key_file_, "--cluster-key", cluster_key_}},
+                             key_file_, "--cluster-key", cluster_key_, "--skip-offloaded"}},
                 kLongTimeout);
     if (restored.exit_code != 0) {
       violate("logd restore: " + restored.out + restored.err);

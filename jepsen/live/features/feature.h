@@ -65,6 +65,7 @@ class Feature {
 [[nodiscard]] std::unique_ptr<Feature> make_erasure(const FeatureContext& context);
 [[nodiscard]] std::unique_ptr<Feature> make_disk_limit(const FeatureContext& context);
 [[nodiscard]] std::unique_ptr<Feature> make_backups(const FeatureContext& context);
+[[nodiscard]] std::unique_ptr<Feature> make_tier(const FeatureContext& context);
 [[nodiscard]] std::unique_ptr<Feature> make_alerts(const FeatureContext& context);
 
 struct FeatureKind {
