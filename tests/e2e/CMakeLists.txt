@@ -110,13 +110,15 @@ if(TARGET logd AND TARGET logctl)
     # Skipped without SeaweedFS; see the script for installation instructions.
     add_test(NAME backup_s3 COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/s3_test.py
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(backup_s3 PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
+    add_test(NAME tier_s3 COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/tier_s3_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(backup_s3 tier_s3 PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
   endif()
 
   if(PYTHON3)
     foreach(test backup_security busy_shards disk_limit erase follow_namespaces growth large_search
         list_permissions mask peers pipelines ready search_progress sharing topic_config units
-        core_dumps fields threads external_clients follow_config)
+        core_dumps fields threads external_clients follow_config tier_settings)
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 180)

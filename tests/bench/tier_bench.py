@@ -1,0 +1,213 @@
+#!/usr/bin/env -S python3 -B
+"""Measures a tier of three nodes in SeaweedFS, behind a proxy that adds 30 ms to each request.
+
+reads   offloads JSON logs, and prints the time, requests and bytes of that and of cold reads. It then
+        compares appends and a live tail with and without 200 readers that wait for a hanging store.
+space   writes more random bytes than the disks hold, replaces a node, and fills the disks during an
+        outage. It fails if a disk fills earlier, if appends do not resume, or if a record is lost.
+
+The disks are those of disk_limit_bench.py. See tests/e2e/s3_test.py for installing SeaweedFS.
+"""
+
+import argparse
+import contextlib
+import json
+import pathlib
+import random
+import re
+import shutil
+import subprocess
+import sys
+import time
+
+from disk_limit_bench import LINE_BYTES, NO_LINE_ENDS, Cluster, digest_of, run_in_namespace
+from search_data import DAY, rfc3339, service_log
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+from s3_proxy import proxied_store  # noqa: E402
+
+JSON_LINE_BYTES = 500
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("programs", type=pathlib.Path, help="the directory of logd and logctl")
+    parser.add_argument("scenario", choices=["reads", "space"])
+    parser.add_argument("--total-mb", type=int, default=2000)
+    parser.add_argument("--disk-mib", type=int, help="default: 820 for space; enough for all records for reads")
+    parser.add_argument("--groups", type=int, default=2)
+    parser.add_argument("--shards", type=int, default=4)
+    parser.add_argument("--rate-mb", type=float, default=8, help="of random bytes, per second")
+    parser.add_argument("--memory", default="2GiB", help="limits.memory of each node")
+    parser.add_argument("--readers", type=int, default=200)
+    parser.add_argument("--in-namespace", action="store_true", help=argparse.SUPPRESS)
+    arguments = parser.parse_args()
+    if arguments.disk_mib is None:
+        arguments.disk_mib = 820 if arguments.scenario == "space" else 2 * arguments.total_mb + 500
+    return arguments
+
+
+class TieredCluster(Cluster):
+    def __init__(self, arguments, stack, flags):
+        self.proxy = stack.enter_context(proxied_store())
+        super().__init__(arguments, stack, ["--limits-memory", arguments.memory, "--backup-rate", "unlimited",
+                                            "--backup-url", "s3://backups/tier", *flags])
+        self.wait_until_formed()
+
+    def wait_until(self, condition, what):
+        deadline = time.monotonic() + 1800
+        while not condition():
+            if time.monotonic() > deadline:
+                sys.exit(f"timed out waiting until {what}:\n{self.logs()}")
+            time.sleep(0.5)
+
+    def stop(self):
+        for node in self.nodes:
+            node.terminate()
+        for node in self.nodes:
+            node.wait()
+
+    def restart(self):
+        """Empties the caches."""
+        self.stop()
+        self.nodes = [self.start(number) for number in range(3)]
+        self.wait_until_formed()
+
+    def spawn(self, *words, **options):
+        process = subprocess.Popen(self.command(*words), **options)
+        self.stack.callback(process.wait)
+        self.stack.callback(process.kill)
+        return process
+
+    def append(self, stream, lines):
+        writer = self.spawn("-q", "append", stream, "--multiline", "off", stdin=subprocess.PIPE)
+        with contextlib.suppress(BrokenPipeError), writer.stdin:
+            writer.stdin.writelines(lines)
+        return writer.wait() == 0
+
+    @contextlib.contextmanager
+    def measured(self, title, size):
+        """Prints the requests for data objects during the block, also scaled from `size` bytes to 1 TB."""
+        self.proxy.requests.clear()
+        began = time.monotonic()
+        yield
+        print(f"{title}: {time.monotonic() - began:.2f} s", flush=True)
+        for method in "PUT", "GET", "HEAD":
+            made = [each for each in self.proxy.requests
+                    if each.method == method and "/data/" in each.path.partition("?")[0]]
+            if made:
+                moved = sum(each.bytes for each in made)
+                print(f"  {len(made)} {method} of {len({each.path for each in made})} objects, {moved / 1e6:.1f} MB; "
+                      f"per TB {len(made) * 1e12 / size:,.0f} requests and {moved * 1e3 / size:.1f} GB")
+
+
+def live_rate(cluster, stream, records=2_000_000):
+    """Returns the records per second that pass from a writer to a live tail."""
+    cluster.logctl("streams", "create", stream, "--local-retention", "1d")
+    tail = cluster.spawn("tail", "-f", stream, "--from", "start", "-o", "raw", stdout=subprocess.PIPE)
+    began = time.monotonic()
+    with subprocess.Popen(["head", f"-{records}"], stdin=tail.stdout, stdout=subprocess.DEVNULL):
+        if not cluster.append(stream, [b"a recent record\n" * records]):
+            tail.kill()
+            sys.exit("an append failed")
+    tail.kill()
+    return records / (time.monotonic() - began)
+
+
+def measure_isolation(cluster, arguments):
+    cluster.restart()
+    alone = max(live_rate(cluster, f"alone{turn}") for turn in range(3))
+    end = cluster.shards("app")[0]["end_offset"]
+    with cluster.proxy.failing("hang"):
+        for number in range(arguments.readers):
+            cluster.spawn("tail", "-f", "app/0", "--from", str(end * number // arguments.readers),
+                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        time.sleep(5)
+        beside = max(live_rate(cluster, f"beside{turn}") for turn in range(3))
+        peak = max(int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{node.pid}/status").read_text())[1])
+                   for node in cluster.nodes)
+        began = time.monotonic()
+        cluster.stop()
+        print(f"hanging store: appends and a tail keep {beside / alone:.0%} of {alone:,.0f} records/s; "
+              f"peak RSS {peak >> 10} MiB; the nodes stop in {time.monotonic() - began:.1f} s")
+
+
+def reads(arguments, stack):
+    cluster = TieredCluster(arguments, stack, [])
+    records, now = arguments.total_mb * 10**6 // JSON_LINE_BYTES, time.time()
+    size, trace = 0, None
+
+    def lines():
+        nonlocal size, trace
+        for number, record in enumerate(service_log(records, 8, now - DAY, now)):
+            line = json.dumps(record, separators=(",", ":")).encode() + b"\n"
+            size += len(line)
+            if number == records // 2:
+                trace = record["trace_id"]
+            yield line
+
+    # The first backup waits until all records are there, so that it writes full bundles.
+    with cluster.proxy.failing("denied"):
+        cluster.logctl("streams", "create", "app", "--shards", str(arguments.shards), "--local-retention", "0s")
+        if not cluster.append("app", lines()):
+            sys.exit("an append failed")
+        cluster.stop()
+    with cluster.measured(f"offload {size / 1e6:.0f} MB", size):
+        cluster.restart()
+        cluster.wait_until(lambda: all(shard.get("bytes") == 0 for shard in cluster.shards("app")), "all is offloaded")
+    minute = f"-S {rfc3339(now - DAY / 2)} -U {rfc3339(now - DAY / 2 + 60)}"
+    for command in ("read app/0 -n 1", "read app -o raw", f"read app trace_id={trace}", f"read app {minute}",
+                    "count app --by level", "count app --by host"):
+        cluster.restart()
+        with cluster.measured(command, size):
+            subprocess.run(cluster.command(*command.split()), stdout=subprocess.DEVNULL, check=True)
+    if int(cluster.logctl("count", "app")) != records:
+        sys.exit("records are missing")
+    measure_isolation(cluster, arguments)
+
+
+def space(arguments, stack):
+    cluster = TieredCluster(arguments, stack, ["--backup-interval", "10s", "--limits-disk", "80%"])
+    cluster.logctl("streams", "create", "app", "--shards", str(arguments.shards), "--local-retention", "1d")
+    generator = random.Random(1)
+    digest = 0
+
+    def lines(megabytes):
+        nonlocal digest
+        for _ in range(megabytes):
+            due = time.monotonic() + 1 / arguments.rate_mb
+            chunk = [b"x" + generator.randbytes(LINE_BYTES - 3).translate(NO_LINE_ENDS) + b"x\n"
+                     for _ in range(10**6 // LINE_BYTES)]
+            digest += digest_of(chunk)
+            yield from chunk
+            time.sleep(max(0, due - time.monotonic()))
+
+    with cluster.measured(f"write {arguments.total_mb} MB", arguments.total_mb * 10**6):
+        if not cluster.append("app", lines(arguments.total_mb)) or "not enough disk space" in cluster.logs():
+            sys.exit(f"a disk has filled although the store works:\n{cluster.logs()}")
+    written = digest
+    local = sum(shard["bytes"] for shard in cluster.shards("app"))
+    cluster.nodes[2].kill()
+    cluster.nodes[2].wait()
+    shutil.rmtree(cluster.disks[2] / "data")
+    cluster.nodes[2] = cluster.start(2)
+    cluster.wait_until_formed()
+    print(f"a replaced node has {shutil.disk_usage(cluster.disks[2]).used / local:.2f} times the local records")
+    # This writer fails, so it gets a stream whose content is not compared.
+    cluster.logctl("streams", "create", "flood", "--shards", str(arguments.shards), "--local-retention", "1d")
+    with cluster.proxy.failing("down"):
+        if cluster.append("flood", lines(2 * arguments.disk_mib)):
+            sys.exit("the disks did not fill during the outage")
+    began = time.monotonic()
+    cluster.wait_until(lambda: cluster.within_limits() and cluster.append("flood", lines(10)), "appends resume")
+    print(f"full disks recover {time.monotonic() - began:.0f} s after the outage")
+    reader = cluster.spawn("read", "app", "-o", "raw", stdout=subprocess.PIPE)
+    if digest_of(reader.stdout) != written or any(shard["start_offset"] for shard in cluster.shards("flood")):
+        sys.exit("records are missing or differ")
+    print("no record is lost")
+
+
+if __name__ == "__main__":
+    parsed = parse_arguments()
+    run_in_namespace(parsed, reads if parsed.scenario == "reads" else space)

@@ -1,0 +1,107 @@
+#!/usr/bin/env -S python3 -B
+"""The local retention and the figures of a tier, through every front end of a real node.
+
+    tests/e2e/tier_settings_test.py build/dev/bin
+"""
+
+import json
+import subprocess
+
+from node_case import NodeCase, main
+from admin import DEFAULT_SOURCE, DELETE, SET, Admin
+
+HOUR = 3_600_000
+OK = (0, "")
+
+
+class SettingsCase(NodeCase):
+    flags = ("--backup-url", "{directory}/backups", "--backup-interval", "1s", "--streams-shards", "1")
+
+    def setUp(self):
+        self.kafka = Admin(self.node.endpoint)
+        self.addCleanup(self.kafka.file.close)
+
+    def local(self, stream):
+        return self.logctl_json("streams", "describe", stream)[0].get("local_retention_ms", "off")
+
+    def assert_refused(self, command, why):
+        done = self.run_logctl(*command.split())
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn(why, done.stderr)
+
+
+class Settings(SettingsCase):
+    def test_stream_becomes_tiered_and_stays_so(self):
+        self.logctl("streams", "create", "app")
+        self.assertEqual(self.local("app"), "off")
+        self.assert_refused("streams create app --local-retention 1h", "local-retention off, not 1h")
+        for text, value in ("1h", HOUR), ("0s", 0), ("forever", None):
+            self.logctl("streams", "set", "app", "--local-retention", text)
+            self.assertEqual(self.local("app"), value)
+        self.assert_refused("streams set app --local-retention off", "stays tiered")
+        self.assert_refused("streams create table --compact --local-retention 1h", "compacted")
+        self.assertIn("raise --retention", self.run_logctl("streams", "set", "app", "--local-retention", "7d").stderr)
+
+    def test_policy_reaches_existing_streams_and_export_is_stable(self):
+        self.logctl("streams", "create", "k8s-old")
+        self.logctl("streams", "create", "k8s-table", "--compact")
+        file = self.directory / "policy.yaml"
+        file.write_text("policies: [{name: k8s-*, local_retention: 120m}]")
+        self.logctl("apply", "-f", file)
+        self.logctl("streams", "create", "k8s-new")
+        self.assertEqual([self.local("k8s-old"), self.local("k8s-new")], ["off", 2 * HOUR])
+        self.assertIn("cannot be undone", self.logctl("apply", "-f", file, "--existing"))
+        self.assertEqual([self.local("k8s-old"), self.local("k8s-table")], [2 * HOUR, "off"])
+        self.logctl("policies", "set", "k8s-*", "--local-retention", "3h")
+        file.write_text(exported := self.logctl("export"))
+        self.assertIn("local_retention: 3h", exported)
+        self.logctl("streams", "set", "k8s-*", "--local-retention", "forever")
+        self.logctl("apply", "-f", file)
+        self.assertEqual(self.logctl("export"), exported)
+
+    def test_kafka_tools_do_not_stop_offloading_by_omission(self):
+        settings = {"remote.storage.enable": "true", "local.retention.ms": str(HOUR)}
+        self.assertEqual(self.kafka.create("topic", settings), OK)
+        self.assertEqual(self.kafka.own_settings("topic"), settings)
+        self.assertEqual(self.kafka.replace("topic", {"segment.ms": "100"}), OK)
+        self.assertEqual(self.local("topic"), HOUR)
+        self.assertEqual(self.kafka.change("topic", ("local.retention.ms", DELETE, None)), OK)
+        self.assertIsNone(self.local("topic"))
+        self.logctl("policies", "add", "topic", "--local-retention", "2h")
+        self.assertEqual(self.kafka.change("topic", ("local.retention.ms", DELETE, None)), OK)
+        self.assertEqual(self.local("topic"), 2 * HOUR)
+
+    def test_offloaded_records_are_reported_everywhere(self):
+        self.logctl("streams", "create", "cold", "--local-retention", "0s")
+        self.logctl("append", "cold", stdin="one\ntwo\n")
+        self.wait_until(lambda: '"offloaded_records":2' in self.node.request("/v1/streams/cold"), "both are offloaded")
+        tier = self.logctl_json("streams", "describe", "cold")[0]["shards"][0]["tier"]
+        self.assertEqual(tier["unpublished_bytes"], 0)
+        self.assertNotIn("unpublished_since", tier)
+        listed, = json.loads(self.node.request("/v1/streams?counters=true&match=cold"))["streams"]
+        self.assertEqual((listed["records"], listed["bytes"], listed["tier"]), (2, 0, tier))
+        self.assertRegex(self.logctl("streams", "ls"), r"cold +1 +2 +0 B +[1-9]")
+        self.assertRegex(self.logctl("streams", "describe", "cold"), r"LAG\n0 +0 B +\d+ B +2 +0 B +-")
+        self.assertRegex(self.node.request("/metrics"), r'lignum_raft_group_offloaded_bytes\{group="\d"\} [1-9]')
+        self.assertEqual(self.logctl("read", "cold", "-o", "raw"), "one\ntwo\n")
+
+
+class NodeDefault(SettingsCase):
+    flags = (*SettingsCase.flags, "--streams-local-retention", "1h")
+
+    def test_default_applies_to_new_streams_that_are_not_compacted(self):
+        self.logctl("append", "app", "--create", stdin="one\n")
+        self.logctl("streams", "create", "table", "--compact")
+        self.assertEqual([self.local("app"), self.local("table")], [HOUR, "off"])
+        for change in (SET, "5"), (DELETE, None):
+            self.assertEqual(self.kafka.change("app", ("local.retention.ms", *change)), OK)
+        self.assertEqual(self.kafka.settings("app")["local.retention.ms"], (str(HOUR), DEFAULT_SOURCE))
+
+    def test_default_needs_a_backup_location(self):
+        done = subprocess.run([self.programs / "logd", "--data", self.directory / "other", *self.flags[-2:]],
+                              capture_output=True, text=True, timeout=60, check=False)
+        self.assertIn("set backup.url", done.stderr)
+
+
+if __name__ == "__main__":
+    main()
