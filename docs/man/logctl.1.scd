@@ -748,11 +748,14 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *--key-file* _FILE_ supplies the backup keys: *create* encrypts with the first, and *ls* and
 *verify* decrypt with any of them.
 
-*backups create* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_]
+*backups create* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_] [*--accept-loss* [*-y*]]
 	Create an incremental backup that covers every record acknowledged before it started. Requires the
 	_admin_ permission. The exit status is 10 if records are missing; the first line gives the reason.
 	Backups never contain the cluster token. *--rate* limits the read rate (20MiB/s, or unlimited).
 	*--retention* then deletes backups older than this.
+	With tiered streams, a backup to the nodes' *backup.url* lets them offload records, and one to
+	any other location is an independent copy of all records. *--accept-loss* lists the records whose
+	only copy is lost. After a confirmation, which *-y* or *--yes* skips, they become a permanent gap.
 *backups ls* _URL_
 	List the backups with their time, size, completeness and estimated restore time on this machine.
 	The exit status is 7 if an object of a backup is missing or archived. In a versioned bucket,

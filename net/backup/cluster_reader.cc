@@ -235,6 +235,7 @@ Result<schema::BundleList> ClusterReader::tier(GroupId group) {
       continue;
     }
     list.MergeFrom(part);
+    list.set_group(group.value());
     if (part.bundles().empty()) return list;
   }
 }

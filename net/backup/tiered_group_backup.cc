@@ -374,6 +374,8 @@ Result<void> TieredGroupBackup::close_sublist() {
     record.set_damaged(std::ranges::any_of(all, &schema::BundleRecord::damaged));
     sublist.stored = std::move(record);
   }
+  // The caller cannot tell that the store has this damaged sublist itself.
+  if (sublist.stored->damaged() && !sublist.bundles.empty()) tier_.need(*sublist.stored);
   // Periods without records stay outside the sublists, so that an idle group rewrites none.
   const WallTime after = wall_time(sublist.stored->after_us());
   if (end_of(list_) < after) append(empty_bundle(end_of(list_), after));

@@ -37,7 +37,7 @@ class TieredGroupBackup final : public RaftGroupBackup {
     std::function<Result<WallTime>(const schema::ObjectName&)> confirm;
     // Receives each old sublist with its bundles.
     std::function<void(const schema::BundleRecord&, const Bundles&)> on_read;
-    // Receives each bundle of the new list that the store has.
+    // Receives each bundle and damaged sublist of the new list that the store has.
     std::function<void(const schema::BundleRecord&)> need;
     // Receives the shards and the period of lost records, and the cause. Returns true if the
     // operator has accepted that loss.

@@ -247,7 +247,10 @@ void GroupBackupReader::finish(const GroupBatchesRequest& request,
     }
     last = std::max(last, time);
     const bool wanted = !item.skip_to && header.kind == EntryKind::kBatch && time > request.after;
-    if (wanted && is_retained(header)) found.batches.push_back(std::move(item.entry));
+    // Whether the log still has an offloaded batch depends on its cleaning, so none is returned.
+    if (wanted && is_retained(header) &&
+        header.base_offset >= shards_->find(header.shard)->local_start)
+      found.batches.push_back(std::move(item.entry));
   }
   if (!items->empty() && reached < to) found.next_after = last;
   reply(std::move(found));

@@ -74,7 +74,7 @@ class GroupBackupReader {
   // are greater than `after_key`.
   void state(const std::string& after_key, MonotonicTime deadline, Reply<GroupStatePage> reply);
   // Replies when no later record can get an append time up to `until`; the leader commits a
-  // closed-time entry if necessary. Omits trimmed batches, and may omit offloaded ones. Erased
+  // closed-time entry if necessary. Omits trimmed and offloaded batches. Erased
   // records may still be in the batches: the caller replaces them, using the offsets in the state.
   // Errors: kNotLeader, kSkew if `until` is ahead of every clock, and kCorrupt or kIo if the log
   // cannot be read.

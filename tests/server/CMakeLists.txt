@@ -88,7 +88,7 @@ lignum_test(server_work_pool_tests
     process/asio_env_test.cc
   LIBRARIES lignum_app lignum_client LABELS server threads)
 lignum_test(server_backup_tests
-  SOURCES backup/backup_test.cc backup/restore_test.cc
+  SOURCES backup/backup_test.cc backup/publish_test.cc backup/restore_test.cc
   LIBRARIES lignum_service lignum_sim lignum_peer lignum_restore lignum_backup_runner lignum_app
     lignum_text lignum_kafka
   LABELS server stress)

@@ -1,0 +1,369 @@
+// Tests backups of a simulated cluster with a tiered stream: publication, repair and rewrites.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/memory_store.h"
+#include "net/backup/backup_crypto.h"
+#include "net/backup/backup_job.h"
+#include "net/backup/backup_retention.h"
+#include "net/backup/cluster_reader.h"
+#include "net/backup/repository.h"
+#include "net/backup/sublist.h"
+#include "net/backup/verify.h"
+#include "net/proto/backup.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/call.h"
+#include "net/wire/resource_budget.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/backup/backup_tier_store.h"
+#include "server/group/tier_cache.h"
+#include "tests/server/cluster_fixture.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::testing {
+namespace {
+
+using jepsen::MemoryStore;
+using ::testing::HasSubstr;
+
+// Shard 0 begins with 12 records, and each bundle has two.
+class PublishTest : public ClusterTest {
+ protected:
+  void SetUp() override {
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = 1;
+    serve();
+    mount({store, store, store});
+    set_local_retention(-1);
+    append_batches(11);
+  }
+  // Gives each node a backup location and an empty cache.
+  void mount(const std::array<std::shared_ptr<MemoryStore>, 3>& stores) {
+    directory = net::cluster_name(reader.cluster()->id);
+    for (std::size_t i = 0; i < stores.size(); ++i) {
+      const auto connect = [own = stores.at(i), keys = options.keys] {
+        return BackupTierStore::Connection{.store = own, .keys = {.encryption = keys}};
+      };
+      cluster.node(i).host().router().set_tier_cache(std::make_shared<TierCache>(
+          std::make_unique<BackupTierStore>(connect, directory, nullptr),
+          net::Budget({.name = "memory", .units = 64 << 20}), 16 << 20));
+    }
+  }
+  net::CallResult ask(const wire::Request& request) {
+    if (request.read_group().has_publish() && before_publish) std::exchange(before_publish, {})();
+    net::CallResult result{
+        .error = Error(Errc::kTimeout, "no node"), .response = {}, .payload = {}};
+    for (std::size_t i = 0; i < 90 && result.error && result.error->may_retry(); ++i) {
+      if (i > 2) cluster.advance(50 * kMillisecond);
+      const auto answer = cluster.up(i % 3) ? cluster.call(i % 3, request) : std::nullopt;
+      if (!answer) continue;
+      std::vector<std::byte> all;
+      for (const Payload& chunk : answer->payload)
+        all.insert(all.end(), chunk.bytes().begin(), chunk.bytes().end());
+      result = {.error = net::failure_of(answer->response),
+                .response = answer->response,
+                .payload = Payload(std::move(all))};
+    }
+    return result;
+  }
+  void set_local_retention(std::int64_t ms) {
+    wire::Request request;
+    request.mutable_change_stream()->set_name("app");
+    request.mutable_change_stream()->set_local_retention_ms(ms);
+    ASSERT_FALSE(ask(request).error);
+  }
+  void append_batches(int count, std::uint32_t shard = 0) {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(append(1, shard));
+  }
+  void erase(std::uint64_t first, std::uint64_t count) {
+    wire::Request request;
+    request.mutable_erase()->set_stream(stream);
+    request.mutable_erase()->add_offsets(first);
+    request.mutable_erase()->add_offsets(count);
+    ASSERT_FALSE(ask(request).error);
+  }
+  net::BackupResult back_up(MemoryStore* to = nullptr) {
+    cluster.advance(kMillisecond);
+    const auto made = net::make_backup(reader, to == nullptr ? *store : *to, options);
+    EXPECT_TRUE(made) << made.error().message();
+    return made.value_or(net::BackupResult());
+  }
+  std::string missing_after_backup() { return net::missing_in(back_up().backup); }
+  std::string failure_in(MemoryStore& to) {
+    cluster.advance(kMillisecond);
+    const auto made = net::make_backup(reader, to, options);
+    return made ? "" : made.error().message();
+  }
+  void offload() {
+    set_local_retention(1000);
+    cluster.advance(5 * kSecond);
+    ASSERT_EQ(missing_after_backup(), "");
+    cluster.advance(5 * kSecond);
+    const schema::ShardEnd shard = reader.state(kData)->state.shards(0);
+    ASSERT_EQ(shard.local_start(), shard.next());
+  }
+  net::BackupRepository repository() { return {*store, directory, {.encryption = options.keys}}; }
+  schema::BundleList tier() { return reader.tier(kData).value(); }
+  std::vector<schema::BundleRecord> bundles() {
+    std::vector<schema::BundleRecord> all;
+    for (const schema::BundleList list = tier(); const auto& sublist : list.bundles()) {
+      const auto some = repository().bundles_of(kData, sublist).value();
+      all.insert(all.end(), some.begin(), some.end());
+    }
+    std::erase_if(all, [](const auto& bundle) { return bundle.shards().empty(); });
+    return all;
+  }
+  [[nodiscard]] std::string path_of(const schema::ObjectName& object) const {
+    return directory + "/data/" + net::BackupRepository::name_of(object);
+  }
+  // Makes a backup, deletes all that it does not need, and verifies the rest.
+  void expect_intact() {
+    store->clock += 10 * kDay;
+    const net::BackupResult made = back_up();
+    ASSERT_EQ(net::missing_in(made.backup), "");
+    auto own = repository();
+    ASSERT_TRUE(net::expire_backups(own, made.name, kDay, made.listed_before));
+    expect_verified(*store);
+    mount({store, store, store});
+  }
+  void expect_verified(MemoryStore& in) {
+    const auto checked = net::verify_backups(in, [](const auto&) { return Result<void>(); },
+                                             {.encryption = options.keys});
+    EXPECT_THAT(checked.value().corruption, ::testing::IsEmpty());
+  }
+  void interrupt_after_copy() {
+    auto interrupted = options;
+    interrupted.progress = [pages = 0](const net::BackupProgress&) mutable -> Result<void> {
+      if (++pages > 1) return fail(Errc::kCancelled, "interrupted");
+      return {};
+    };
+    ASSERT_FALSE(net::make_backup(reader, *store, interrupted));
+  }
+
+  std::shared_ptr<MemoryStore> store = std::make_shared<MemoryStore>();
+  std::shared_ptr<MemoryStore> other = std::make_shared<MemoryStore>();
+  std::string directory;
+  net::BackupOptions options{.bundle_bytes = 400, .sublist_bundles = 3};
+  net::ClusterReader reader{[this](const wire::Request& request) { return ask(request); }};
+  std::function<void()> before_publish;
+};
+
+TEST_F(PublishTest, OffloadedRecordsSurviveExpiryAndAreNotCopiedAgain) {
+  ASSERT_TRUE(settle());
+  const auto bytes = bytes_of(0);
+  offload();
+  // After a token rotation, too, there is no backup to continue.
+  std::erase_if(store->objects, [](const auto& it) { return it.first.contains("/backups/2"); });
+  EXPECT_EQ(back_up().copied.records_done, 0U);
+  expect_intact();
+  EXPECT_EQ(bytes_of(0), bytes);
+}
+
+TEST_F(PublishTest, UnchangedPublicationShutsOutEarlierVersion) {
+  back_up();
+  const schema::BundleList old = tier();
+  ASSERT_TRUE(reader.publish(old, old));
+  EXPECT_EQ(reader.publish(old, old).error().code(), Errc::kOtherHistory);
+}
+
+TEST_F(PublishTest, PausedBackupStartsAgainAfterItsObjectsWereDeleted) {
+  before_publish = [this] {
+    append_batches(1);
+    options.bundle_bytes = 600;
+    expect_intact();
+  };
+  EXPECT_EQ(missing_after_backup(), "");
+  for (const auto& bundle : bundles()) EXPECT_TRUE(repository().bundle(kData, bundle));
+}
+
+TEST_F(PublishTest, ListingExcludesObjectsWrittenAfterStatesWereRead) {
+  const net::BackupResult made = back_up();
+  EXPECT_TRUE(made.listed_before.empty());
+  EXPECT_FALSE(back_up().listed_before.empty());
+}
+
+TEST_F(PublishTest, UnfinishedBackupIsResumedOnlyUnderItsVersion) {
+  append_batches(20);
+  interrupt_after_copy();
+  EXPECT_EQ(back_up().copied.records_done, 0U);
+  append_batches(32);
+  interrupt_after_copy();
+  ASSERT_TRUE(reader.publish(tier(), tier()));
+  EXPECT_EQ(back_up().copied.records_done, 32U);
+}
+
+TEST_F(PublishTest, LeaderRefusesSublistsOfAnotherHistory) {
+  const net::BackupResult copy = back_up(other.get());
+  const auto list = net::BackupRepository(*other, directory).list(copy.backup.groups(1)).value();
+  std::vector forged(3, list);
+  schema::BundleShard& newest = *forged[0].mutable_bundles(0)->mutable_shards(0);
+  newest.set_last_append_us(newest.last_append_us() + 1);
+  forged[1].mutable_bundles(0)->mutable_shards(0)->set_first(1);
+  forged[2].mutable_bundles()->rbegin()->set_until_us(copy.backup.cutoff_us() + to_micros(kHour));
+  for (const auto& each : forged) {
+    const auto published = reader.publish(tier(), each);
+    ASSERT_FALSE(published);
+    EXPECT_THAT(published.error().message(), HasSubstr("diverged"));
+  }
+}
+
+TEST_F(PublishTest, MajorityMustReadTheLocationWithItsKey) {
+  options.scheduled = true;
+  mount({store, other, other});
+  EXPECT_THAT(failure_in(*store), HasSubstr("no majority"));
+  mount({other, store, store});
+  options.keys = {net::BackupKey::parse("lgnbackup_" + std::string(64, 'a')).value()};
+  EXPECT_THAT(failure_in(*store), HasSubstr("encrypted"));
+  EXPECT_EQ(tier().tier_version_us(), 0);
+  mount({other, store, store});
+  EXPECT_TRUE(back_up().backup.published());
+  cluster.kill(0);
+  EXPECT_EQ(missing_after_backup(), "");
+}
+
+TEST_F(PublishTest, TierMovesOnlyWithItsObjectsAndTheNodes) {
+  offload();
+  mount({other, other, other});
+  EXPECT_THAT(failure_in(*other), HasSubstr("none of the cluster's offloaded records"));
+  other->objects = store->objects;
+  EXPECT_EQ(back_up(other.get()).copied.records_done, 0U);
+  store->objects = other->objects;
+  EXPECT_THAT(failure_in(*store), HasSubstr("no majority"));
+  ASSERT_TRUE(repository().remove_tier_marker());
+  EXPECT_THAT(failure_in(*store), HasSubstr("no majority"));
+}
+
+TEST_F(PublishTest, IndependentCopyHasOffloadedRecords) {
+  offload();
+  append_batches(3);
+  const std::int64_t version = tier().tier_version_us();
+  const net::BackupResult copy = back_up(other.get());
+  EXPECT_TRUE(copy.complete() && !copy.backup.published());
+  EXPECT_EQ(copy.copied.records_done, 15U);
+  EXPECT_EQ(back_up(other.get()).copied.records_done, 0U);
+  EXPECT_EQ(tier().tier_version_us(), version);
+  expect_verified(*other);
+}
+
+TEST_F(PublishTest, LostObjectsAreRebuiltUnderNewNames) {
+  back_up();
+  const auto old = bundles();
+  const schema::BundleList list = tier();
+  const std::set lost{path_of(old[0].object()), path_of(old[1].sidecar()),
+                      path_of(list.bundles(0).copy()), path_of(list.bundles(1).object()),
+                      path_of(list.bundles(1).copy())};
+  for (const std::string& name : lost) store->erase(name);
+  expect_intact();
+  for (const std::string& name : lost) EXPECT_FALSE(store->objects.contains(name));
+}
+
+TEST_F(PublishTest, LostOnlyCopyIsDamageUntilItReturns) {
+  offload();
+  for (const auto& record : {bundles()[1], schema::BundleRecord(tier().bundles(1))}) {
+    auto saved = store->objects;
+    for (const auto& object : net::objects_of(record)) store->erase(path_of(object));
+    mount({store, store, store});
+    append_batches(2);
+    const net::BackupResult made = back_up();
+    EXPECT_THAT(net::missing_in(made.backup), HasSubstr("records of app"));
+    EXPECT_EQ(tier().bundles().rbegin()->until_us(), made.backup.cutoff_us());
+    EXPECT_TRUE(std::ranges::any_of(tier().bundles(), &schema::BundleRecord::damaged));
+    store->objects.merge(saved);
+    expect_intact();
+    EXPECT_FALSE(std::ranges::any_of(tier().bundles(), &schema::BundleRecord::damaged));
+  }
+}
+
+TEST_F(PublishTest, ObjectThatNodesStillReadIsCopiedFromThem) {
+  offload();
+  const std::string name = path_of(bundles()[1].object());
+  ASSERT_FALSE(bytes_of(0).empty());
+  store->erase(name);
+  expect_intact();
+}
+
+TEST_F(PublishTest, OnlyListedLossesAreAccepted) {
+  offload();
+  store->erase(path_of(bundles()[1].object()));
+  options.accepted_losses = back_up().losses;
+  store->erase(path_of(bundles()[3].object()));
+  options.accepted_losses = back_up().losses;
+  EXPECT_EQ(bundles()[1].shards(0).lost(), 2U);
+  EXPECT_EQ(bundles()[3].shards(0).lost(), 0U);
+  EXPECT_EQ(missing_after_backup(), "");
+  options.accepted_losses.reset();
+  expect_intact();
+  // To an independent copy, these are gaps in the log. It keeps the records before them.
+  options.accepted_losses = back_up(other.get()).losses;
+  EXPECT_EQ(options.accepted_losses->size(), 2U);
+  EXPECT_EQ(net::missing_in(back_up(other.get()).backup), "");
+  expect_verified(*other);
+}
+
+TEST_F(PublishTest, AcceptedLossSparesLocalRecordsAndSurvivesRewrites) {
+  options.bundle_bytes = 1 << 20;
+  offload();
+  set_local_retention(-1);
+  // Eight small bundles are merged into one.
+  for (int i = 0; i < 8; ++i) {
+    append_batches(1);
+    options.sublist_bundles = 100;
+    back_up();
+  }
+  ASSERT_EQ(bundles()[0].shards(0).end(), 19U);
+  store->erase(path_of(bundles()[0].object()));
+  options.accepted_losses = back_up().losses;
+  back_up();
+  erase(15, 1);
+  expect_intact();
+  EXPECT_EQ(bundles()[0].shards(0).lost(), 12U);
+  EXPECT_EQ(bundles()[0].shards(0).erased(), 1U);
+  EXPECT_EQ(repository().bundle(kData, bundles()[0]).value().size(), 7U);
+}
+
+TEST_F(PublishTest, ErasuresDoNotWaitForKeyRotation) {
+  offload();
+  erase(8, 4);
+  options.keys = {net::BackupKey::parse("lgnbackup_" + std::string(64, 'a')).value()};
+  options.rewrite_bytes_min = 1;
+  mount({store, store, store});
+  const net::BackupResult first = back_up();
+  EXPECT_EQ(first.copied.records_done, 4U);
+  EXPECT_THAT(first.warnings,
+              ::testing::ElementsAre(HasSubstr("erased"), HasSubstr("unencrypted")));
+  EXPECT_THAT(back_up().warnings, ::testing::ElementsAre(HasSubstr("unencrypted")));
+  EXPECT_EQ(tier().bundles(1).shards(0).erased(), 4U);
+  back_up();
+  EXPECT_THAT(back_up().warnings, ::testing::IsEmpty());
+  expect_intact();
+}
+
+TEST_F(PublishTest, TrimmedBundlesLeaveTheTier) {
+  append_batches(2, 1);
+  offload();
+  wire::Request request;
+  request.mutable_trim()->set_stream(stream);
+  request.mutable_trim()->set_before_offset(9);
+  ASSERT_FALSE(ask(request).error);
+  expect_intact();
+  EXPECT_EQ(bundles().size(), 3U);
+  EXPECT_EQ(std::ranges::count_if(tier().bundles(), net::is_sublist), 1);
+}
+
+}  // namespace
+}  // namespace lignum::server::testing
