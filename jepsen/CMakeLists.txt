@@ -34,7 +34,7 @@ lignum_library(lignum_simulator
     sim/workload/backup_workload.cc sim/workload/shard_move_workload.cc
     sim/workload/resuming_reader.cc sim/workload/client_workload_reads.cc
     sim/nemesis/bootstrap_scenario.cc sim/workload/document_workload.cc
-    sim/checker/tier_checker.cc
+    sim/checker/tier_checker.cc sim/workload/tier_workload.cc
     sim/checker/owner_checker.cc sim/kafka/classic_member.cc sim/kafka/group_member.cc
     sim/kafka/kafka_client.cc sim/kafka/kafka_fetcher.cc sim/kafka/kafka_plan.cc
     sim/kafka/kafka_producer.cc sim/kafka/kafka_workload.cc sim/kafka/incremental_member.cc

@@ -113,7 +113,7 @@ class SeedRunner {
 #endif
     for (; next < seeds_.size(); next += jobs_) {
       send_line(pipe, fmt::format("{}{}", kBegin, seeds_[next]));
-      RunPlan plan = draw_plan(seeds_[next]);
+      RunPlan plan = draw_plan(seeds_[next], options_.tier);
       plan.only_lifecycle = options_.only_lifecycle;
       send_line(pipe, report_line(run_plan(plan, nullptr)));
     }
@@ -304,6 +304,7 @@ MutantResult search_for(const MutantDescription& line, std::vector<std::uint64_t
   options.last = shows;
   options.quiet = true;
   options.only_lifecycle = line.lifecycle;
+  options.tier = line.tier;
   if (line.seed != 0) seeds.insert(seeds.begin(), line.seed);
   MutantResult result{.report = run_seeds(seeds, options)};
   for (const FailedSeed& failed : result.report.failed) {

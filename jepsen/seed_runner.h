@@ -39,6 +39,8 @@ struct SeedRunnerOptions {
   bool quiet = false;
   // See RunPlan::only_lifecycle.
   bool only_lifecycle = false;
+  // See draw_plan().
+  bool tier = false;
 };
 
 // Runs the seeds. Shows progress on a terminal, and prints every failing seed.

@@ -56,6 +56,7 @@ struct SimOptions {
   bool trace = false;
   bool shrink = false;
   bool lifecycle = false;
+  bool tier = false;
   std::string mutant;
   bool mutants = false;
   double mutant_seconds = 600;
@@ -138,7 +139,7 @@ int run_sim(const SimOptions& options) {
   selected_mutant() = *mutant;
 #endif
   if (options.seed) {
-    RunPlan plan = draw_plan(*options.seed);
+    RunPlan plan = draw_plan(*options.seed, options.tier);
     plan.only_lifecycle = options.lifecycle;
     return run_and_print(plan, {.trace = options.trace, .shrink = options.shrink});
   }
@@ -164,7 +165,8 @@ int run_sim(const SimOptions& options) {
   SeedRunnerOptions runner_options{.jobs = options.jobs,
                                    .mutant = *mutant,
                                    .interrupted = &interrupted,
-                                   .only_lifecycle = options.lifecycle};
+                                   .only_lifecycle = options.lifecycle,
+                                   .tier = options.tier};
   if (!options.mutants) return run_many(seeds, runner_options);
   runner_options.seconds_max = options.mutant_seconds;
   return kill_mutants(seeds, runner_options);
@@ -231,6 +233,7 @@ int run_jepsen(int argc, char** argv) {
   sim->add_flag("--shrink", options.shrink, "Reduce a failing run to a minimal set of faults")
       ->needs(seed);
   sim->add_flag("--lifecycle", options.lifecycle, "Run only the scenario with small disks");
+  sim->add_flag("--tier", options.tier, "Offload records to an object store, whatever the seed");
   CLI::Option* const mutant =
       sim->add_option("--mutant", options.mutant,
                       "Enable this deliberate bug (jepsen/mutants/mutant_list.h; preset mutants)");

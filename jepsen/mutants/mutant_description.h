@@ -28,6 +28,8 @@ struct MutantDescription {
   std::string_view test{};
   // The search runs only the scenario with small disks, as `jepsen sim --lifecycle` does.
   bool lifecycle = false;
+  // Every run of the search has a tier, as with `jepsen sim --tier`.
+  bool tier = false;
 };
 
 // Each constant is a substring of a failure message, with "#" in place of each number.
@@ -129,6 +131,12 @@ inline constexpr std::string_view kCause = "cause: ";
 inline constexpr std::string_view kLedger = "ledger: ";
 inline constexpr std::string_view kRecovers = "recovers: ";
 inline constexpr std::string_view kRests = "rests: ";
+// The tier (jepsen/sim/checker/tier_checker.h), and its readers.
+inline constexpr std::string_view kCoverage = "coverage: ";
+inline constexpr std::string_view kDeletion = "deletion: ";
+inline constexpr std::string_view kFencing = "fencing: ";
+inline constexpr std::string_view kFalseGap = "was told that # to # cannot be read";
+inline constexpr std::string_view kErasedReturned = "returns the erased record";
 // Product CHECKs, identified by function name.
 inline constexpr std::string_view kRestoreForward = "LogView::restore";
 inline constexpr std::string_view kRetiredInOrder = "Admission::retire";

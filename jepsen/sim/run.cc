@@ -35,11 +35,13 @@
 #include "jepsen/sim/workload/backup_workload.h"
 #include "jepsen/sim/workload/compaction_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
+#include "jepsen/sim/workload/tier_workload.h"
 #include "jepsen/sim/workload/upgrade_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
 #include "raft/membership.h"
 #include "server/group/data/data_group.h"
 #include "server/group/host/hosted_group.h"
@@ -70,10 +72,11 @@ void add_violation(const World& world, RunReport& report) {
 }
 
 // Runs in a separate world.
-template <class Scenario>
-void run_scenario(const RunPlan& plan, std::FILE* trace_output, RunReport& report) {
+template <class Scenario, class Settings>
+void run_scenario(const RunPlan& plan, const Settings& settings, std::FILE* trace_output,
+                  RunReport& report) {
   World world(plan.seed, trace_output);
-  Scenario scenario(world, plan.node);
+  Scenario scenario(world, settings);
   scenario.play();
   report.trace_hash = report.trace_hash * 31 + world.trace.hash();
   report.simulated += world.elapsed();
@@ -122,6 +125,15 @@ class Run final : public NodeObserver {
       // broker requests producer IDs.
       internal_client_ = std::make_unique<SimInternalClient>(world_, network_, all_nodes());
     }
+    if (!plan.backups) return;
+    if (plan.tier) {
+      constexpr std::size_t kFrameBytes = 200;
+      tier_ = std::make_unique<TierWorkload>(world_, all_nodes(),
+                                             plan.workload.value_bytes_max / 2 + kFrameBytes);
+    }
+    backups_ = std::make_unique<BackupWorkload>(world_, all_nodes(), *workload_,
+                                                plan.moves > Duration::zero(), compaction_.get(),
+                                                tier_.get());
   }
 
   RunReport execute() {
@@ -146,6 +158,7 @@ class Run final : public NodeObserver {
   void on_settled(SimNode& node) override {
     checks_.observe(node);
     workload_->observe(node);
+    if (tier_) tier_->observe(node);
     if (moves_) moves_->observe(node);
     if (upgrades_) upgrades_->observe(node);
   }
@@ -224,11 +237,10 @@ class Run final : public NodeObserver {
     if (moves_) moves_->begin();
     if (upgrades_) upgrades_->begin();
     if (compaction_) compaction_->begin();
-    if (plan_.backups) {
+    if (tier_) tier_->begin(/*tiers_streams=*/true);
+    if (backups_) {
       world_.queue.after(plan_.fault_duration + kLoadOverrunMax, [this] { stop_load(); });
-      BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > Duration::zero(),
-                     compaction_.get())
-          .make_until(world_.now() + plan_.fault_duration);
+      backups_->make_until(world_.now() + plan_.fault_duration);
       if (world_.violation()) return;
     } else if (!wait(plan_.fault_duration)) {
       return;
@@ -250,6 +262,7 @@ class Run final : public NodeObserver {
     clocks_->end();
     promotions_->end();
     auth_workload_->end();
+    if (tier_) tier_->end();
     if (moves_) moves_->end();
     if (upgrades_) upgrades_->end();
     faults_->end(plan_.held_down);
@@ -270,6 +283,7 @@ class Run final : public NodeObserver {
     if (!compact() || !rest()) return;
     if (!together() || !change_permissions_phase() || !finalize() || !replace()) return;
     if (plan_.faults.corruption > Duration::zero() && !heal()) return;
+    if (!settle_tier()) return;
     if (plan_.workload.erases && !purge()) return;
     audit();
   }
@@ -283,6 +297,20 @@ class Run final : public NodeObserver {
     compaction_->stop();
     if (!done) late("the compacted stream cannot be read, or is not compacted");
     return done;
+  }
+
+  // Backups must succeed again, and remove garbage and erased records from the store.
+  bool settle_tier() {
+    if (!tier_) return true;
+    if (!backups_->settle_tier()) return false;
+    const auto batches = tier_->checker().published_batches();
+    if (!batches) late("coverage: " + batches.error().message());
+    const auto has_erased = [this](const Entry& batch) {
+      return workload_->has_erased_record(batch.payload.bytes());
+    };
+    if (batches && std::ranges::any_of(*batches, has_erased))
+      late("the tier still has an erased record");
+    return !world_.violation() && together();
   }
 
   // Every node must remove the erased records from its disk (invariant E3).
@@ -572,7 +600,9 @@ class Run final : public NodeObserver {
     for (const auto& node : nodes_) {
       if (node->state() != SimNode::State::kServing) return late("a node does not serve");
     }
-    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero()).check_all();
+    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero(),
+          tier_ ? &tier_->checker().repository() : nullptr)
+        .check_all();
   }
 
   [[nodiscard]] std::vector<SimNode*> all_nodes() const {
@@ -588,8 +618,9 @@ class Run final : public NodeObserver {
   BuggifyPlan buggify_plan_;
   SimNetwork network_;
   SafetyChecks checks_;
-  // Nodes and clients hold callbacks into it.
+  // Nodes and clients hold callbacks into these two.
   std::unique_ptr<CompactionWorkload> compaction_;
+  std::unique_ptr<TierWorkload> tier_;
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::unique_ptr<Workload> workload_;
   std::unique_ptr<SimNemesis> faults_;
@@ -599,6 +630,7 @@ class Run final : public NodeObserver {
   std::unique_ptr<ShardMoveWorkload> moves_;
   std::unique_ptr<UpgradeWorkload> upgrades_;
   std::unique_ptr<SimInternalClient> internal_client_;
+  std::unique_ptr<BackupWorkload> backups_;
   bool load_stopped_ = false;
 };
 
@@ -607,18 +639,18 @@ class Run final : public NodeObserver {
 RunReport run_plan(const RunPlan& plan, std::FILE* trace_output) {
   if (plan.only_lifecycle) {
     RunReport report{.seed = plan.seed};
-    run_scenario<LifecycleScenario>(plan, trace_output, report);
+    run_scenario<LifecycleScenario>(plan, plan.tier, trace_output, report);
     return report;
   }
   RunReport report = Run(plan, trace_output).execute();
   if (plan.rolls_back && report.verdict == Verdict::kClean) {
-    run_scenario<Rollback>(plan, trace_output, report);
+    run_scenario<Rollback>(plan, plan.node, trace_output, report);
   }
   if (plan.bootstraps && report.verdict == Verdict::kClean) {
-    run_scenario<BootstrapScenario>(plan, trace_output, report);
+    run_scenario<BootstrapScenario>(plan, plan.node, trace_output, report);
   }
   if (plan.lifecycle && report.verdict == Verdict::kClean) {
-    run_scenario<LifecycleScenario>(plan, trace_output, report);
+    run_scenario<LifecycleScenario>(plan, plan.tier, trace_output, report);
   }
   return report;
 }

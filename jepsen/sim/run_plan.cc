@@ -435,9 +435,26 @@ void draw_feature_level(std::uint64_t seed, RunPlan& plan) {
   }
 }
 
+void draw_tier(std::uint64_t seed, bool forced, RunPlan& plan) {
+  // Tests and mutants rely on the runs of the lower seeds.
+  constexpr std::uint64_t kFirstSeed = 200;
+  Random random(seed, "has tier");
+  plan.tier = (random.chance(1, 5) && seed >= kFirstSeed) || forced;
+  // The checks of the tier assume that no committed entry is lost.
+  if (!plan.tier || plan.faults.beyond) return;
+  plan.backups = true;
+  // With upgrades, the tier begins when the cluster is finalized, after backups of format 1.
+  plan.node.feature_level = plan.upgrades ? kFirstFeatureLevel : kMaxFeatureLevel;
+  // The other readers mostly stay near the ends of the shards.
+  plan.workload.resuming_readers = 1;
+  if (random.chance(1, 3)) plan.workload.erases = true;
+  // Frequent trims would delete most records before they are offloaded.
+  if (random.chance(1, 2)) plan.workload.mix.trim = 0;
+}
+
 }  // namespace
 
-RunPlan draw_plan(std::uint64_t seed) {
+RunPlan draw_plan(std::uint64_t seed, bool tier) {
   Random random(seed, "plan");
   RunPlan plan{.seed = seed,
                .rolls_back = Random(seed, "rolls back").chance(1, 8),
@@ -504,6 +521,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   draw_added_shards(seed, plan);
   draw_kafka(seed, plan);
   draw_feature_level(seed, plan);
+  draw_tier(seed, tier, plan);
   return plan;
 }
 
@@ -512,14 +530,14 @@ std::string RunPlan::describe() const {
       "seed {}: {} node{}, ticks of {} ms, window {} x {} bytes, {}+1 groups, segments {}..{} KiB, "
       "{} users, {} streams x {} shards, {} producers remembered, "
       "pauses up to {} ms, bursts of {}, {} in flight, batches of {} bytes, values of {} bytes, {} "
-      "s of faults, feature level {}{}",
+      "s of faults, feature level {}{}{}",
       seed, nodes, nodes == 1 ? "" : "s", node.tick / kMillisecond, node.raft.inflight_messages_max,
       node.raft.append_bytes_max, node.data_groups, node.segments.segment_bytes_min >> 10,
       node.segments.segment_bytes_max >> 10, workload.users, workload.streams, workload.shards,
       node.producer_sessions_max, workload.pause_max / kMillisecond, workload.burst_max,
       workload.in_flight_max, workload.producer.batch_bytes, workload.value_bytes_max,
-      fault_duration / kSecond, node.feature_level.value(),
-      workload.kafka ? ", Kafka clients" : "");
+      fault_duration / kSecond, node.feature_level.value(), workload.kafka ? ", Kafka clients" : "",
+      tier ? ", tier" : "");
 }
 
 }  // namespace lignum::jepsen

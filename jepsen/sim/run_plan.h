@@ -38,6 +38,9 @@ struct RunPlan {
 
   // Backups are made during the faults.
   bool backups = false;
+  // Streams are tiered, also in the LifecycleScenario. The main simulation needs `backups` for
+  // that.
+  bool tier = false;
   // Mean time between two moves of a shard to another Raft group; 0: there are none.
   Duration moves{};
   // Nodes are upgraded and rolled back, and the cluster is finalized to the level after
@@ -59,7 +62,8 @@ struct RunPlan {
 };
 
 // Draws a plan by swarm testing: a cluster, limits, and a random subset of the faults with random
-// rates. A fault that masks others is thus absent from half of all runs.
-[[nodiscard]] RunPlan draw_plan(std::uint64_t seed);
+// rates. A fault that masks others is thus absent from half of all runs. `tier` gives the run a
+// tier, whatever the seed would choose.
+[[nodiscard]] RunPlan draw_plan(std::uint64_t seed, bool tier = false);
 
 }  // namespace lignum::jepsen

@@ -14,6 +14,7 @@
 #include "jepsen/check/linearizability_checker.h"
 #include "jepsen/check/violation.h"
 #include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/checker/tier_checker.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
@@ -61,6 +62,18 @@ std::vector<ShardKey> Audit::shards() const {
   return shards;
 }
 
+ShardExtent Audit::extent_of(GroupId group, const server::ShardState& state, ShardKey key) const {
+  const server::Shard& section = state.shards().at(key);
+  ShardExtent extent{.group = group, .shard = key, .start = section.start, .next = section.next};
+  if (tier_ == nullptr) return extent;
+  if (auto offloaded = read_offloaded(*tier_, group, state.tier(), key, section)) {
+    extent.offloaded = *std::move(offloaded);
+  } else {
+    world_.violate(Verdict::kSafety, "coverage: " + offloaded.error().message());
+  }
+  return extent;
+}
+
 std::vector<Audit::Copy> Audit::copies() const {
   const std::vector<ShardKey> watched = shards();
   std::vector<Copy> copies;
@@ -72,10 +85,7 @@ std::vector<Audit::Copy> Audit::copies() const {
       if (data == nullptr || replica_of(*node, group) == nullptr) continue;
       for (const auto& [stored, section] : data->state().shards()) {
         if (std::ranges::find(watched, net::shard_of(stored)) == watched.end()) continue;
-        copies.push_back(
-            {.node = node,
-             .extent = {
-                 .group = group, .shard = stored, .start = section.start, .next = section.next}});
+        copies.push_back({.node = node, .extent = extent_of(group, data->state(), stored)});
       }
     }
   }

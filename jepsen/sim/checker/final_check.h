@@ -14,8 +14,10 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/workload.h"
+#include "net/backup/repository.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/state/shard/shard_state.h"
 #include "storage/node/snapshot_file.h"
 
 namespace lignum::jepsen {
@@ -32,9 +34,15 @@ namespace lignum::jepsen {
 class Audit {
  public:
   // All arguments must outlive this object. `corrupt` means that files were corrupted at rest.
-  // Corrupt snapshot files are tolerated only on nodes with snapshot_files_corrupted().
-  Audit(World& world, Workload& workload, std::vector<SimNode*> nodes, bool corrupt)
-      : world_(world), workload_(workload), nodes_(std::move(nodes)), corrupt_(corrupt) {}
+  // Corrupt snapshot files are tolerated only on nodes with snapshot_files_corrupted(). `tier` has
+  // the offloaded records, if there are any.
+  Audit(World& world, Workload& workload, std::vector<SimNode*> nodes, bool corrupt,
+        net::BackupRepository* tier = nullptr)
+      : world_(world),
+        workload_(workload),
+        nodes_(std::move(nodes)),
+        corrupt_(corrupt),
+        tier_(tier) {}
 
   // Checks a cluster in which every node serves.
   void check_all();
@@ -57,6 +65,8 @@ class Audit {
   // from other nodes.
   void add_logs(ShardKey shard, const Sections& sections);
   [[nodiscard]] std::vector<ShardKey> shards() const;
+  [[nodiscard]] ShardExtent extent_of(GroupId group, const server::ShardState& state,
+                                      ShardKey key) const;
   // The copies in all groups that are not halted.
   [[nodiscard]] std::vector<Copy> copies() const;
   // For each group that accepts appends: the last entry that its leader has applied.
@@ -75,6 +85,7 @@ class Audit {
   Workload& workload_;
   const std::vector<SimNode*> nodes_;
   const bool corrupt_;
+  net::BackupRepository* const tier_;
 };
 
 }  // namespace lignum::jepsen

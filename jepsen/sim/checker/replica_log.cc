@@ -12,8 +12,10 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
+#include "jepsen/sim/checker/tier_checker.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/workload/record_registry.h"
+#include "net/backup/repository.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
@@ -24,6 +26,7 @@
 #include "server/group/host/group_files.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/columns/column_file.h"
 #include "storage/format/compacted_chunk.h"
 #include "storage/format/feature_level.h"
@@ -112,7 +115,8 @@ Result<OfflineLog> open_offline(SimDisk& disk, const server::SegmentStoreOptions
       .groups = std::move(groups), .directory = std::move(directory), .log = std::move(opened.log)};
 }
 
-Result<std::optional<server::Shard>> restored_state(SimDisk& disk, GroupId group, ShardKey key) {
+Result<std::optional<server::Shard>> restored_state(SimDisk& disk, GroupId group, ShardKey key,
+                                                    server::TierTable* tier = nullptr) {
   const auto root = disk.root();
   TRY_ASSIGN(groups, root->open_directory(storage::kSnapshotFilesDirectoryName));
   TRY_ASSIGN(directory, groups->open_directory(server::group_directory_name(group)));
@@ -120,6 +124,7 @@ Result<std::optional<server::Shard>> restored_state(SimDisk& disk, GroupId group
   if (names.empty()) return fail(Errc::kCorrupt, "a restored group has no snapshot file");
   std::optional<server::Shard> shard;
   const auto visit = [&](std::string_view name, std::string_view value) -> Result<void> {
+    if (tier != nullptr && server::TierTable::owns_key(name)) return tier->restore(name, value);
     if (name != server::encode_shard_state_key(key)) return {};
     return server::decode_shard_record(value, shard.emplace());
   };
@@ -195,6 +200,7 @@ Result<std::vector<Value>> read_replica_shard(SimDisk& disk,
   TRY_ASSIGN(opened, open_offline(disk, limits, extent.group));
   std::vector<Value> values;
   Offset next = extent.start;
+  for (const Entry& entry : extent.offloaded) TRY(take_entry(entry, extent, next, values));
   while (next < extent.next) {
     const auto plan = opened.log->read_shard(
         extent.shard, {.from = next, .below = extent.next, .bytes_max = std::size_t{1} << 20});
@@ -231,9 +237,17 @@ Result<std::optional<RestoredShard>> read_restored_shard(SimDisk& disk,
     }
   }
   TRY_ASSIGN(dirty,
-             read_entries(*opened.log, key, {.from = shard->stored_from(), .to = shard->next}));
+             read_entries(*opened.log, key, {.from = shard->local_from(), .to = shard->next}));
   restored.batches.insert(restored.batches.end(), dirty.begin(), dirty.end());
   return restored;
+}
+
+Result<std::vector<Entry>> read_restored_tier(SimDisk& disk, net::BackupRepository& tier,
+                                              GroupId group, ShardKey key) {
+  server::TierTable table;
+  TRY_ASSIGN(shard, restored_state(disk, group, key, &table));
+  if (!shard) return {};
+  return read_offloaded(tier, group, table, key, *shard);
 }
 
 }  // namespace lignum::jepsen

@@ -13,6 +13,7 @@
 #include <string_view>
 #include "jepsen/check/history.h"
 #include "jepsen/sim/env/sim_disk.h"
+#include "net/backup/repository.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -54,6 +55,8 @@ struct ShardExtent {
   ShardKey shard;
   Offset start;
   Offset next;
+  // The first batches, which only the tier has.
+  std::vector<Entry> offloaded{};
 };
 
 // Opens the group's log on `disk` as a starting node would, and returns the term and index of the
@@ -84,8 +87,12 @@ struct RestoredShard {
   Offset next;
 };
 // Reads a shard from a disk that a restore has just written, as the group's snapshot file describes
-// it. Returns nothing if the group does not have the shard.
+// it, but without its offloaded records. Returns nothing if the group does not have the shard.
 [[nodiscard]] Result<std::optional<RestoredShard>> read_restored_shard(
     SimDisk& disk, const server::SegmentStoreOptions& limits, GroupId group, ShardKey key);
+// Returns those offloaded records, from the restored cluster's `tier`.
+[[nodiscard]] Result<std::vector<Entry>> read_restored_tier(SimDisk& disk,
+                                                            net::BackupRepository& tier,
+                                                            GroupId group, ShardKey key);
 
 }  // namespace lignum::jepsen

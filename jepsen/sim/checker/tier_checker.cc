@@ -12,6 +12,7 @@
 #include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/world.h"
 #include "net/backup/backup_crypto.h"
+#include "net/backup/backup_job.h"
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
@@ -80,6 +81,7 @@ Result<TierChecker::Contents> TierChecker::decode(GroupId group,
     for (const schema::BundleRecord& bundle : bundles) TRY(collect(group, bundle, contents));
     return contents;
   }
+  bundles_.insert(path_of(record.object()));
   TRY_ASSIGN(batches, repository_.bundle(group, record));
   for (const Entry& batch : batches) contents.add(batch.header.shard, offsets_of(batch.header));
   return contents;
@@ -111,15 +113,18 @@ Result<void> TierChecker::load_published(GroupId id, Group& group) {
   for (const auto& sublist : group.sublists) TRY(collect(id, *sublist, group.contents));
   for (const std::string& name : group.contents.names) {
     if (!mirror_.objects.contains(name)) return fail(Errc::kNotFound, name + " is missing");
+    if (expirable_.contains(name))
+      world_.violate(Verdict::kSafety, "fencing: an expiry may delete the newly published " + name);
   }
   return {};
 }
 
-void TierChecker::observe(GroupId group, Index applied, const server::TierTable& tier,
+bool TierChecker::observe(GroupId group, Index applied, const server::TierTable& tier,
                           const std::map<ShardKey, server::Shard>& shards) {
   Group& known = groups_[group];
-  if (applied <= known.applied) return;
+  if (applied <= known.applied) return false;
   known.applied = applied;
+  versions_[group] = tier.version();
   const auto violation = [&](const std::string& what) {
     world_.violate(Verdict::kSafety, fmt::format("coverage: group {}, entry {}: {}", group.value(),
                                                  applied.value(), what));
@@ -127,7 +132,7 @@ void TierChecker::observe(GroupId group, Index applied, const server::TierTable&
   if (known.sublists != tier.sublists()) {
     known.sublists = tier.sublists();
     const auto loaded = load_published(group, known);
-    if (!loaded) return violation("a published object is unusable: " + loaded.error().message());
+    if (!loaded) violation("a published object is unusable: " + loaded.error().message());
   }
   for (const auto& [key, shard] : shards) {
     if (shard.local_start <= shard.start) continue;
@@ -136,14 +141,32 @@ void TierChecker::observe(GroupId group, Index applied, const server::TierTable&
       return range.from <= shard.start && range.to >= shard.local_start;
     };
     if (std::ranges::any_of(known.contents.offsets[key], covers)) continue;
-    return violation(fmt::format("the bundles lack offloaded offsets in [{}, {}) of shard {}/{}",
-                                 shard.start.value(), shard.local_start.value(), key.stream.value(),
-                                 key.shard.value()));
+    violation(fmt::format("the bundles lack offloaded offsets in [{}, {}) of shard {}/{}",
+                          shard.start.value(), shard.local_start.value(), key.stream.value(),
+                          key.shard.value()));
+  }
+  return true;
+}
+
+void TierChecker::check_fencing(const net::BackupResult& result, const Versions& before) {
+  for (const schema::GroupBackup& group : result.backup.groups()) {
+    const GroupId id(group.group());
+    if (!before.contains(id) || versions_.at(id) > before.at(id)) continue;
+    world_.violate(
+        Verdict::kSafety,
+        fmt::format("fencing: a backup is complete, but group {} has kept its tier version",
+                    id.value()));
+  }
+  for (const auto& [name, object] : result.listed_before) {
+    const std::string path = repository_.cluster() + "/data/" + name;
+    if (state_naming(path).empty()) expirable_.insert(path);
   }
 }
 
-void TierChecker::on_backup(const std::string& name, const schema::BackupRecord& backup) {
-  const std::string path = repository_.cluster() + "/backups/" + name;
+void TierChecker::on_backup(const net::BackupResult& result, const Versions& before) {
+  const schema::BackupRecord& backup = result.backup;
+  if (backup.published() && net::is_complete(backup)) check_fencing(result, before);
+  const std::string path = repository_.cluster() + "/backups/" + result.name;
   // A concurrent job may already have expired it.
   if (!mirror_.objects.contains(path)) return;
   Contents contents;

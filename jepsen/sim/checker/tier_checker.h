@@ -11,9 +11,11 @@
 #include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/world.h"
 #include "net/backup/backup_crypto.h"
+#include "net/backup/backup_job.h"
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/shard_state.h"
@@ -27,6 +29,9 @@ namespace lignum::jepsen {
 //   coverage  every object that a committed state names exists, and the bundles among them contain
 //             every offloaded offset
 //   deletion  no request deletes an object that a committed state or a retained backup names
+//   fencing   a backup after which objects expire has advanced every tier version, and no object
+//             that it has listed and left out is ever published. The grace period would hide most
+//             such errors from the other checks
 //   garbage   once the earlier backups have expired, no other object remains
 //
 // The checker keeps a mirror of the store, which only put() and remove() change. An object that a
@@ -40,11 +45,14 @@ class TierChecker {
   TierChecker& operator=(const TierChecker&) = delete;
 
   // Checks the state of a replica that has applied the entries up to `applied`. A lagging replica
-  // is ignored, because it may rightly name objects that have since been deleted.
-  void observe(GroupId group, Index applied, const server::TierTable& tier,
+  // is ignored, because it may rightly name objects that have since been deleted. Returns false
+  // if the state is not new.
+  bool observe(GroupId group, Index applied, const server::TierTable& tier,
                const std::map<ShardKey, server::Shard>& shards);
-  // Protects the objects of a finished backup for as long as its file exists.
-  void on_backup(const std::string& name, const schema::BackupRecord& backup);
+  using Versions = std::map<GroupId, WallTime>;
+  [[nodiscard]] const Versions& versions() const { return versions_; }
+  // Call between a backup and its expiry. `before` is versions() from before the backup began.
+  void on_backup(const net::BackupResult& result, const Versions& before);
   // From now on, the ranges that a backup has flagged as lost count as covered.
   void accept_loss() { loss_accepted_ = true; }
 
@@ -53,6 +61,9 @@ class TierChecker {
   [[nodiscard]] std::string find_garbage() const;
   // Returns the batches of all published bundles.
   [[nodiscard]] Result<std::vector<Entry>> published_batches();
+  [[nodiscard]] bool is_bundle(const std::string& object) const {
+    return bundles_.contains(object);
+  }
   [[nodiscard]] const MemoryStore& mirror() const { return mirror_; }
   // Reads from the mirror.
   [[nodiscard]] net::BackupRepository& repository() { return repository_; }
@@ -79,6 +90,7 @@ class TierChecker {
                                      Contents& out);
   [[nodiscard]] Result<Contents> decode(GroupId group, const schema::BundleRecord& record);
   [[nodiscard]] Result<void> load_published(GroupId id, Group& group);
+  void check_fencing(const net::BackupResult& result, const Versions& before);
   // Each describes what names the object, or returns an empty text.
   [[nodiscard]] std::string state_naming(const std::string& object) const;
   [[nodiscard]] std::string anything_naming(const std::string& object) const;
@@ -89,6 +101,10 @@ class TierChecker {
   MemoryStore mirror_;
   net::BackupRepository repository_;
   std::map<GroupId, Group> groups_;
+  Versions versions_;
+  // The objects that an expiry may delete at any time.
+  Names expirable_;
+  Names bundles_;
   // By the full name of the backup's file.
   std::map<std::string, Names> backups_;
   // The results of decode(). An object's name is its hash, so they never become stale.

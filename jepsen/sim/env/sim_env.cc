@@ -35,6 +35,7 @@ SimThreadPools::SimThreadPools(World& world, std::uint32_t node, Host host, cons
   others_[2] = {.pool = Pool::kPrepare, .jobs = {}};
   others_[3] = {.pool = Pool::kIdle, .jobs = {}};
   others_[4] = {.pool = Pool::kSearch, .width = kReaders, .jobs = {}};
+  others_[5] = {.pool = Pool::kStore, .width = 64, .jobs = {}};
 }
 
 bool SimThreadPools::submit(Pool pool, std::uint32_t line, server::Work& work,
@@ -68,7 +69,12 @@ void SimThreadPools::start(Queue& queue) {
   queue.jobs.pop_front();
   ++queue.running;
   if (queue.pool == Pool::kFlush) ++flushing_;
-  host_.later(draw_time() + (queue.pool == Pool::kIdle ? pace_.idle_job : Duration()),
+  Duration time = draw_time() + (queue.pool == Pool::kIdle ? pace_.idle_job : Duration());
+  if (queue.pool == Pool::kStore) {
+    time += std::max(draw_between(random_, kMillisecond, 20 * kMillisecond),
+                     downloads_stalled_until_ - world_.now());
+  }
+  host_.later(time,
               [this, &queue, moved = std::move(job)]() mutable { run(queue, std::move(moved)); });
 }
 

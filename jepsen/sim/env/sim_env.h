@@ -43,7 +43,9 @@ struct DiskLatency {
 //
 // Owned by one life of a SimNode, that is, one process from its start to its end. The pools are
 // those of server::Pool: flush (log writes and syncs), read, background (saving state and freeing
-// log space), prepare (preallocating log files), idle (search indexing and compression) and search.
+// log space), prepare (preallocating log files), idle (search indexing and compression), search,
+// and store (downloads of offloaded records).
+//
 // Each Env has its own queue of flush jobs, called a line: the kFlush jobs of one line run one at a
 // time, in order, and none runs after a failure. Lines run in parallel on a few workers. The
 // background and prepare pools run jobs in order; the read pool does not. Every job takes time
@@ -70,6 +72,8 @@ class SimThreadPools {
   [[nodiscard]] bool submit(server::Pool pool, std::uint32_t line, server::Work& work,
                             server::WorkDone& done);
   void set_pace(const DiskLatency& pace) { pace_ = pace; }
+  // The downloads that start from now on hang until then.
+  void stall_downloads(MonotonicTime until) { downloads_stalled_until_ = until; }
 
  private:
   struct Job {
@@ -98,7 +102,8 @@ class SimThreadPools {
   Random random_;
   std::map<std::uint32_t, Queue> flushes_;
   std::size_t flushing_ = 0;
-  std::array<Queue, 5> others_;  // kRead, kBackground, kPrepare, kIdle, kSearch
+  std::array<Queue, 6> others_;  // kRead, kBackground, kPrepare, kIdle, kSearch, kStore
+  MonotonicTime downloads_stalled_until_;
 };
 
 class SimNode;

@@ -39,12 +39,14 @@
 #include "raft/debug_format.h"
 #include "raft/messages.h"
 #include "raft/options.h"
+#include "server/backup/backup_tier_store.h"
 #include "server/base/env.h"
 #include "server/base/pending_request_counts.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/group_host.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/tier_cache.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/service/dispatch.h"
@@ -138,7 +140,7 @@ SimNode::SimNode(World& world, SimNetwork& network, HostNumber number, const Nod
   if (number >= plan.members) return;
   bootstrap_ = {.groups = plan.data_groups, .cluster = {}, .incarnation = {}, .members = {}};
   bootstrap_->feature_level = plan.feature_level;
-  bootstrap_->cluster.bytes[0] = std::byte{7};
+  bootstrap_->cluster = kSimulatedCluster;
   // Every log starts with these members; later ones are added by configuration entries.
   for (HostNumber node = 0; plan.members > 1 && node < plan.members; ++node) {
     bootstrap_->members.push_back(replica_of(node));
@@ -159,7 +161,8 @@ std::string SimNode::pending_counts() {
   }
   const net::Budget::Usage memory = life_->services->budgets.memory.usage();
   if (memory.waiting > 0) return fmt::format("{} requests wait for memory", memory.waiting);
-  const std::size_t held = memory.held;
+  const server::TierCache* const cache = life_->host->router().tier_cache();
+  const std::size_t held = memory.held - (cache == nullptr ? 0 : cache->stats().bytes);
   return held == 0 ? std::string() : fmt::format("{} bytes of requests held", held);
 }
 
@@ -183,39 +186,41 @@ server::GroupHostDeps SimNode::deps(Life& life) {
   raft::Options raft = plan_.raft;
   raft.seed = random_.next();
   raft.priority_delay_ticks = plan_.priority_step * static_cast<raft::Ticks>(number_);
-  return {.root = *life.root,
-          .bootstrap = std::move(bootstrap),
-          .make_log = server::make_segmented_log(plan_.segments),
-          .open_log = server::open_segmented_log(plan_.segments),
-          .store = *life.store,
-          .reset_store = [store = store_]() -> Result<void> {
-            *store = storage::MemoryStateStore();
-            return {};
-          },
-          .make_env = [this, &life](GroupId) -> std::unique_ptr<server::Env> {
-            return std::make_unique<SimEnv>(*this, life.lines++);
-          },
-          .boot_env = *life.boot_env,
-          .defaults = {.shards = plan_.shards},
-          .producer_sessions_max = plan_.producer_sessions_max,
-          .consumer_limits = {.session_timeout = plan_.consumer_session_timeout},
-          .purge_interval = plan_.purge_interval,
-          .raft = raft,
-          .tick = plan_.tick,
-          .repair_tick = plan_.tick,
-          .clock_stability_period = plan_.clock_stability_period,
-          .replace_after = plan_.replace_after,
-          .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
-          .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
-          .begin_repair = server::repair_segmented_log(plan_.segments),
-          .scrub = plan_.scrub,
-          .max_feature_level = max_feature_level_,
-          .on_unsupported_level =
-              [this](const Error& /*why*/) {
-                ++world_.faults["older version exits"];
-                install_version(kTestFeatureLevel);
-                stopped_ = true;
-              }};
+  return {
+      .root = *life.root,
+      .bootstrap = std::move(bootstrap),
+      .make_log = server::make_segmented_log(plan_.segments),
+      .open_log = server::open_segmented_log(plan_.segments),
+      .store = *life.store,
+      .reset_store = [store = store_]() -> Result<void> {
+        *store = storage::MemoryStateStore();
+        return {};
+      },
+      .make_env = [this, &life](GroupId) -> std::unique_ptr<server::Env> {
+        return std::make_unique<SimEnv>(*this, life.lines++);
+      },
+      .boot_env = *life.boot_env,
+      .defaults = {.shards = plan_.shards,
+                   .backup_interval = tier_ ? std::optional(tier_->backup_interval) : std::nullopt},
+      .producer_sessions_max = plan_.producer_sessions_max,
+      .consumer_limits = {.session_timeout = plan_.consumer_session_timeout},
+      .purge_interval = plan_.purge_interval,
+      .raft = raft,
+      .tick = plan_.tick,
+      .repair_tick = plan_.tick,
+      .clock_stability_period = plan_.clock_stability_period,
+      .replace_after = plan_.replace_after,
+      .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
+      .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
+      .begin_repair = server::repair_segmented_log(plan_.segments),
+      .scrub = plan_.scrub,
+      .max_feature_level = max_feature_level_,
+      .on_unsupported_level =
+          [this](const Error& /*why*/) {
+            ++world_.faults["older version exits"];
+            install_version(kTestFeatureLevel);
+            stopped_ = true;
+          }};
 }
 
 void SimNode::join(const server::JoinOutcome& joined) {
@@ -280,6 +285,13 @@ void SimNode::boot() {
   };
   net::Budgets budgets = net::unlimited_budgets();
   budgets.memory = net::Budget({.name = "memory", .units = plan_.memory_bytes, .bytes = true});
+  if (tier_) {
+    life.host->router().set_tier_cache(std::make_shared<server::TierCache>(
+        std::make_unique<server::BackupTierStore>(
+            [connection = tier_->connection] { return connection; },
+            life.host->identity().cluster.text(), plan_.segments.column_cache),
+        budgets.memory, tier_->cache_bytes));
+  }
   life.services = std::make_unique<server::ServiceContext>(
       server::ServiceContext{.router = life.host->router(),
                              .info = node_info(life.host->identity()),

@@ -32,6 +32,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
+#include "server/backup/backup_tier_store.h"
 #include "server/base/env.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
@@ -51,6 +52,9 @@
 namespace lignum::jepsen {
 
 class SimServer;
+
+// The ID of a cluster whose first nodes are NodePlan::members.
+inline constexpr storage::ClusterId kSimulatedCluster{.bytes = {std::byte{7}}};
 
 // The settings of a node. The limits are small, so that much happens in a short run.
 struct NodePlan {
@@ -196,6 +200,13 @@ class SimNode final : public StreamHandler {
   void set_internal_client(server::Router::InternalClient client) {
     internal_client_ = std::move(client);
   }
+  // Gives later lives a backup location, so that streams can be tiered.
+  struct Tier {
+    server::BackupTierStore::Connection connection;
+    std::size_t cache_bytes = 0;
+    Duration backup_interval{};
+  };
+  void set_tier(Tier tier) { tier_ = std::move(tier); }
   // Replaces World::hosts for this node, in a world with several clusters. `hosts` must outlive it.
   using Hosts = std::map<NodeId, HostNumber>;
   void set_hosts(Hosts& hosts) { hosts_ = &hosts; }
@@ -305,6 +316,7 @@ class SimNode final : public StreamHandler {
   std::deque<EventQueue::Action> deferred_;
   std::uint64_t boot_count_ = 0;
   server::Router::InternalClient internal_client_;
+  std::optional<Tier> tier_;
   std::unique_ptr<Life> life_;
   std::optional<std::string> death_;
   bool stopped_ = false;

@@ -24,6 +24,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/log_corruption.h"
+#include "jepsen/sim/workload/tier_workload.h"
 #include "jepsen/sim/workload/upgrade_workload.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -82,8 +83,8 @@ NodePlan draw_small_node(Random& random, bool overflows) {
   return plan;
 }
 
-NodePlan with_drawn_level(NodePlan plan, Random random) {
-  if (random.chance(1, 3)) plan.feature_level = kFirstFeatureLevel;
+NodePlan with_drawn_level(NodePlan plan, Random random, bool tier) {
+  if (!tier && random.chance(1, 3)) plan.feature_level = kFirstFeatureLevel;
   return plan;
 }
 
@@ -93,17 +94,19 @@ std::string_view characters_of(Bytes bytes) {
 
 }  // namespace
 
-LifecycleScenario::LifecycleScenario(World& world, const NodePlan& /*unused*/)
+LifecycleScenario::LifecycleScenario(World& world, bool tier)
     : world_(world),
       random_(world.stream("lifecycle")),
       // The nodes, a reader for each of them, and the client.
       network_(world, 2 * kLifecycleNodes + 1),
-      plan_(
-          with_drawn_level(draw_small_node(random_, overflows_), world.stream("lifecycle level"))),
+      plan_(with_drawn_level(draw_small_node(random_, overflows_), world.stream("lifecycle level"),
+                             tier)),
+      tier_(tier ? std::make_unique<TierWorkload>(world, nodes_, kLifecycleRecordBytes) : nullptr),
       client_(
           make_client(2 * kLifecycleNodes, {node_address(0), node_address(1), node_address(2)})),
       features_(random_.chance(1, 2) ? UINT64_MAX : random_.next()) {
   draw_streams();
+  if (tier) draw_tiered_streams();
 }
 
 std::vector<SimNode*> LifecycleScenario::make_nodes() {
@@ -154,6 +157,24 @@ void LifecycleScenario::draw_streams() {
       {.name = "table", .random_bytes = kTableRandomBytes, .keys = keys, .planned = keys + 20}};
 }
 
+void LifecycleScenario::draw_tiered_streams() {
+  features_ |= 1U << std::to_underlying(Change::kBackup);
+  Random random = world_.stream("tiered streams");
+  // With the longest, only the disk limit offloads records.
+  constexpr std::array<std::int64_t, 4> kRetentionsMs = {0, 2000, 3'600'000, 3'600'000};
+  const auto draw = [&] { return kRetentionsMs.at(random.below(kRetentionsMs.size())); };
+  if (random.chance(3, 4)) streams_[0].local_retention_ms = draw();
+  if (!streams_[0].local_retention_ms || random.chance(1, 2))
+    streams_[1].local_retention_ms = draw();
+}
+
+void LifecycleScenario::back_up() {
+  acked_before_backup_ = acked_;
+  erased_before_backup_ = erased_;
+  backups_.make_one();
+  if (tier_) next_backup_ = world_.now() + 10 * kSecond;
+}
+
 void LifecycleScenario::on_down(SimNode& node) {
   world_.queue.after(draw_between(random_, 100, 3000) * kMillisecond, [&node, life = node.lives()] {
     if (node.lives() == life && node.state() == SimNode::State::kDown) node.start();
@@ -183,6 +204,7 @@ bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
       world_.violate(Verdict::kLiveness, what);
     }
     wipe_stuck_node();
+    if (world_.now() >= next_backup_) back_up();
     run_for(200 * kMillisecond);
   }
   return !world_.violation();
@@ -206,6 +228,7 @@ bool LifecycleScenario::create(Stream& stream) {
   request.set_name(stream.name);
   request.set_shards(stream.keys > 0 ? 1 : 2);
   request.set_evict_after_ms(stream.policy.evict_after_ms);
+  if (stream.local_retention_ms) request.set_local_retention_ms(*stream.local_retention_ms);
   const auto set = [&request](const char* name, const char* value) {
     wire::ConfigEntry& entry = *request.add_config();
     entry.set_name(name);
@@ -225,7 +248,8 @@ bool LifecycleScenario::create(Stream& stream) {
                         {.record_bytes = may_stay_plain ? kLifecycleRecordBytes + kFrameBytes
                                                         : stream.random_bytes + kFrameBytes / 2,
                          .plain_record_bytes = kLifecycleRecordBytes + kFrameBytes,
-                         .batch_records_max = kLifecycleBatchRecords});
+                         .batch_records_max = kLifecycleBatchRecords,
+                         .tiered = stream.local_retention_ms.has_value()});
     checker_.on_policy_requested(stream.id, stream.policy);
   });
   return wait_for(
@@ -263,11 +287,14 @@ void LifecycleScenario::load(Duration duration, std::uint64_t until_percent) {
       load_step(static_cast<std::uint64_t>(left), until_percent);
     });
   }
-  if (uses(Change::kBackup)) {
+  if (tier_) {
+    while (world_.now() < end && !world_.violation()) {
+      run_for(draw_between(random_, kSecond, 3 * kSecond));
+      back_up();
+    }
+  } else if (uses(Change::kBackup)) {
     run_for(draw_between(random_, duration / 4, duration));
-    acked_before_backup_ = acked_;
-    erased_before_backup_ = erased_;
-    backups_.make_one();
+    back_up();
   }
   if (world_.now() < end) run_for(end - world_.now());
 }
@@ -569,6 +596,8 @@ Result<void> LifecycleScenario::verify_restored(SimDisk& disk,
   for (const ShardExtent& section : sections) {
     TRY_ASSIGN(restored, read_restored_shard(disk, plan_.segments, section.group, section.shard));
     if (!restored) continue;
+    restored->batches.insert(restored->batches.begin(), section.offloaded.begin(),
+                             section.offloaded.end());
     for (const Entry& batch : restored->batches) {
       TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
       while (true) {
@@ -598,7 +627,10 @@ bool LifecycleScenario::wait_for_recovery() {
     if (open_appends_ == 0) append(streams_.front());
     return acked_.size() < wanted ? "recovers: appends are still refused" : "";
   });
-  return appends && wait_for([this] { return unsettled(); });
+  // Every backup writes to the logs, so the nodes can only rest after the last one.
+  next_backup_ = MonotonicTime::max();
+  if (!appends || (tier_ && !backups_.settle_tier())) return false;
+  return wait_for([this] { return unsettled(); });
 }
 
 void LifecycleScenario::play() {
@@ -610,10 +642,12 @@ void LifecycleScenario::play() {
     finalize_later(world_, nodes_, draw_between(random, 2 * kSecond, 20 * kSecond));
   }
   if (!std::ranges::all_of(streams_, [this](Stream& stream) { return create(stream); })) return;
+  if (tier_) tier_->begin(/*tiers_streams=*/false);
   load(draw_between(random_, 3, 12) * kSecond, 80);
   if (!restore_policies() || !replace_node()) return;
   load(draw_between(random_, 3, 8) * kSecond, 100);
   for (SimNode* node : nodes_) node->disk().crash_at(UINT64_MAX);
+  if (tier_) tier_->end();
   if (!restore_policies() || !wait_for_recovery()) return;
   for (SimNode* node : nodes_) documents_.verify(*node);
   for (const SimNode* node : nodes_) {

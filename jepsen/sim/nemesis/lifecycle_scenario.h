@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <tuple>
@@ -27,6 +28,7 @@
 #include "jepsen/sim/workload/document_workload.h"
 #include "jepsen/sim/workload/placement_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
+#include "jepsen/sim/workload/tier_workload.h"
 #include "net/peer/peer_message.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
@@ -50,16 +52,22 @@ namespace lignum::jepsen {
 //
 // Backups run during the load, and each is restored and compared with the acknowledged records.
 // Logs are corrupted, and must be repaired in the space that is left.
+//
+// With a tier, at least one stream is tiered, and the disk limit must delete none of its records.
+// Backups then continue during the recovery, because only they can empty the disks.
 class LifecycleScenario final : public NodeObserver {
  public:
   // The world must outlive this object, and must run no events after play(). The scenario draws its
   // own settings, because those of the main simulation can make replication arbitrarily slow.
-  LifecycleScenario(World& world, const NodePlan& unused);
+  LifecycleScenario(World& world, bool tier);
 
   // Runs the scenario to its end or to the first violation.
   void play();
 
-  void on_settled(SimNode& node) override { checker_.observe(node); }
+  void on_settled(SimNode& node) override {
+    checker_.observe(node);
+    if (tier_) tier_->observe(node);
+  }
   void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
   void on_down(SimNode& node) override;
   void on_refused(SimNode& node, const std::string& why) override;
@@ -83,6 +91,8 @@ class LifecycleScenario final : public NodeObserver {
     // The number of records to append during the faults, and how many were appended.
     std::uint64_t planned = 0;
     std::uint64_t sent = 0;
+    // Set if the stream is tiered.
+    std::optional<std::int64_t> local_retention_ms{};
     StreamId id{};
   };
   using Position = std::pair<ShardKey, Offset>;
@@ -106,6 +116,8 @@ class LifecycleScenario final : public NodeObserver {
   [[nodiscard]] std::unique_ptr<SimClient> make_client(HostNumber host,
                                                        std::vector<std::string> endpoints);
   void draw_streams();
+  void draw_tiered_streams();
+  void back_up();
   void run_for(Duration span);
   // Runs until `missing` returns an empty text. After a few minutes, that text is a violation.
   bool wait_for(const std::function<std::string()>& missing);
@@ -150,8 +162,11 @@ class LifecycleScenario final : public NodeObserver {
   SimInternalClient internal_client_{world_, network_, nodes_};
   DiskLosses losses_{world_, nodes_};
   PlacementWorkload placement_{world_, network_, nodes_, losses_};
+  const std::unique_ptr<TierWorkload> tier_;
+  // When wait_for() takes the next backup.
+  MonotonicTime next_backup_ = MonotonicTime::max();
   BackupWorkload backups_{world_, nodes_,
-                          std::bind_front(&LifecycleScenario::verify_restored, this)};
+                          std::bind_front(&LifecycleScenario::verify_restored, this), tier_.get()};
   CorruptionInjector corruption_{nodes_, {}};
   // The nodes whose logs were ever corrupted.
   std::set<HostNumber> corrupted_;

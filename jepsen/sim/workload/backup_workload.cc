@@ -16,12 +16,14 @@
 
 #include "jepsen/check/history.h"
 #include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/checker/tier_checker.h"
 #include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/compaction_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
+#include "jepsen/sim/workload/tier_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/backup/backup_job.h"
 #include "net/backup/backup_retention.h"
@@ -41,6 +43,7 @@
 #include "server/group/host/offline_quorum_recovery.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::jepsen {
@@ -50,10 +53,12 @@ namespace {
 constexpr std::uint32_t kDeadlineMs = 2000;
 constexpr Duration kBackupTimeout = 30 * kSecond;
 constexpr Duration kPause = 50 * kMillisecond;
+// The longest retention of backups.
+constexpr Duration kKeepMax = 12 * kDay;
+constexpr storage::ClusterId kRestoredCluster{.bytes = {std::byte{8}}};
 // Small, so that a backup has many.
 constexpr std::size_t kSmallBundle = std::size_t{8} << 10;
 
-// Simulated nodes have no token, so this stands in for their keys.
 const net::ClusterKeys& signing_keys() {
   static const auto kKeys = *net::ClusterKeys::derive(std::string(64, 'f'));
   return *kKeys;
@@ -62,19 +67,22 @@ const net::ClusterKeys& signing_keys() {
 }  // namespace
 
 BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload,
-                               bool moves, CompactionWorkload* compaction)
+                               bool moves, CompactionWorkload* compaction, TierWorkload* tier)
     : world_(world),
       nodes_(std::move(nodes)),
       workload_(&workload),
       moves_(moves),
       compaction_(compaction),
-      random_(world.stream("backups")) {}
+      random_(world.stream("backups")),
+      tier_(tier) {}
 
-BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, RestoreCheck check)
+BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, RestoreCheck check,
+                               TierWorkload* tier)
     : world_(world),
       nodes_(std::move(nodes)),
       check_(std::move(check)),
-      random_(world.stream("backups")) {}
+      random_(world.stream("backups")),
+      tier_(tier) {}
 
 bool BackupWorkload::wait_until(MonotonicTime at) {
   bool passed = false;
@@ -116,12 +124,16 @@ net::CallResult BackupWorkload::send_request(const wire::Request& request) {
 void BackupWorkload::make_until(MonotonicTime end) {
   while (world_.now() < end && !world_.violation()) {
     make_one();
-    if (random_.chance(1, 6)) lose_object();
+    if (tier_ != nullptr || random_.chance(1, 6)) lose_object();
     if (!wait_until(world_.now() + draw_between(random_, kPause, 3 * kSecond))) return;
   }
 }
 
 void BackupWorkload::lose_object() {
+  if (tier_ != nullptr) {
+    if (tier_->disturb_objects()) intact_.clear();
+    return;
+  }
   if (store_.objects.empty()) return;
   const auto nth = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
   const auto object = std::next(store_.objects.begin(), nth);
@@ -156,19 +168,47 @@ MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std:
   return random_.chance(1, 2) ? Fault::kFails : Fault::kReplyIsLost;
 }
 
-void BackupWorkload::make_one() {
-  store_.clock += draw_between(random_, kDay / 2, 4 * kDay);
-  fault_rate_ = random_.chance(1, 3) ? 30'000 : 0;
-  store_.fault = [this](MemoryStore::Call call, const std::string& name) {
-    return draw_fault(call, name);
-  };
-  store_.lists_late = random_.chance(1, 3);
-  const MonotonicTime invoked = world_.now();
-  if (compaction_ != nullptr) compacted_ends_ = compaction_->acknowledged();
+MemoryStore::Fault BackupWorkload::draw_tier_fault(MemoryStore::Call call,
+                                                   const std::string& name) {
+  if (!tier_->is_faulty()) return MemoryStore::Fault::kNone;
+  const bool writes = call == MemoryStore::Call::kPut;
+  if (writes && name.contains("/data/") && random_.chance(1, 20)) lose_object();
+  if (!overtaken_ && random_.chance(1, writes ? 80 : 500)) {
+    overtaken_ = true;
+    ++world_.faults["tier job overtaken"];
+    // The second job can delete what the first one has replaced.
+    for (std::uint64_t jobs = 1 + random_.below(2); jobs > 0; --jobs) {
+      store_.clock += draw_between(random_, kHour, 14 * kDay);
+      wait_until(world_.now() + draw_between(random_, kPause, kSecond));
+      static_cast<void>(run_job());
+    }
+    // Expiry protects only the backups that the store lists.
+    store_.clock += kHour;
+  }
+  return tier_->draw_fault(call, name);
+}
+
+net::CallResult BackupWorkload::call(const wire::Request& request, const net::ClusterKeys& signer) {
+  net::CallResult result{.error = {}, .response = {}, .payload = {}};
+  if (request.read_group().has_sign()) {
+    result.response.mutable_read_group()->set_signature(
+        signer.sign_backup(request.read_group().sign()));
+    return result;
+  }
+  if (request.read_group().has_publish())
+    return tier_->publish(request, [&] { return send_request(request); });
+  result = send_request(request);
+  if (result.response.has_read_group()) {
+    result.response.mutable_read_group()->set_cluster_key(signer.public_key());
+  }
+  return result;
+}
+
+Result<net::BackupResult> BackupWorkload::run_job() {
   net::ClusterReader cluster([this](const wire::Request& request) {
-    net::CallResult result{.error = {}, .response = {}, .payload = {}};
     if (request.read_group().pause_compaction_ms() > 0 && random_.chance(1, 3)) {
       // As if a new leader did not know of the pause.
+      net::CallResult result{.error = {}, .response = {}, .payload = {}};
       result.response.mutable_read_group();
       return result;
     }
@@ -176,31 +216,62 @@ void BackupWorkload::make_one() {
         random_.chance(1, 8)) {
       wait_until(world_.now() + draw_between(random_, kPause, kSecond));
     }
-    if (request.read_group().has_sign()) {
-      result.response.mutable_read_group()->set_signature(
-          signing_keys().sign_backup(request.read_group().sign()));
-      return result;
-    }
-    result = send_request(request);
-    if (result.response.has_read_group()) {
-      result.response.mutable_read_group()->set_cluster_key(signing_keys().public_key());
-    }
-    return result;
+    return call(request, signing_keys());
   });
   net::BackupOptions options;
   options.bundle_bytes = kSmallBundle;
-  const auto outcome = net::make_backup(cluster, store_, options);
-  if (outcome) {
-    net::BackupRepository repository(store_, net::cluster_name(outcome->backup.cluster_id()));
-    const auto expired =
-        net::expire_backups(repository, outcome->name, draw_between(random_, kDay, 12 * kDay));
-    if (expired) world_.faults["backups expired"] += expired->backups;
+  TierChecker::Versions versions;
+  if (tier_ != nullptr) {
+    options = tier_->draw_options();
+    versions = tier_->checker().versions();
   }
+  TRY_ASSIGN(outcome, net::make_backup(cluster, store_, options));
+  if (tier_ != nullptr) tier_->checker().on_backup(outcome, versions);
+  net::BackupRepository repository(store_, net::cluster_name(outcome.backup.cluster_id()), keys());
+  const auto expired = net::expire_backups(
+      repository, outcome.name, draw_between(random_, kDay, kKeepMax), outcome.listed_before);
+  if (expired) world_.faults["backups expired"] += expired->backups;
+  return outcome;
+}
+
+void BackupWorkload::make_one() {
+  store_.clock += draw_between(random_, kDay / 2, 4 * kDay);
+  fault_rate_ = random_.chance(1, 3) ? 30'000 : 0;
+  store_.fault = [this](MemoryStore::Call call, const std::string& name) {
+    return tier_ == nullptr ? draw_fault(call, name) : draw_tier_fault(call, name);
+  };
+  store_.lists_late = random_.chance(1, 3);
+  const MonotonicTime invoked = world_.now();
+  if (compaction_ != nullptr) compacted_ends_ = compaction_->acknowledged();
+  overtaken_ = false;
+  const auto outcome = run_job();
   store_.fault = nullptr;
   store_.lists_late = false;
   if (world_.violation() || !outcome) return;
   ++world_.faults[outcome->complete() ? "backups" : "incomplete backups"];
+  // A later job may have expired this backup. Unlike a plain backup, a tier cannot always replace a
+  // lost object, and the backup then says so.
+  if (overtaken_ || (tier_ != nullptr && tier_->was_damaged() && !outcome->complete())) return;
   verify(*outcome, invoked);
+}
+
+bool BackupWorkload::settle_tier() {
+  constexpr int kRoundsMax = 10;
+  std::string problem;
+  for (int round = 0; round < kRoundsMax && wait_until(world_.now() + round * kSecond); ++round) {
+    store_.clock += kKeepMax + kDay;
+    const auto outcome = run_job();
+    if (outcome && outcome->complete()) {
+      problem = tier_->checker().find_garbage();
+    } else {
+      problem = "backups do not recover: " +
+                (outcome ? net::missing_in(outcome->backup) : outcome.error().message());
+    }
+    // The second round has no new records, and deletes what the first one has left over.
+    if (problem.empty() && round > 0) return !world_.violation();
+  }
+  world_.violate(Verdict::kLiveness, problem);
+  return false;
 }
 
 void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invoked) {
@@ -210,7 +281,7 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
   };
   intact_.insert(net::backup_time(net::backup_name_time(outcome.backup)));
   if (const auto problem = find_corruption()) return violation(*problem);
-  net::BackupRepository repository(store_, net::cluster_name(outcome.backup.cluster_id()));
+  net::BackupRepository repository(store_, net::cluster_name(outcome.backup.cluster_id()), keys());
   const auto disk = restore(repository, outcome.backup);
   if (!disk) return violation(disk.error().message());
   Extents extents;
@@ -221,7 +292,7 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
       return world_.violate(Verdict::kSafety, "a backup lacks records: " + group.missing());
     }
     if (!group.has_list() || !group.missing().empty()) continue;
-    const auto added = add_extents(repository, group, extents);
+    const auto added = add_extents(repository, group, **disk, extents);
     if (!added) return violation(added.error().message());
     if (compaction_ == nullptr) continue;
     const auto tables =
@@ -248,7 +319,8 @@ Result<void> BackupWorkload::check_records(const Extents& extents, SimDisk& disk
 }
 
 std::optional<std::string> BackupWorkload::find_corruption() {
-  const auto checked = net::verify_backups(store_, [](const auto&) { return Result<void>(); });
+  const auto checked =
+      net::verify_backups(store_, [](const auto&) { return Result<void>(); }, keys());
   if (!checked) return checked.error().message();
   for (const std::string& corruption : checked->corruption) {
     const auto is_named = [&corruption](const std::string& time) {
@@ -275,16 +347,19 @@ Result<std::size_t> BackupWorkload::groups_on(const SimDisk& disk) const {
 
 Result<std::unique_ptr<SimDisk>> BackupWorkload::restore(net::BackupRepository& repository,
                                                          const schema::BackupRecord& backup) {
-  server::RestoreOptions options{.cluster = {},
+  server::RestoreOptions options{.cluster = kRestoredCluster,
                                  .incarnation = NodeIncarnation(1),
                                  .segments = nodes_.front()->plan().segments};
-  options.cluster.bytes[0] = std::byte{8};
+  // Without a backup location, the offloaded records return to the disk.
+  if (tier_ != nullptr && random_.chance(2, 3)) options.tier = &restored_store_;
+  restored_store_.objects.clear();
   SimDisk whole({.keeps_calls = false});
   TRY(server::restore_backup(*whole.root(), repository, backup, options));
   TRY_ASSIGN(groups, groups_on(whole));
   if (std::cmp_less(groups, backup.groups_size()))
     return fail(Errc::kCorrupt, "a group does not start");
 
+  restored_store_.objects.clear();
   SimDisk dying({.keeps_calls = false});
   dying.crash_at(1 + random_.below(whole.operations()));
   static_cast<void>(server::restore_backup(*dying.root(), repository, backup, options));
@@ -302,7 +377,9 @@ Result<std::unique_ptr<SimDisk>> BackupWorkload::restore(net::BackupRepository& 
 }
 
 Result<void> BackupWorkload::add_extents(net::BackupRepository& repository,
-                                         const schema::GroupBackup& group, Extents& extents) const {
+                                         const schema::GroupBackup& group, SimDisk& disk,
+                                         Extents& extents) {
+  net::BackupRepository restored(restored_store_, kRestoredCluster.text(), keys());
   TRY_ASSIGN(state, repository.state(group));
   for (const schema::ShardEnd& shard : state.shards()) {
     const ShardKey key = net::key_of(shard);
@@ -310,10 +387,14 @@ Result<void> BackupWorkload::add_extents(net::BackupRepository& repository,
         check_ || std::ranges::find(workload_->streams(), key.stream, &WorkloadStream::id) !=
                       workload_->streams().end();
     if (!is_watched || net::is_compacted_log(key)) continue;
-    extents[net::shard_of(key)][net::section_of(key)] = {.group = GroupId(group.group()),
-                                                         .shard = key,
-                                                         .start = Offset(shard.start()),
-                                                         .next = Offset(shard.next())};
+    ShardExtent& extent =
+        extents[net::shard_of(key)][net::section_of(key)] = {.group = GroupId(group.group()),
+                                                             .shard = key,
+                                                             .start = Offset(shard.start()),
+                                                             .next = Offset(shard.next())};
+    if (tier_ == nullptr) continue;
+    TRY_ASSIGN(offloaded, read_restored_tier(disk, restored, extent.group, key));
+    extent.offloaded = std::move(offloaded);
   }
   return {};
 }

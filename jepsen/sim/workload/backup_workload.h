@@ -20,11 +20,14 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/compaction_workload.h"
+#include "jepsen/sim/workload/tier_workload.h"
 #include "jepsen/sim/workload/workload.h"
+#include "net/backup/backup_crypto.h"
 #include "net/backup/backup_job.h"
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/tls/cluster_keys.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
@@ -37,6 +40,8 @@ namespace lignum::jepsen {
 //
 // The object store fails, loses replies, replays old writes, lists objects late and loses objects.
 // Days pass on its clock between backups. The power fails during a restore, which is then repeated.
+// In a run with a tier, TierWorkload has the store and its faults. A job then also pauses for days
+// inside a call to the store, while other jobs run.
 //
 // A backup holds all records up to one point in time, so each restored shard is added to the
 // history (the record of all client operations) as a linearizable read of the entire shard. The
@@ -45,14 +50,14 @@ class BackupWorkload {
  public:
   // All arguments must outlive this object. `workload` is the simulation's client workload, which
   // owns the history. `moves` is true if the simulation moves shards between groups.
-  // `compaction` is null unless the run has a compacted stream.
+  // `compaction` is null unless the run has a compacted stream, and `tier` unless it has a tier.
   BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves,
-                 CompactionWorkload* compaction);
+                 CompactionWorkload* compaction, TierWorkload* tier);
 
   // Checks the disk to which a complete backup was restored, given the sections that it holds.
   using RestoreCheck = std::function<Result<void>(SimDisk&, const std::vector<ShardExtent>&)>;
   // For a scenario without a history, which checks the restored records itself.
-  BackupWorkload(World& world, std::vector<SimNode*> nodes, RestoreCheck check);
+  BackupWorkload(World& world, std::vector<SimNode*> nodes, RestoreCheck check, TierWorkload* tier);
 
   // Takes and verifies one backup. The call itself runs the simulation's events meanwhile.
   void make_one();
@@ -61,9 +66,22 @@ class BackupWorkload {
   // The call itself runs the simulation's events meanwhile.
   void make_until(MonotonicTime end);
 
- private:
+  // Call after the faults of a run with a tier. Takes backups until one is complete, and all
+  // earlier ones have expired without leaving garbage. Returns false after a violation.
+  bool settle_tier();
+
+  // Sends a request of a job. Simulated nodes have no token, so `signer` stands in for their keys.
+  [[nodiscard]] net::CallResult call(const wire::Request& request, const net::ClusterKeys& signer);
   // Runs events until `at`. Returns false after a violation.
   bool wait_until(MonotonicTime at);
+
+ private:
+  // Takes a backup, and expires the old ones.
+  [[nodiscard]] Result<net::BackupResult> run_job();
+  [[nodiscard]] MemoryStore::Fault draw_tier_fault(MemoryStore::Call call, const std::string& name);
+  [[nodiscard]] net::BackupKeys keys() const {
+    return tier_ == nullptr ? net::BackupKeys() : tier_->keys();
+  }
   // Sends a request as a client would, retrying on other nodes.
   [[nodiscard]] net::CallResult send_request(const wire::Request& request);
   [[nodiscard]] net::CallResult ask_node(SimNode& node, const wire::Request& request);
@@ -82,7 +100,8 @@ class BackupWorkload {
   // offset range of a shard that one Raft group stores; moving the shard starts a new section.
   using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
   [[nodiscard]] Result<void> add_extents(net::BackupRepository& repository,
-                                         const schema::GroupBackup& group, Extents& extents) const;
+                                         const schema::GroupBackup& group, SimDisk& disk,
+                                         Extents& extents);
   [[nodiscard]] Result<void> check_records(const Extents& extents, SimDisk& disk,
                                            MonotonicTime invoked);
   // Adds what the restored disk has of the shard to the history, as a read.
@@ -100,7 +119,13 @@ class BackupWorkload {
   // What the current backup must have of the compacted stream.
   std::vector<Offset> compacted_ends_;
   Random random_;
-  MemoryStore store_;
+  TierWorkload* const tier_;
+  MemoryStore own_store_;
+  MemoryStore& store_ = tier_ == nullptr ? own_store_ : tier_->store();
+  // The backup location of the cluster that was restored last.
+  MemoryStore restored_store_;
+  // Whether another job has run during the current one.
+  bool overtaken_ = false;
   // Faults per million store calls.
   std::uint32_t fault_rate_ = 0;
   // Counts writes by other parties, so that an object never gets the same timestamp twice.

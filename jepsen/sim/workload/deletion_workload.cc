@@ -450,7 +450,9 @@ void DeletionWorkload::on_measured(ShardNumber shard, const net::CallResult& res
   const bool known = !result.error && status != reply.shards().end() &&
                      !status->has_unavailable() && !status->elsewhere();
   if (known) {
-    sizes_.push_back({.bytes = status->bytes(), .deleted = status->start_offset() > 0});
+    sizes_.push_back({.bytes = status->bytes(),
+                      .deleted = status->start_offset() > 0,
+                      .offloaded = status->tier().offloaded_records() > 0});
     if (sizes_.size() < shards_) return;
   }
   const std::vector<Size> sizes = std::exchange(sizes_, {});
@@ -463,6 +465,8 @@ void DeletionWorkload::on_measured(ShardNumber shard, const net::CallResult& res
     return world_.violate(Verdict::kLiveness,
                           fmt::format("{}: retention leaves more than {} bytes", name(), *limit_));
   }
+  // The sizes are those of the local records. verify_bounds() also counts the offloaded ones.
+  if (std::ranges::any_of(sizes, &Size::offloaded)) return;
   // Even after replicas and leaders have moved, retention deletes no more than necessary.
   if (std::ranges::any_of(sizes, &Size::deleted) && bytes + (2 * kEntryBytesMax) <= *limit_) {
     violation(fmt::format("retention left {} bytes of {}", bytes, *limit_));

@@ -131,6 +131,7 @@ class DeletionWorkload {
   struct Size {
     std::uint64_t bytes = 0;
     bool deleted = false;
+    bool offloaded = false;
   };
   // The sizes of the shards that have been measured so far, after all faults have ended.
   std::vector<Size> sizes_;
