@@ -94,7 +94,7 @@ class Faults(TierCase):
     def assert_unavailable(self):
         readers = [self.start_logctl(command, "4s")
                    for command in ("read app", "read app --skip-gaps", "count app trace=t1234")]
-        paths = ["/v1/streams/app/records?from=start",
+        paths = ["/v1/streams/app/records?since=1h",
                  "/loki/api/v1/query_range?query=" + urllib.parse.quote('{stream="app"}')]
         with concurrent.futures.ThreadPoolExecutor() as pool:
             self.assertEqual(list(pool.map(self.http_status, paths)), [503, 503])
@@ -144,7 +144,7 @@ class Restore(TierCase):
         for _ in range(3):
             self.logctl("append", "later", stdin="x\n")
             self.wait_until_offloaded("later")
-        source = self.logctl_json("stat")[0]["cluster_id"]
+        source = self.logctl_json("stat")[0]["cluster"]
         self.node.stop()
         restored = self.directory / "restored"
         restored.mkdir()
