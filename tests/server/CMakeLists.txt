@@ -60,6 +60,10 @@ lignum_test(server_tier_read_tests
   SOURCES group/tier_read_test.cc
   LIBRARIES lignum_service lignum_client lignum_restore lignum_sim
   LABELS server)
+lignum_test(server_tier_search_tests
+  SOURCES group/tier_search_test.cc
+  LIBRARIES lignum_kafka lignum_client lignum_peer lignum_restore lignum_sim fmt::fmt
+  LABELS server stress)
 lignum_test(server_compaction_tests
   SOURCES state/compaction_test.cc group/compacted_log_reader_test.cc
   LIBRARIES lignum_group

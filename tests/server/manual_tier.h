@@ -2,7 +2,9 @@
 
 // Offloads a shard of a single simulated node without a backup job, for the tests of readers.
 
+#include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <span>
 #include <string>
@@ -25,22 +27,34 @@
 
 namespace lignum::server::testing {
 
+struct ManualTierLayout {
+  // All of them must be in one group.
+  std::uint32_t shards = 1;
+  std::size_t bundle_batches = 2;
+  net::BackupKeys keys{};
+};
+
 class ManualTier {
  public:
-  // Stores all batches of shard 0 of `stream`, in bundles of two. Their number must be a multiple
-  // of four.
-  ManualTier(SimNode& node, StreamId stream)
+  // Stores all batches of the first shards of `stream`. They must fill an even number of bundles.
+  ManualTier(SimNode& node, StreamId stream, const ManualTierLayout& layout = {})
       : key{.stream = stream, .shard = ShardNumber(0)},
         node_(node),
-        id_(node.host().router().table()->group_of(key).value_or(GroupId())) {
-    group().read({.shard = key, .bytes_max = 1 << 20},
-                 [this](auto read) { batches = read.value().batches; });
+        id_(node.host().router().table()->group_of(key).value_or(GroupId())),
+        keys_(layout.keys) {
+    for (std::uint32_t i = 0; i < layout.shards; ++i) {
+      group().read({.shard = {stream, ShardNumber(i)}, .bytes_max = 1 << 20}, [this](auto read) {
+        for (Entry& batch : read.value().batches) batches.push_back(std::move(batch));
+      });
+    }
     node.world.run();
+    std::ranges::sort(batches, {}, [](const Entry& batch) { return batch.header.append_time; });
+    const std::size_t size = layout.bundle_batches;
     WallTime after{};
-    for (std::size_t i = 0; i < batches.size(); i += 2) {
-      const WallTime until = time_of(i + 1);
+    for (std::size_t i = 0; i < batches.size(); i += size) {
+      const WallTime until = time_of(i + size - 1);
       bundles.push_back(
-          repository_.put_bundles({.group = id_}, std::span(batches).subspan(i, 2), after, until)
+          repository_.put_bundles({.group = id_}, std::span(batches).subspan(i, size), after, until)
               .value()
               .at(0));
       after = until;
@@ -56,7 +70,10 @@ class ManualTier {
           repository_.put_sublist({.group = id_}, std::span(bundles).subspan(i, 2)).value();
     }
     commit(encode_publish_bundles(publication));
-    commit(encode_offload_shard(key, batches.at(count).header.base_offset, time_of(count - 1)));
+    for (const auto& [header, payload] : std::span(batches).first(count)) {
+      commit(encode_offload_shard(header.shard, header.base_offset + header.record_count,
+                                  header.append_time));
+    }
     CHECK(group().state().find(key)->has_offloaded());
   }
   void commit(Payload command) {
@@ -69,7 +86,9 @@ class ManualTier {
     node_.world.run();
   }
   void new_cache(std::size_t bytes) {
-    const auto connect = [shared = store] { return BackupTierStore::Connection{.store = shared}; };
+    const auto connect = [shared = store, keys = keys_] {
+      return BackupTierStore::Connection{.store = shared, .keys = keys};
+    };
     cache = std::make_shared<TierCache>(std::make_unique<BackupTierStore>(connect, "c", nullptr),
                                         memory, bytes);
     node_.host().router().set_tier_cache(cache);
@@ -93,7 +112,8 @@ class ManualTier {
  private:
   SimNode& node_;
   GroupId id_;
-  net::BackupRepository repository_{*store, "c"};
+  net::BackupKeys keys_;
+  net::BackupRepository repository_{*store, "c", keys_};
 };
 
 }  // namespace lignum::server::testing
