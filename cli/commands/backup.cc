@@ -482,7 +482,11 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
   Listing listing;
-  std::ranges::transform(clusters, std::back_inserter(listing.ids), net::cluster_id);
+  for (const std::string& cluster : clusters) {
+    // An interrupted restore leaves a directory too. It must not invite deleting the original.
+    TRY_ASSIGN(names, net::BackupRepository(*store, cluster).backups());
+    if (!names.empty()) listing.ids.push_back(net::cluster_id(cluster));
+  }
   for (const std::string& cluster : clusters) {
     net::BackupRepository repository(*store, cluster, keys);
     TRY(list_cluster(repository, global.zone, listing));
