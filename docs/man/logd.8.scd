@@ -273,6 +273,9 @@ in S3. The data directory must be empty. *logd* then serves the restored records
 single-node cluster, which other nodes can join. docs/operating/backup.md describes the
 procedure. If a restore is interrupted, run it again.
 
+If the backup has offloaded records, its tier is copied to a new subdirectory of *backup.url*, or
+of _URL_ if that is not set. The nodes of the new cluster need this location as their *backup.url*.
+
 *--at* _TIME_
 	Restore the newest backup taken at or before this time.
 
@@ -285,7 +288,15 @@ procedure. If a restore is interrupted, run it again.
 	Select a cluster, if _URL_ contains backups of several.
 
 *--allow-incomplete*
-	Also accept an incomplete backup.
+	Also accept an incomplete backup, and continue if offloaded records are lost.
+
+*--stream* _PATTERN_
+	Restore only the records of the matching streams and of the internal ones, all onto the disk.
+	The other streams are empty. May be repeated. Excludes *--old-cluster-is-gone*.
+
+*--skip-offloaded*
+	Leave out the offloaded records, and write nothing to the store. For testing a backup. Excludes
+	*--old-cluster-is-gone*.
 
 *--old-cluster-is-gone*
 	Replace the old cluster, using its token from *--token-file*. Credentials remain valid, clients

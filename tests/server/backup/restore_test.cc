@@ -20,21 +20,27 @@
 #include <fmt/format.h>
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/workload/backup_workload.h"
+#include "net/backup/backup_crypto.h"
 #include "net/backup/backup_job.h"
 #include "net/backup/cluster_reader.h"
 #include "net/backup/repository.h"
+#include "net/backup/verify.h"
 #include "net/client/client.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/shard_moves.h"
 #include "net/wire/call.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/app/app.h"
+#include "server/backup/backup_tier_store.h"
 #include "server/backup/restore_command.h"
 #include "server/group/host/group_files.h"
+#include "server/group/tier_cache.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/process/credentials.h"
@@ -135,13 +141,9 @@ class RestoreTest : public ClusterTest {
     backup = outcome->backup;
   }
   Result<RestoreOutcome> restore(jepsen::SimDisk& disk) {
-    net::BackupRepository repository(store, net::BackupRepository::clusters(store)->front());
-    storage::ClusterId id;
-    id.bytes[0] = std::byte{9};
-    const auto root = disk.root();
-    return restore_backup(
-        *root, repository, backup,
-        {.cluster = id, .incarnation = NodeIncarnation(77), .segments = kSegments});
+    net::BackupRepository repository(store, net::cluster_name(backup.cluster_id()), keys);
+    options.cluster.bytes[0] = std::byte{9};
+    return restore_backup(*disk.root(), repository, backup, options);
   }
   // Returns a new cluster that begins with this disk.
   std::unique_ptr<SimCluster> serve(std::shared_ptr<jepsen::SimDisk> disk,
@@ -198,6 +200,8 @@ class RestoreTest : public ClusterTest {
 
   jepsen::MemoryStore store;
   schema::BackupRecord backup;
+  net::BackupKeys keys;
+  RestoreOptions options{.cluster = {}, .incarnation = NodeIncarnation(77), .segments = kSegments};
 };
 
 TEST_F(RestoreTest, KeepsErasedRecordsErased) {
@@ -426,6 +430,233 @@ TEST_F(RestoreTest, RejectsReadPositionBeyondBackup) {
   EXPECT_EQ(read_on(beyond), Errc::kOtherHistory);
 }
 
+// The 78 records of "app" are offloaded, 22 of them in shard 0, which also has 3 local ones.
+class TierRestore : public RestoreTest {
+ protected:
+  using Store = jepsen::MemoryStore;
+
+  void SetUp() override {
+    RestoreTest::SetUp();
+    keys.encryption = {net::BackupKey::parse("lgnbackup_" + std::string(64, 'a')).value()};
+    options.tier = &destination;
+    set_local_retention(1000);
+    cluster.advance(5 * kSecond);
+    ASSERT_TRUE(publish(cluster, store).complete());
+    cluster.advance(5 * kSecond);
+    set_local_retention(-1);
+    ASSERT_EQ(append(cluster, 0, 3), std::nullopt);
+    backup = publish(cluster, store).backup;
+    original = read_all(cluster);
+  }
+  void set_local_retention(std::int64_t ms) {
+    wire::Request request;
+    request.mutable_change_stream()->set_name("app");
+    request.mutable_change_stream()->set_local_retention_ms(ms);
+    ASSERT_FALSE(ask(cluster, request).error);
+  }
+  // Gives the cluster a backup location and an empty cache.
+  void mount(SimCluster& on, Store& location) {
+    const auto connect = [this, &location] {
+      return BackupTierStore::Connection{.store = {&location, [](Store*) {}}, .keys = keys};
+    };
+    on.node(0).host().router().set_tier_cache(std::make_shared<TierCache>(
+        std::make_unique<BackupTierStore>(connect, net::cluster_name(reader_of(on).cluster()->id),
+                                          nullptr),
+        net::Budget({.name = "memory", .units = 64 << 20}), 16 << 20));
+  }
+  net::BackupResult publish(SimCluster& from, Store& to,
+                            std::optional<net::BackupLosses> accepted = {}) {
+    mount(from, to);
+    from.advance(kMillisecond);
+    net::ClusterReader reader = reader_of(from);
+    net::BackupOptions job{
+        .bundle_bytes = 1, .accepted_losses = std::move(accepted), .sublist_bundles = 3};
+    job.keys = keys.encryption;
+    const auto made = net::make_backup(reader, to, job);
+    EXPECT_TRUE(made) << made.error().message();
+    return made.value_or(net::BackupResult());
+  }
+  std::unique_ptr<SimCluster> restore_and_serve(std::uint64_t records_on_disk) {
+    const auto disk = std::make_shared<jepsen::SimDisk>();
+    const auto outcome = restore(*disk);
+    EXPECT_TRUE(outcome) << outcome.error().message();
+    EXPECT_EQ(outcome.value().records, records_on_disk);
+    auto restored = serve(disk);
+    mount(*restored, destination);
+    return restored;
+  }
+  std::optional<Errc> failure() {
+    jepsen::SimDisk disk;
+    const auto outcome = restore(disk);
+    return outcome ? std::nullopt : std::optional(outcome.error().code());
+  }
+  // Reads shard 0.
+  std::vector<std::byte> read_all(SimCluster& from, std::uint64_t offset = 0) {
+    std::vector<std::byte> all;
+    while (offset < 25) {
+      const auto read = ask(from, read_request(stream, 0, offset));
+      EXPECT_FALSE(read.error) << read.error->message();
+      if (read.error) break;
+      all.insert(all.end(), read.payload.bytes().begin(), read.payload.bytes().end());
+      offset = read.response.read().next_offset();
+    }
+    return all;
+  }
+  std::uint64_t start_of(SimCluster& from) {
+    return ask(from, read_request(stream, 0, 25)).response.read().start_offset();
+  }
+  // Returns the bundle with offsets 1 to 4 of shard 0.
+  schema::BundleRecord second_bundle() {
+    net::BackupRepository repository(store, net::cluster_name(backup.cluster_id()), keys);
+    for (const schema::GroupBackup& group : backup.groups()) {
+      const auto list = repository.list(group).value_or(schema::BundleList());
+      for (const schema::BundleRecord& entry : list.bundles()) {
+        const auto bundles = repository.bundles_of(GroupId(group.group()), entry).value();
+        for (const schema::BundleRecord& bundle : bundles) {
+          if (bundle.has_object() && bundle.shards(0).first() == 1) return bundle;
+        }
+      }
+    }
+    return {};
+  }
+  [[nodiscard]] std::string path_of(const schema::ObjectName& object) const {
+    return net::cluster_name(backup.cluster_id()) + "/data/" +
+           net::BackupRepository::name_of(object);
+  }
+  void allow_damage() {
+    options.on_damage = [](const Error&) { return Result<void>(); };
+  }
+
+  Store destination;
+  std::vector<std::byte> original;
+};
+
+TEST_F(TierRestore, CopyIsIndependentOfItsSourceAndIsContinued) {
+  ASSERT_EQ(store.objects.erase(path_of(second_bundle().sidecar())), 1U);
+  const auto restored = restore_and_serve(3);
+  store.objects.clear();
+  EXPECT_EQ(read_all(*restored), original);
+  ASSERT_EQ(append(*restored, 0, 2), std::nullopt);
+  const net::BackupResult next = publish(*restored, destination);
+  EXPECT_TRUE(next.complete());
+  EXPECT_THAT(next.warnings, ::testing::IsEmpty());
+  EXPECT_EQ(next.copied.records_done, 2U);
+  const auto checked =
+      net::verify_backups(destination, [](const auto&) { return Result<void>(); }, keys);
+  EXPECT_THAT(checked.value().corruption, ::testing::IsEmpty());
+  EXPECT_THAT(checked.value().damaged, ::testing::IsEmpty());
+}
+
+TEST_F(TierRestore, AnyFailedWriteEndsItAndTheMarkerComesFirst) {
+  for (std::size_t limit = 0;; ++limit) {
+    destination.objects.clear();
+    bool failed = false;
+    destination.fault = [&](Store::Call call, const std::string& name) {
+      if (call != Store::Call::kPut) return Store::Fault::kNone;
+      EXPECT_EQ(destination.objects.empty(), name.contains("-tier-"));
+      const bool fails = destination.objects.size() == limit && !std::exchange(failed, true);
+      return fails ? Store::Fault::kFails : Store::Fault::kNone;
+    };
+    const bool ended = failure().has_value();
+    ASSERT_EQ(ended, failed);
+    if (!failed) break;
+  }
+}
+
+TEST_F(TierRestore, SkippingReadsNoOffloadedBundleAndWritesNoObject) {
+  store.erase(path_of(second_bundle().object()));
+  options.skip_offloaded = true;
+  const auto restored = restore_and_serve(3);
+  EXPECT_EQ(start_of(*restored), 22U);
+  EXPECT_EQ(read_all(*restored, 22), read_all(cluster, 22));
+  EXPECT_TRUE(destination.objects.empty());
+}
+
+TEST_F(TierRestore, OnlySelectedStreamsAreWrittenToTheDisk) {
+  ASSERT_FALSE(ask(cluster, append_request(make_stream("other"), 0), make_batch(7, {})).error);
+  backup = publish(cluster, store).backup;
+  options.tier = nullptr;
+  options.selects = [](const std::string& name) { return name == "app"; };
+  EXPECT_EQ(read_all(*restore_and_serve(81)), original);
+  store.erase(path_of(second_bundle().object()));
+  options.selects = [](const std::string& name) { return name == "other"; };
+  EXPECT_EQ(start_of(*restore_and_serve(7)), 25U);
+}
+
+TEST_F(TierRestore, DamageNeedsConsentAndNeverBecomesAGap) {
+  const std::string path = path_of(second_bundle().object());
+  store.objects.at(path)[9] ^= std::byte{1};
+  EXPECT_EQ(failure(), Errc::kCorrupt);
+  allow_damage();
+  const auto restored = restore_and_serve(3);
+  EXPECT_EQ(ask(*restored, read_request(stream, 0, 1)).error.value().code(), Errc::kUnavailable);
+  EXPECT_EQ(read_all(*restored, 5), read_all(cluster, 5));
+  EXPECT_FALSE(publish(*restored, destination).complete());
+  store.fault = [&](Store::Call, const std::string& name) {
+    return name == path ? Store::Fault::kFails : Store::Fault::kNone;
+  };
+  EXPECT_EQ(failure(), Errc::kUnavailable) << "an outage is no damage";
+}
+
+TEST_F(TierRestore, AcceptedLossStaysInTheTierButNeverEntersALog) {
+  store.erase(path_of(second_bundle().object()));
+  backup = publish(cluster, store, publish(cluster, store).losses).backup;
+  ASSERT_TRUE(net::is_complete(backup));
+  const auto restored = restore_and_serve(3);
+  EXPECT_FALSE(ask(*restored, read_request(stream, 0, 0)).error);
+  EXPECT_EQ(ask(*restored, read_request(stream, 0, 1)).error.value().code(), Errc::kCorrupt);
+  options.tier = nullptr;
+  EXPECT_EQ(failure(), Errc::kCorrupt);
+  allow_damage();
+  EXPECT_EQ(start_of(*restore_and_serve(76)), 5U);
+}
+
+TEST_F(TierRestore, CompactedLogBeginsAfterTheChunksOfAnUnfinishedCompaction) {
+  const ShardKey key{.stream = StreamId(stream), .shard = ShardNumber(3)};
+  const GroupId id = cluster.node(0).host().router().table()->group_of(key).value_or(GroupId());
+  std::vector<schema::BundleRecord> chunks(1);
+  chunks[0].set_after_us(backup.cutoff_us());
+  backup.set_cutoff_us(backup.cutoff_us() + 1);
+  chunks[0].set_until_us(backup.cutoff_us());
+  schema::BundleShard& range = *chunks[0].add_shards();
+  range.set_stream(stream);
+  range.set_shard(net::compacted_log_of(key).shard.value());
+  range.set_end(5);
+  net::BackupRepository repository(store, net::cluster_name(backup.cluster_id()), keys);
+  schema::GroupBackup& group = *backup.mutable_groups(static_cast<int>(id.value()));
+  schema::BundleList list = repository.list(group).value();
+  *list.add_bundles() = repository.put_sublist({.group = id}, chunks).value();
+  *group.mutable_list() = repository.put_list(list).value();
+  const auto restored = restore_and_serve(3);
+  const schema::ShardEnd log = *reader_of(*restored).state(id)->state.shards().rbegin();
+  EXPECT_EQ(net::key_of(log), net::compacted_log_of(key));
+  EXPECT_EQ(log.start(), 5U);
+  EXPECT_TRUE(publish(*restored, destination).complete());
+}
+
+TEST_F(TierRestore, CommandCopiesTheTierOfAnIndependentCopyToTheBackupUrl) {
+  std::string root = (std::filesystem::temp_directory_path() / "lignum-restore-XXXXXX").string();
+  ASSERT_NE(::mkdtemp(root.data()), nullptr);
+  std::filesystem::create_directory(root + "/new");
+  storage::DirectoryStore copy(root);
+  storage::DirectoryStore location(root + "/new");
+  net::ClusterReader reader = reader_of(cluster);
+  ASSERT_TRUE(net::make_backup(reader, copy, {}));
+  std::string out;
+  const RestoreDeps deps{.data = root + "/data",
+                         .backup_url = root + "/new",
+                         .make_number = [] { return 0xab01U; },
+                         .make_token = [] { return std::string(64, 'b'); },
+                         .print = [&](const std::string& text) { out += text; },
+                         .warn = [](const std::string&) {}};
+  EXPECT_TRUE(run_restore({.url = root, .dry_run = true}, deps));
+  EXPECT_TRUE(location.directories()->empty());
+  EXPECT_TRUE(run_restore({.url = root}, deps));
+  EXPECT_THAT(out, HasSubstr("as cluster " + location.directories()->at(0)));
+  EXPECT_THAT(out, HasSubstr("78 more records are offloaded"));
+  std::filesystem::remove_all(root);
+}
+
 // Runs `logd restore` on real directories and starts logd on the result.
 class RestoreCommand : public RestoreTest {
  protected:
@@ -512,6 +743,13 @@ TEST_F(RestoreCommand, SelectsRequestedBackup) {
   EXPECT_THAT(run({.old_cluster_is_gone = true}, file).value().message(),
               HasSubstr("does not have the token"));
   EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
+}
+
+TEST_F(RestoreCommand, EveryPatternMustMatchAStream) {
+  EXPECT_THAT(run({.streams = {"app", "x*"}}).value().message(), HasSubstr("matches 'x*'"));
+  EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
+  ASSERT_EQ(run({.streams = {"a*", "app"}}), std::nullopt);
+  EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[1])));
 }
 
 TEST_F(RestoreCommand, LogdRejectsIncompleteRestore) {

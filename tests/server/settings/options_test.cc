@@ -189,6 +189,16 @@ TEST(Options, ClusterKeyIsNotBlamedForAnotherError) {
   EXPECT_THAT(World{}.error({"restore", "--cluster-key", "k"}), HasSubstr("URL is required"));
 }
 
+TEST(Options, PartialRestoreCannotReplaceTheCluster) {
+  const auto command = World{}.parse({"restore", "--stream", "a", "--stream", "b*", "/backups"});
+  ASSERT_TRUE(command) << command.error().message();
+  EXPECT_THAT(command->restore.streams, ::testing::ElementsAre("a", "b*"));
+  for (const char* const flag : {"--stream=a", "--skip-offloaded"}) {
+    EXPECT_THAT(World{}.error({"restore", "/backups", flag, "--old-cluster-is-gone"}),
+                HasSubstr("excludes"));
+  }
+}
+
 TEST(Options, FlagOverridesBooleanFromConfigFile) {
   World world{.file = "insecure = true\n"};
   const auto command = world.parse({"--config", "logd.toml", "--insecure=false"});
