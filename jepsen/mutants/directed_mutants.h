@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 17> kDirectedMutants = {{
+inline constexpr std::array<MutantDescription, 22> kDirectedMutants = {{
     {.mutant = Mutant::kSnapshotKeepsConflictingTail,
      .name = "snapshot-keeps-conflicting-tail",
      .place = "raft/follower.cc on_snapshot",
@@ -104,6 +104,31 @@ inline constexpr std::array<MutantDescription, 17> kDirectedMutants = {{
      .place = "storage/columns/search/block_filter.cc template_terms",
      .bug = "the result for a template is reused for the same number in the next column file",
      .test = "ScanTest.TemplateNumbersAreValidOnlyInTheirFile"},
+    {.mutant = Mutant::kBundleLacksTierVersion,
+     .name = "bundle-lacks-tier-version",
+     .place = "storage/log/column_bundle.cc write_column_bundle",
+     .bug = "a new bundle can get the name of one that is being deleted",
+     .test = "TierObjects.EveryObjectContainsTheTierVersion"},
+    {.mutant = Mutant::kListingFollowsPublication,
+     .name = "listing-follows-publication",
+     .place = "net/backup/backup_job.cc run",
+     .bug = "expiry may delete objects that were written under the new tier version",
+     .test = "PublishTest.ListingExcludesObjectsWrittenAfterStatesWereRead"},
+    {.mutant = Mutant::kStaleBackupResumed,
+     .name = "stale-backup-resumed",
+     .place = "net/backup/backup_job.cc resume",
+     .bug = "an unfinished backup of an earlier tier version is resumed",
+     .test = "PublishTest.UnfinishedBackupIsResumedOnlyUnderItsVersion"},
+    {.mutant = Mutant::kPublicationDropsCoverage,
+     .name = "publication-drops-coverage",
+     .place = "server/state/shard/shard_state.cc published",
+     .bug = "a publication may leave out offloaded records",
+     .test = "TierTableTest.OffloadedRecordsStayCoveredUntilTheyAreDeleted"},
+    {.mutant = Mutant::kLeaderTrustsPublication,
+     .name = "leader-trusts-publication",
+     .place = "server/group/data/tier_backup.cc check_and_publish",
+     .bug = "sublists that were copied from another history are published",
+     .test = "PublishTest.LeaderRefusesSublistsOfAnotherHistory"},
 }};
 
 }  // namespace lignum

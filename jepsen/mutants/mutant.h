@@ -182,6 +182,20 @@ enum class Mutant : std::uint8_t {
   kDiscardedShardIsCounted,
   kErasedRowsAreCounted,
   kTemplateCacheOutlivesFile,
+  kTierVersionNotCompared,
+  kTierVersionNotAdvanced,
+  kBundleLacksTierVersion,
+  kListingFollowsPublication,
+  kStaleBackupResumed,
+  kExpiryFollowsRefusal,
+  kOffloadPassesCoverage,
+  kPublicationDropsCoverage,
+  kLeaderTrustsPublication,
+  kRetentionAsksOnlyTheLog,
+  kEvictorTrimsTieredStream,
+  kMissingObjectIsAGap,
+  kCorruptObjectHalts,
+  kTierReturnsErasedRecords,
 };
 
 #ifdef LIGNUM_MUTANTS
