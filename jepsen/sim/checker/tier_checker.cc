@@ -89,11 +89,6 @@ Result<TierChecker::Contents> TierChecker::decode(GroupId group,
 
 Result<void> TierChecker::collect(GroupId group, const schema::BundleRecord& record,
                                   Contents& out) {
-  for (const schema::BundleShard& shard : record.shards()) {
-    if (!loss_accepted_ || net::is_sublist(record) || shard.lost() == 0) continue;
-    const Offset first(shard.first());
-    out.add(net::key_of(shard), {.from = first, .to = first + shard.lost()});
-  }
   if (!record.has_object()) return {};
   // Expiry relies on net::objects_of(), so the checker must not.
   for (const schema::ObjectName* object : {&record.object(), &record.sidecar(), &record.copy()}) {

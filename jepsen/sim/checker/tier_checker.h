@@ -53,8 +53,6 @@ class TierChecker {
   [[nodiscard]] const Versions& versions() const { return versions_; }
   // Call between a backup and its expiry. `before` is versions() from before the backup began.
   void on_backup(const net::BackupResult& result, const Versions& before);
-  // From now on, the ranges that a backup has flagged as lost count as covered.
-  void accept_loss() { loss_accepted_ = true; }
 
   // Describes an object that was written before the store's current time and that nothing names, or
   // returns an empty text.
@@ -109,7 +107,6 @@ class TierChecker {
   std::map<std::string, Names> backups_;
   // The results of decode(). An object's name is its hash, so they never become stale.
   std::map<std::string, Contents> decoded_;
-  bool loss_accepted_ = false;
 };
 
 // Returns the batches with the offloaded records of a shard, without the erased ones. It shares no

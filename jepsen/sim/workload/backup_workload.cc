@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <iterator>
 #include <map>
 #include <memory>
@@ -37,12 +38,18 @@
 #include "net/wire/call.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
 #include "server/backup/restore.h"
+#include "server/group/data/data_group.h"
+#include "server/group/host/hosted_group.h"
 #include "server/group/host/offline_quorum_recovery.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/state/shard/shard_state.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
 
@@ -62,6 +69,49 @@ constexpr std::size_t kSmallBundle = std::size_t{8} << 10;
 const net::ClusterKeys& signing_keys() {
   static const auto kKeys = *net::ClusterKeys::derive(std::string(64, 'f'));
   return *kKeys;
+}
+
+// Returns a random offloaded batch of each shard on the node.
+Result<std::vector<Entry>> sample_offloaded(SimNode& node, TierChecker& checker, Random& random) {
+  std::vector<Entry> sample;
+  if (!is_responsive(node)) return sample;
+  const auto groups = node.host()->router().hosted_groups();
+  for (const auto& [group, hosted] : *groups) {
+    // A follower may still name objects that have expired.
+    if (hosted->data() == nullptr || !hosted->data()->replica().admitting()) continue;
+    const server::ShardState& state = hosted->data()->state();
+    for (const auto& [key, shard] : state.shards()) {
+      TRY_ASSIGN(batches, read_offloaded(checker.repository(), group, state.tier(), key, shard));
+      if (!batches.empty()) sample.push_back(batches[random.below(batches.size())]);
+    }
+  }
+  return sample;
+}
+
+// The cluster must return those batches byte for byte.
+Result<void> compare_offloaded_reads(SimNode& node, TierChecker& checker, Random& random,
+                                     const net::ClusterReader::SendRequest& send) {
+  TRY_ASSIGN(sample, sample_offloaded(node, checker, random));
+  for (const Entry& batch : sample) {
+    const ShardKey shard = net::shard_of(batch.header.shard);
+    wire::Request request;
+    wire::ReadRequest& read = *request.mutable_read();
+    read.set_stream(shard.stream.value());
+    read.set_shard(shard.shard.value());
+    read.set_from_offset(batch.header.base_offset.value());
+    read.set_linearizable(true);
+    const net::CallResult result = send(request);
+    // Retention, or the deletion of the stream, may have overtaken the read.
+    const Errc code = result.error ? result.error->code() : Errc();
+    if (code == Errc::kTrimmed || code == Errc::kNotFound) continue;
+    const Bytes expected = batch.payload.bytes();
+    if (std::ranges::mismatch(expected, result.payload.bytes()).in1 == expected.end()) continue;
+    return fail(Errc::kCorrupt,
+                fmt::format("reading offset {} of shard {}/{} from the tier returns {}",
+                            read.from_offset(), read.stream(), read.shard(),
+                            result.error ? result.error->describe() : "other bytes"));
+  }
+  return {};
 }
 
 }  // namespace
@@ -109,14 +159,17 @@ net::CallResult BackupWorkload::send_request(const wire::Request& request) {
   const MonotonicTime deadline = world_.now() + kBackupTimeout;
   wire::Request asked = request;
   asked.set_deadline_ms(kDeadlineMs);
+  std::size_t attempts = 0;
   net::CallResult result{.error = Error(Errc::kTimeout, "no node"), .response = {}, .payload = {}};
   while (world_.now() < deadline && !world_.violation()) {
     SimNode& node = *nodes_[random_.below(nodes_.size())];
+    // A job with a tier sends many more requests, so it must not wait after each wrong guess.
+    const Duration pause = tier_ == nullptr || ++attempts > 2 * nodes_.size() ? kPause : Duration();
     if (is_responsive(node)) {
       result = ask_node(node, asked);
       if (!result.error || !result.error->may_retry()) return result;
     }
-    if (!wait_until(world_.now() + kPause)) break;
+    if (!wait_until(world_.now() + pause)) break;
   }
   return result;
 }
@@ -173,7 +226,7 @@ MemoryStore::Fault BackupWorkload::draw_tier_fault(MemoryStore::Call call,
   if (!tier_->is_faulty()) return MemoryStore::Fault::kNone;
   const bool writes = call == MemoryStore::Call::kPut;
   if (writes && name.contains("/data/") && random_.chance(1, 20)) lose_object();
-  if (!overtaken_ && random_.chance(1, writes ? 80 : 500)) {
+  if (!overtaken_ && fault_rate_ > 0 && random_.chance(1, writes ? 80 : 500)) {
     overtaken_ = true;
     ++world_.faults["tier job overtaken"];
     // The second job can delete what the first one has replaced.
@@ -268,7 +321,13 @@ bool BackupWorkload::settle_tier() {
                 (outcome ? net::missing_in(outcome->backup) : outcome.error().message());
     }
     // The second round has no new records, and deletes what the first one has left over.
-    if (problem.empty() && round > 0) return !world_.violation();
+    if (!problem.empty() || round == 0) continue;
+    const auto send = std::bind_front(&BackupWorkload::send_request, this);
+    for (SimNode* node : nodes_) {
+      const auto same = compare_offloaded_reads(*node, tier_->checker(), random_, send);
+      if (!same) world_.violate(Verdict::kSafety, "history: " + same.error().message());
+    }
+    return !world_.violation();
   }
   world_.violate(Verdict::kLiveness, problem);
   return false;
