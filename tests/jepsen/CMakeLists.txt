@@ -20,12 +20,12 @@ lignum_test(live_report_tests
 lignum_test(sim_disk_tests SOURCES sim/sim_disk_test.cc LIBRARIES lignum_sim LABELS unit core)
 lignum_test(sim_unit_tests
   SOURCES sim/committed_log_test.cc sim/event_queue_test.cc sim/owner_checker_test.cc
-    sim/partitions_test.cc
+    sim/partitions_test.cc sim/tier_checker_test.cc
     sim/record_registry_test.cc sim/sim_network_test.cc sim/tail_order_checker_test.cc
   LIBRARIES lignum_simulator
   LABELS unit)
 lignum_test(simulator_tests
-  SOURCES sim/corruption_runs_test.cc sim/simulator_test.cc
+  SOURCES sim/corruption_runs_test.cc sim/simulator_test.cc sim/tier_year_test.cc
   LIBRARIES lignum_simulator
   LABELS sim)
 
@@ -52,6 +52,12 @@ endforeach()
 add_test(NAME Simulator.Documents COMMAND jepsen sim --lifecycle --seeds 100..105)
 set_tests_properties(Simulator.Documents PROPERTIES LABELS "sim;slow" TIMEOUT 600
   PASS_REGULAR_EXPRESSION "6 seeds, 0 failed.*document changed")
+
+# The runs must really offload records, and read them back.
+add_test(NAME Simulator.Tier COMMAND jepsen sim --tier --seeds 1..10)
+add_test(NAME Simulator.TierOnSmallDisks COMMAND jepsen sim --tier --lifecycle --seeds 1..6)
+set_tests_properties(Simulator.Tier Simulator.TierOnSmallDisks PROPERTIES LABELS sim TIMEOUT 600
+  PASS_REGULAR_EXPRESSION " seeds, 0 failed.*tier read by a node")
 
 # Each of the 15 pairs of six background jobs must have been at work on one node within a second.
 add_test(NAME Simulator.JobsMeet COMMAND jepsen sim --lifecycle --seeds 1..20)

@@ -26,7 +26,8 @@ set_tests_properties(
   SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
   Simulator.EveryBuggifyPointFiresWithoutViolation Simulator.GrowingClusterReachesTargetPlacement
   Simulator.KafkaClientsAreDeterministicAndMakeProgress
-  Simulator.PermanentLossOfHalfTheVotersLosesNoData
+  Simulator.PermanentLossOfHalfTheVotersLosesNoData Simulator.TierOnSmallDisks
+  TierYear.UploadsAndStateStayProportionalToTheRecords
   Simulator.WipedNodeRejoinsAsNewMemberWithoutDataLoss SingleRun.ShrinksCrash
   Verify.ReportsCorruptStateDatabase alerts_Permissions alerts_missed_records audit_Floods
   audit_Outages audit_coverage backup_s3 tier_s3

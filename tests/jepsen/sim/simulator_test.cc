@@ -35,7 +35,7 @@ RunPlan quiet_plan(std::uint64_t seed, std::uint32_t nodes) {
 
 TEST(Simulator, RunIsDeterministicForSeed) {
   for (const std::uint64_t seed : {3U, 4U}) {
-    RunPlan plan = draw_plan(seed);
+    RunPlan plan = draw_plan(seed, /*tier=*/seed == 4);
     plan.fault_duration = 10 * kSecond;
     const RunReport first = run_plan(plan, nullptr);
     const RunReport second = run_plan(plan, nullptr);
