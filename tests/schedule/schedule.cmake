@@ -65,3 +65,7 @@ set_tests_properties(
   http_console_features http_page http_reference http_search_limits operations_Membership peers
   scale sso_Programs tier_s3 units upgrade
   PROPERTIES COST 60)
+
+# Its 400 backups run code that most presets compile without optimization.
+set_tests_properties(TierYear.UploadsAndStateStayProportionalToTheRecords
+  PROPERTIES TIMEOUT 1200 COST 60)

@@ -19,8 +19,8 @@
 #include <utility>
 #include <vector>
 
+#include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/sim_disk.h"
-#include "jepsen/sim/workload/backup_workload.h"
 #include "net/backup/backup_crypto.h"
 #include "net/backup/backup_retention.h"
 #include "net/backup/cluster_reader.h"

@@ -18,8 +18,8 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/sim_disk.h"
-#include "jepsen/sim/workload/backup_workload.h"
 #include "net/backup/backup_crypto.h"
 #include "net/backup/backup_job.h"
 #include "net/backup/cluster_reader.h"
