@@ -201,6 +201,9 @@ Result<Payload> write_column_bundle(GroupId group, WallTime tier_version,
                                        .caller_verifies = true};
   const PlainBundleFile plain(group, layout, entries);
   if (auto bundle = convert_bundle(plain, layout, options)) return bundle;
+  // The writer now finds the batches that it cannot rebuild, so that the others stay searchable.
+  options.caller_verifies = false;
+  if (auto bundle = convert_bundle(plain, layout, options)) return bundle;
   // Records that the columns cannot represent must not stop all backups. With this limit the
   // batches are stored whole, and searches read them.
   options.batch_bytes_max = 0;

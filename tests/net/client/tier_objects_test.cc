@@ -159,6 +159,19 @@ TEST_F(TierObjects, LargeBundleIsSplit) {
   expect_batches(repository_.bundles_of(kTierGroup, sublist(bundles)).value(), all);
 }
 
+TEST_F(TierObjects, OddBatchLeavesItsBundleSearchable) {
+  std::vector<Entry> all = batches(4);
+  std::vector<std::byte> odd(all[0].payload.bytes().begin(), all[0].payload.bytes().end());
+  // The columns do not store the partition leader epoch.
+  odd[15] = std::byte{9};
+  all.push_back(batch_of(std::move(odd)));
+  const Bundles bundles = put(all);
+  expect_batches(bundles, all);
+  const Payload bytes(repository_.get_data(bundles.front().object()).value());
+  const auto segment = storage::open_column_bundle(kTierGroup, bytes, "bundle").value();
+  EXPECT_TRUE(storage::columns_of(*segment->open().value())->head().runs.back().searchable);
+}
+
 TEST_F(TierObjects, SidecarHasEverythingButTheRecords) {
   const Payload bytes(repository_.get_data(next_bundle().sidecar()).value());
   const auto segment = storage::open_column_bundle(kTierGroup, bytes, "sidecar").value();
