@@ -496,7 +496,13 @@ Result<BackupRepository::Bundles> BackupRepository::bundles_of(GroupId group,
                                                                const schema::BundleRecord& record) {
   if (!is_sublist(record)) return Bundles{record};
   auto bytes = get_data(record.object());
-  if (!bytes && is_corruption(bytes.error())) bytes = get_data(record.copy());
+  // A store may report its own damage to one object as an internal error.
+  if (!bytes && bytes.error().code() != Errc::kCancelled) {
+    const Errc code = bytes.error().code();
+    auto copy = get_data(record.copy());
+    // The sublist counts as lost only if neither copy may come back.
+    if (copy || code == Errc::kNotFound || code == Errc::kCorrupt) bytes = std::move(copy);
+  }
   TRY(bytes);
   const std::string name = path_of(record.object());
   TRY_ASSIGN(sublist, decode<schema::BundleList>(*bytes, name));

@@ -217,6 +217,17 @@ TEST_F(TierObjects, SublistCoversOnlyContiguousRanges) {
   EXPECT_EQ(sublist(bundles).shards(0).first(), 4U);
 }
 
+TEST_F(TierObjects, SublistIsLostOnlyIfBothCopiesAre) {
+  using Fault = jepsen::MemoryStore::Fault;
+  const schema::BundleRecord list = sublist({next_bundle()});
+  store_.fault = [&](auto /*call*/, const std::string& name) {
+    return name == path(list.object()) ? Fault::kFails : Fault::kNone;
+  };
+  EXPECT_TRUE(repository_.bundles_of(kTierGroup, list));
+  store_.objects.erase(path(list.copy()));
+  EXPECT_EQ(repository_.bundles_of(kTierGroup, list).error().code(), Errc::kUnavailable);
+}
+
 TEST_F(TierObjects, BundleMayLackOnlyRecordsWhoseLossWasAccepted) {
   next_bundle();
   schema::BundleRecord bundle = next_bundle();
