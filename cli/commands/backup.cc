@@ -11,6 +11,7 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -411,7 +412,6 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
   }
   for (const std::string& corruption : found.corruption)
     terminal.data("CORRUPT: " + visible(corruption) + "\n");
-  for (const std::string& why : found.damaged) terminal.data("DAMAGED: " + visible(why) + "\n");
   for (const std::string& why : found.unverified)
     terminal.data("UNVERIFIED: " + visible(why) + "\n");
   for (const std::string& why : found.unsupported)
@@ -503,7 +503,13 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   net::ProgressMeter meter = meter_on(terminal, "read");
+  std::size_t shown = 0;
   const auto progress = [&](const net::BackupVerification& so_far) {
+    // Reading a tier can take days, and may be cut short, so damage is printed at once.
+    while (options.format != ListFormat::kJson && shown < so_far.damaged.size()) {
+      terminal.data("DAMAGED: " + visible(so_far.damaged[shown++]) + "\n");
+      terminal.flush();
+    }
     meter.update(so_far.bytes,
                  static_cast<double>(so_far.bytes) /
                      static_cast<double>(std::max<std::uint64_t>(so_far.bytes_stored, 1)));
@@ -512,7 +518,7 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   const auto found = net::verify_backups(*store, progress, keys);
   if (!found && interrupted) return ExitCode::kInterrupted;
   TRY(found);
-  if (found->backups == 0) return no_backup(options.url);
+  if (found->backups == 0 && found->damaged.empty()) return no_backup(options.url);
   print_check(terminal, options.format, *found, keys);
   terminal.flush();
   if (keys.empty()) {
@@ -528,8 +534,8 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   if (!found->damaged.empty()) {
     terminal.status(
         "a damaged file may be the only copy of offloaded records: put an intact copy in its "
-        "place. If there is none, move it elsewhere and create a new backup, which rebuilds what "
-        "it can and lists the records that are lost");
+        "place, or retrieve it if it is archived. Otherwise move it elsewhere and create a new "
+        "backup, which rebuilds what it can and lists the records that are lost");
   } else if (!found->corruption.empty()) {
     terminal.status(
         "if a file may be forged, keep a copy as evidence. Delete the corrupt files, except "

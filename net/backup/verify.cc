@@ -44,11 +44,9 @@ class Checker {
       BackupRepository repository(store_, cluster, keys_);
       bundles_.clear();
       tier_objects_.clear();
+      listed_groups_.clear();
       TRY_ASSIGN(names, repository.backups());
-      for (const std::string& name : names) {
-        is_newest_ = name == names.front();
-        TRY(verifier(repository, name));
-      }
+      for (const std::string& name : names) TRY(verifier(repository, name));
     }
     return std::move(found_);
   }
@@ -63,7 +61,7 @@ class Checker {
       found_.unverified.push_back(fmt::format("{}: {}", which, accepted.error().message()));
       return {};
     }
-    damaged_.clear();
+    name_ = name;
     Result<void> checked =
         backup ? check_backup(repository, *backup) : std::unexpected(backup.error());
     if (!checked && is_from_newer_version(checked.error())) {
@@ -72,13 +70,8 @@ class Checker {
       return {};
     }
     if (!checked && !is_corruption(checked.error())) return checked;
-    if (!checked) {
-      // It may have expired meanwhile.
-      const auto there = repository.find(BackupRepository::Part::kBackups, name);
-      if (!there && there.error().code() == Errc::kNotFound) return {};
-    }
+    if (!checked && has_expired(repository)) return {};
     ++found_.backups;
-    if (is_newest_) found_.damaged.merge(damaged_);
     if (!checked) {
       found_.corruption.push_back(fmt::format("{}: {}", which, checked.error().message()));
     } else if (!is_complete(*backup)) {
@@ -87,12 +80,21 @@ class Checker {
     return {};
   }
 
+  bool has_expired(BackupRepository& repository) const {
+    const auto there = repository.find(BackupRepository::Part::kBackups, name_);
+    return !there && there.error().code() == Errc::kNotFound;
+  }
+
   Result<void> check_backup(BackupRepository& repository, const schema::BackupRecord& backup) {
     TRY(check_record(backup));
     first_loss_ = {};
     for (const schema::GroupBackup& group : backup.groups()) {
       // Without a state, the group could not be copied, which the backup records.
-      if (group.has_state()) TRY(check_group(repository, group));
+      if (!group.has_state()) continue;
+      auto checked = check_group(repository, group);
+      // The other groups of a tier are still in use, although this backup cannot be restored.
+      if (!checked && (!backup.published() || !is_corruption(checked.error()))) return checked;
+      if (first_loss_) first_loss_ = checked;
     }
     return first_loss_;
   }
@@ -105,6 +107,7 @@ class Checker {
     TRY_ASSIGN(list, repository.list(group));
     TRY(count(group.list().bytes()));
     TRY(check_coverage(list, state));
+    is_newest_ = listed_groups_.insert(id).second;
     ShardChains chains;
     for (const schema::BundleRecord& record : list.bundles()) {
       if (!record.has_object()) continue;
@@ -130,7 +133,7 @@ class Checker {
                             ? read_sublist(repository, group, record, chains, outcome)
                             : read_tier_bundle(repository, group, record, chains);
       if (!read) outcome = read;
-      TRY(note_damage(read));
+      if (!read) TRY(note_damage(repository, read.error()));
       TRY(count(record.object().bytes()));
       if (is_newest_) TRY(check_redundant_objects(repository, record));
     }
@@ -160,7 +163,7 @@ class Checker {
                                        const schema::BundleRecord& record) {
     const auto check = [&](const schema::ObjectName& object) {
       const auto read = repository.get_data(object);
-      return read ? Result<void>() : note_damage(std::unexpected(read.error()));
+      return read ? Result<void>() : note_damage(repository, read.error());
     };
     if (is_sublist(record)) TRY(check(record.object()));
     const schema::ObjectName& spare = is_sublist(record) ? record.copy() : record.sidecar();
@@ -169,9 +172,11 @@ class Checker {
   }
 
   // Returns errors other than corruption.
-  Result<void> note_damage(const Result<void>& read) {
-    if (read || !is_corruption(read.error())) return read;
-    damaged_.insert(read.error().message());
+  Result<void> note_damage(BackupRepository& repository, const Error& error) {
+    if (!is_corruption(error)) return std::unexpected(error);
+    // Expiry explains a missing object, but not a corrupt one.
+    if (!is_newest_ || (error.code() == Errc::kNotFound && has_expired(repository))) return {};
+    if (reported_.insert(error.message()).second) found_.damaged.push_back(error.message());
     return {};
   }
 
@@ -210,10 +215,14 @@ class Checker {
   std::map<std::pair<std::string, ShardChains::Links>, Result<ShardChains::Links>> bundles_;
   // The outcome for each sublist and bundle of format 2, by its hash.
   std::map<std::string, Result<void>> tier_objects_;
-  // These describe the backup that is being checked.
+  // The messages in found_.damaged.
+  std::set<std::string> reported_;
+  std::set<GroupId> listed_groups_;
+  // True while the newest readable list of a group is checked.
   bool is_newest_ = false;
+  // These describe the backup that is being checked.
+  std::string name_;
   Result<void> first_loss_;
-  std::set<std::string> damaged_;
 };
 
 }  // namespace

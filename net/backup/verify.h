@@ -89,10 +89,10 @@ struct BackupVerification {
   std::vector<std::string> unverified;
   // One message for each backup that a newer version of Lignum wrote.
   std::vector<std::string> unsupported;
-  // One message for each corrupt or missing bundle, sidecar or sublist of a cluster's newest
-  // backup, if that has format 2. The loss of a sidecar or of one copy of a sublist is reported
+  // One message for each corrupt or missing bundle, sidecar or sublist in the newest readable list
+  // of a group, if that has format 2. The loss of a sidecar or of one copy of a sublist is reported
   // only here.
-  std::set<std::string> damaged;
+  std::vector<std::string> damaged;
 };
 
 // Reads every object of every backup in a store, and checks that each backup can be restored:

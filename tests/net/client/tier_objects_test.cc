@@ -253,6 +253,28 @@ TEST_F(TierObjects, VerifyNamesEveryDamagedObject) {
   EXPECT_FALSE(PresenceCheck(repository_).check(backup));
 }
 
+TEST_F(TierObjects, DamagedBackupHidesNoDamagedBundle) {
+  const schema::BundleRecord bundle = next_bundle();
+  const schema::BundleRecord list = sublist({bundle});
+  const auto older = repository_.backup(back_up({list})).value();
+  store_.objects[path(bundle.object())].pop_back();
+  store_.objects[repository_.cluster() + "/backups/" + back_up({list})].pop_back();
+  EXPECT_EQ(verify().damaged.size(), 1U);
+  store_.objects.erase(path(older.groups(0).state()));
+  EXPECT_EQ(verify().damaged.size(), 1U);
+}
+
+TEST_F(TierObjects, ExpiryDuringVerifyExcusesOnlyMissingObjects) {
+  const Bundles bundles = {next_bundle(), next_bundle()};
+  const std::string name = back_up({sublist(bundles)});
+  store_.objects.erase(path(bundles[0].object()));
+  store_.objects[path(bundles[1].object())].pop_back();
+  const auto expire = [&](const BackupVerification& /*so_far*/) {
+    return repository_.remove(BackupRepository::Part::kBackups, name);
+  };
+  EXPECT_EQ(verify_backups(store_, expire).value().damaged.size(), 1U);
+}
+
 TEST_F(TierObjects, VerifyChecksHashChains) {
   schema::ShardEnd& shard = *state_.add_shards();
   shard.set_stream(7);
