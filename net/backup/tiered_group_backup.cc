@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/backup/bundle.h"
 #include "net/backup/cluster_reader.h"
 #include "net/backup/raft_group_backup.h"
 #include "net/backup/repository.h"
@@ -133,7 +134,7 @@ Result<void> TieredGroupBackup::add(Draft& draft, std::vector<Entry> batches) {
     draft.ends[header.shard] = header.base_offset + header.record_count;
     draft.bytes += batch.payload.size() + kBatchFrameBytes;
     draft.batches.push_back(std::move(batch));
-    if (draft.bytes >= deps_.bundle_bytes) TRY(close(draft, header.append_time));
+    if (draft.bytes >= draft_bytes_max_) TRY(close(draft, header.append_time));
   }
   return deps_.progress(records, bytes);
 }
@@ -142,6 +143,11 @@ Result<void> TieredGroupBackup::close(Draft& draft, WallTime until) {
   if (draft.after >= until) return {};
   TRY_ASSIGN(bundles,
              from_store(deps_.repository.put_bundles(origin_, draft.batches, draft.after, until)));
+  if (draft.bytes >= draft_bytes_max_) {
+    std::size_t stored = 1;
+    for (const schema::BundleRecord& bundle : bundles) stored += bundle.object().bytes();
+    draft_bytes_max_ = std::min(deps_.bundle_bytes, draft.bytes * (kBundleBytes / 4 * 3) / stored);
+  }
   for (schema::BundleRecord& bundle : bundles) {
     for (schema::BundleShard& range : *bundle.mutable_shards()) {
       range.set_erased(count_erased(range));

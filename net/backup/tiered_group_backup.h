@@ -114,6 +114,9 @@ class TieredGroupBackup final : public RaftGroupBackup {
     std::optional<schema::BundleRecord> stored;
   };
   OpenSublist open_;
+  // A bundle that turns out too large is converted again in parts, so this limit follows the
+  // compression of the last full one.
+  std::size_t draft_bytes_max_ = deps_.bundle_bytes;
 };
 
 }  // namespace lignum::net
