@@ -375,6 +375,24 @@ class Upgrade(unittest.TestCase):
         self.assertEqual([(each["fields"]["user"], each["fields"]["outcome"]) for each in events],
                          [("ada", "done")] * self.raises_level)
 
+    def test_13_first_version_leaves_a_tier_alone(self):
+        if self.old_level > 1:
+            self.skipTest("NOT APPLICABLE: the old version supports tiers")
+        store, directory = (pathlib.Path(tempfile.mkdtemp(dir=self.directory)) for _ in range(2))
+        with Cluster(self.new, directory, ["--groups", "1", "--backup-url", store]) as tiered:
+            tiered.start(1)
+            tiered.logctl("streams", "create", "app", "--local-retention", "0s")
+            tiered.logctl("append", "app", stdin="x\n")
+            wait_until(lambda: any(store.glob("*/backups/*Z-*")), "the scheduled backup exists")
+            cluster = tiered.json("backups", "create", store)[0]["cluster"]
+            # As after a restore, only the marker says that this is a tier.
+            for backup in store.glob("*/backups/*Z-*"):
+                backup.unlink()
+            for words in ("create", store, "--retention", "1s"), ("delete", store, cluster, "--yes"):
+                self.assert_fails(tiered.run("backups", *words, programs=self.old), "newer version|feature level")
+            self.assertTrue(any(store.glob("*/data/*")))
+            self.assertEqual(tiered.logctl("read", "app", "-o", "raw"), "x\n")
+
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
