@@ -18,6 +18,12 @@ Result<TierObject> BackupTierStore::load(GroupId group, const TierObjectRef& obj
   auto connection = take_connection();
   if (!connection) return fail(Errc::kUnavailable, connection.error().message());
   auto loaded = read(*connection, group, object);
+  // An idle connection lacks the keys that were added since it was opened.
+  if (!loaded && loaded.error().code() == Errc::kUnsupported) {
+    connection = connect_();
+    if (!connection) return fail(Errc::kUnavailable, connection.error().message());
+    loaded = read(*connection, group, object);
+  }
   // Old versions take another request and further permissions, so they are only a last resort.
   if (!loaded && net::is_corruption(loaded.error()) && connection->store->include_old_versions()) {
     loaded = read(*connection, group, object);

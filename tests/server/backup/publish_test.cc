@@ -42,6 +42,21 @@ namespace {
 using jepsen::MemoryStore;
 using ::testing::HasSubstr;
 
+TEST(TierStoreKeys, NewKeyWorksAtOnce) {
+  const auto objects = std::make_shared<MemoryStore>();
+  net::BackupKeys keys;
+  const auto connect = [&] { return BackupTierStore::Connection{.store = objects, .keys = keys}; };
+  BackupTierStore tier(connect, "c", nullptr);
+  std::array<schema::BundleRecord, 1> bundles;
+  bundles[0].set_until_us(1);
+  for (const char digit : {'a', 'b'}) {
+    keys.encryption = {net::BackupKey::parse("lgnbackup_" + std::string(64, digit)).value()};
+    const auto sublist = std::make_shared<schema::BundleRecord>(
+        net::BackupRepository(*objects, "c", keys).put_sublist({}, bundles).value());
+    EXPECT_TRUE(tier.load({}, {.record = sublist}));
+  }
+}
+
 // Shard 0 begins with 12 records, and each bundle has two.
 class PublishTest : public ClusterTest {
  protected:
