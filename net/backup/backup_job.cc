@@ -461,6 +461,7 @@ void BackupJob::read_states() {
       state = cluster_.state(group);
     }
     if (state) {
+      if (state->has_tier) info_.has_tiered_streams = true;
       sources_[group].tier = *std::move(tier);
       sources_[group].has_compacted_shards = state->has_compacted_shards;
       sources_[group].now = std::move(state->state);
@@ -799,6 +800,10 @@ Result<BackupResult> BackupJob::run(int attempt) {
   TRY(find_last());
   TRY(find_unfinished());
   TRY(choose_moment());
+  // A tier must be kept intact even if no stream is tiered any more and the marker is gone. The
+  // next stream that becomes tiered is offloaded into it at once.
+  if (!is_tiered() && info_.has_tiered_streams && info_.feature_level >= kTieringLevel)
+    return BackupJob(cluster_, store_, options_, info_).run(attempt);
   if (is_tiered()) TRY(claim_tier());
   TRY(copy_metadata());
   TRY(hold_last());

@@ -184,6 +184,7 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
     }
     if (more) after = page.part.pairs().rbegin()->key();
     out.has_compacted_shards = out.has_compacted_shards || reply.has_compacted_shards();
+    out.has_tier = reply.has_tiered_streams();
     out.state.MergeFrom(page.part);
   }
   out.state.set_group(group.value());

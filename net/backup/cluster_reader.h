@@ -52,6 +52,8 @@ class ClusterReader {
     schema::GroupState state;
     // True if the group stores a shard of a compacted stream.
     bool has_compacted_shards = false;
+    // For a data group, true if a backup has ever published to it.
+    bool has_tier = false;
   };
   // Reads the contents of the group's state machine, without the records. The key-value pairs of a
   // data group may be read at different times; those of the metadata group form a consistent

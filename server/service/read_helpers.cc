@@ -194,7 +194,16 @@ bool has_compacted_shards(const Router& router, const schema::GroupState& state)
   });
 }
 
-ServiceReply encode(const Router& router, const GroupStatePage& page,
+// True if a stream is tiered or, for a data group, if a backup has ever published to it.
+bool needs_tier(const Router& router, const Group& group) {
+  if (const auto* const data = dynamic_cast<const DataGroup*>(&group))
+    return data->state().tier().version() != WallTime();
+  const auto table = router.table();
+  return table && std::ranges::any_of(table->streams(),
+                                      [](const auto* stream) { return is_tiered(*stream); });
+}
+
+ServiceReply encode(const Router& router, const Group& group, const GroupStatePage& page,
                     const std::string& cluster_key) {
   ServiceReply result;
   wire::ReadGroupReply& reply = *result.response.mutable_read_group();
@@ -207,10 +216,7 @@ ServiceReply encode(const Router& router, const GroupStatePage& page,
       std::max(router.feature_level(), table ? table->feature_level() : FeatureLevel()).value());
   reply.set_cluster_key(cluster_key);
   reply.set_has_compacted_shards(has_compacted_shards(router, page.state));
-  if (table && GroupId(page.state.group()) == kMetaGroup) {
-    reply.set_has_tiered_streams(std::ranges::any_of(
-        table->streams(), [](const auto* stream) { return is_tiered(*stream); }));
-  }
+  reply.set_has_tiered_streams(needs_tier(router, group));
   const std::string bytes = page.state.SerializeAsString();
   result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(bytes))));
   return result;
@@ -235,8 +241,8 @@ void read(const Router& router, Group& group, const wire::ReadGroupRequest& want
   if (wanted.has_state()) {
     return reader.state(
         wanted.state().after_key(), deadline,
-        [&router, back, cluster_key](const std::expected<GroupStatePage, Refusal>& page) {
-          (*back)(page ? encode(router, *page, cluster_key) : failure(page.error()));
+        [&router, &group, back, cluster_key](const std::expected<GroupStatePage, Refusal>& page) {
+          (*back)(page ? encode(router, group, *page, cluster_key) : failure(page.error()));
         });
   }
   reader.closed_time(

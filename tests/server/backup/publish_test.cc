@@ -263,6 +263,16 @@ TEST_F(PublishTest, TierMovesOnlyWithItsObjectsAndTheNodes) {
   EXPECT_THAT(failure_in(*store), HasSubstr("no majority"));
 }
 
+TEST_F(PublishTest, TierIsMaintainedAfterItsLastStreamWasDeleted) {
+  back_up();
+  wire::Request request;
+  request.mutable_delete_stream()->set_name("app");
+  ASSERT_FALSE(ask(request).error);
+  cluster.advance(5 * kSecond);
+  mount({other, other, other});
+  EXPECT_TRUE(back_up(other.get()).backup.published());
+}
+
 TEST_F(PublishTest, IndependentCopyHasOffloadedRecords) {
   offload();
   append_batches(3);
