@@ -64,6 +64,13 @@ class BackupJob {
   Result<BackupResult> run(int attempt);
 
  private:
+  // The records that a copy of a group could not read.
+  struct Damage {
+    // Describes the first of them. It names no stream, because a BackupRecord is not encrypted.
+    std::string summary;
+    // Those that the operator may give up.
+    BackupLosses losses;
+  };
   // What is known of a group before it is copied.
   struct Source {
     // The group's entry in the last backup. Its bundle list is read only when the group is copied,
@@ -77,8 +84,7 @@ class BackupJob {
     bool has_compacted_shards = false;
     // The published sublists and the tier version, if this backup publishes.
     schema::BundleList tier;
-    // The losses that the last copy of the group has found.
-    BackupLosses losses;
+    Damage damage;
   };
 
   // Chooses the format, and decides whether the store is the cluster's tier.
@@ -258,18 +264,27 @@ bool BackupJob::on_loss(GroupId group, const schema::BundleRecord& lost, const E
   std::set<std::string> streams;
   for (const schema::BundleShard& shard : lost.shards())
     streams.insert(stream_names_.try_emplace(shard.stream(), "a deleted stream").first->second);
-  const std::string loss =
-      fmt::format("records of {} from {} to {} in group {}", fmt::join(streams, ", "),
-                  rfc3339(wall_time(lost.after_us()), Zone::kUtc),
+  const std::string period =
+      fmt::format("from {} to {} in group {}", rfc3339(wall_time(lost.after_us()), Zone::kUtc),
                   rfc3339(wall_time(lost.until_us()), Zone::kUtc), group.value());
+  const std::string loss = fmt::format("records of {} {}", fmt::join(streams, ", "), period);
   // Records that are archived, or need another key, can still be recovered.
-  if (cause.code() == Errc::kUnsupported || !options_.accepted_losses ||
-      !options_.accepted_losses->contains(loss)) {
-    sources_[group].losses.emplace(loss, cause.message());
-    return false;
+  const bool is_lost = cause.code() != Errc::kUnsupported;
+  if (is_lost && options_.accepted_losses && options_.accepted_losses->contains(loss)) {
+    outcome_.warnings.push_back("accepted the loss of " + loss);
+    return true;
   }
-  outcome_.warnings.push_back("accepted the loss of " + loss);
-  return true;
+  Damage& damage = sources_[group].damage;
+  if (is_lost) damage.losses.emplace(loss, cause.message());
+  if (damage.summary.empty()) {
+    damage.summary = is_lost
+                         ? fmt::format(
+                               "records {} are lost ({}); if they cannot be recovered, run 'logctl "
+                               "backups create --accept-loss'",
+                               period, cause.message())
+                         : fmt::format("records {} cannot be read: {}", period, cause.message());
+  }
+  return false;
 }
 
 Result<void> BackupJob::publish(const Source& source, RaftGroupBackup::Copied& copied) {
@@ -569,7 +584,7 @@ Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Sou
                                    .progress = progress,
                                    .keep = keep,
                                    .has_compacted_shards = source.has_compacted_shards};
-  sources_[group].losses.clear();
+  sources_[group].damage = {};
   const auto copy = is_tiered() ? std::make_unique<TieredGroupBackup>(deps, tier_deps(group))
                                 : std::make_unique<RaftGroupBackup>(deps);
   auto copied = copy->copy(known, *source.now, moment_);
@@ -637,11 +652,15 @@ Result<RaftGroupBackup::Copied> BackupJob::copy_matching(GroupId group, const So
   }
   if (copied && !copied->missing.empty() && !copied->overtaken && !ended_ && !publishes()) {
     // Deleted records reappear if the log was rolled back to an earlier state.
+    Damage damage = source.damage;
     auto whole = copy_records(group, source, {});
     if (whole && whole->missing.empty()) {
       copy_in_full(group,
                    Error(Errc::kOtherHistory, "it has old records that the last backup lacks"));
       copied = std::move(whole);
+    } else {
+      // The last backup may have records that the cluster has lost. They must not be given up.
+      sources_[group].damage = std::move(damage);
     }
   }
   return copied;
@@ -652,13 +671,8 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
   auto copied = copy_matching(group, source);
   if (ended_) return std::unexpected(*ended_);
   if (!copied) return last_of(group, source, copied.error());
-  if (!source.losses.empty()) {
-    const auto& [loss, cause] = *source.losses.begin();
-    copied->missing = fmt::format(
-        "{} are lost ({}); put the objects back, or run 'logctl backups create --accept-loss'",
-        loss, cause);
-    outcome_.losses.merge(source.losses);
-  }
+  if (!source.damage.summary.empty()) copied->missing = source.damage.summary;
+  outcome_.losses.merge(source.damage.losses);
   if (publishes()) TRY(publish(source, *copied));
   // A backup must not have a cutoff time at which the deleted stream or records still existed.
   if (copied->overtaken && attempt_ < kAttempts) return fail(Errc::kNotFound, copied->missing);

@@ -305,7 +305,9 @@ TEST_F(PublishTest, LostOnlyCopyIsDamageUntilItReturns) {
     mount({store, store, store});
     append_batches(2);
     const net::BackupResult made = back_up();
-    EXPECT_THAT(net::missing_in(made.backup), HasSubstr("records of app"));
+    EXPECT_THAT(net::missing_in(made.backup), HasSubstr("are lost"));
+    EXPECT_THAT(net::missing_in(made.backup), ::testing::Not(HasSubstr("app")));
+    EXPECT_THAT(made.losses, ::testing::ElementsAre(::testing::Key(HasSubstr("records of app"))));
     EXPECT_EQ(tier().bundles().rbegin()->until_us(), made.backup.cutoff_us());
     EXPECT_TRUE(std::ranges::any_of(tier().bundles(), &schema::BundleRecord::damaged));
     store->objects.merge(saved);
@@ -338,6 +340,30 @@ TEST_F(PublishTest, OnlyListedLossesAreAccepted) {
   EXPECT_EQ(options.accepted_losses->size(), 2U);
   EXPECT_EQ(net::missing_in(back_up(other.get()).backup), "");
   expect_verified(*other);
+}
+
+TEST_F(PublishTest, IndependentCopyKeepsWhatOnlyTheTierHasLost) {
+  back_up(other.get());
+  append_batches(6);
+  offload();
+  store->erase(path_of(bundles()[1].object()));
+  store->erase(path_of(bundles()[7].object()));
+  options.accepted_losses = back_up().losses;
+  ASSERT_EQ(missing_after_backup(), "");
+  options.accepted_losses = back_up(other.get()).losses;
+  EXPECT_EQ(options.accepted_losses->size(), 1U);
+  EXPECT_TRUE(back_up(other.get()).complete());
+}
+
+TEST_F(PublishTest, MissingKeyIsNoLoss) {
+  for (const char digit : {'a', 'b'}) {
+    options.keys = {net::BackupKey::parse("lgnbackup_" + std::string(64, digit)).value()};
+    mount({store, store, store});
+    if (digit == 'a') offload();
+  }
+  const net::BackupResult made = back_up();
+  EXPECT_THAT(net::missing_in(made.backup), HasSubstr("cannot be read"));
+  EXPECT_TRUE(made.losses.empty());
 }
 
 TEST_F(PublishTest, AcceptedLossSparesLocalRecordsAndSurvivesRewrites) {
