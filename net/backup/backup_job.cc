@@ -47,6 +47,10 @@ constexpr int kAttempts = 8;
 // The tier version in the objects of an independent copy. No group ever has it, so the expiry of
 // such a copy cannot delete an object of a tier that is later begun in the same directory.
 constexpr std::int64_t kIndependentVersion = -1;
+// The loss that must be accepted before a tier continues in a location that has nothing of it.
+constexpr const char* kWholeTier = "the whole tier";
+constexpr const char* kTierIsElsewhere =
+    "this location has none of the cluster's offloaded records";
 
 class BackupJob {
  public:
@@ -231,16 +235,19 @@ Result<void> BackupJob::claim_tier() {
                 "the offloaded records are encrypted: specify the key file (backup.key_file, or "
                 "--key-file)");
   }
-  if (has_offloaded && !is_listed && !options_.accepted_losses) {
-    const auto found = confirm(sublists.back());
-    if (!found && found.error().code() == Errc::kNotFound) {
-      return fail(
-          Errc::kUnavailable,
-          "this location has none of the cluster's offloaded records; copy the files from the "
-          "previous backup.url, or if they are lost, run 'logctl backups create --accept-loss'");
-    }
-    TRY(found);
+  if (!has_offloaded || is_listed) return repository_.put_tier_marker();
+  const auto found = confirm(sublists.back());
+  if (found) return repository_.put_tier_marker();
+  if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
+  if (!options_.accepted_losses) {
+    return fail(
+        Errc::kUnavailable,
+        fmt::format("{}; copy the files from the previous backup.url, or restore their deleted "
+                    "versions. If they are lost, run 'logctl backups create --accept-loss'",
+                    kTierIsElsewhere));
   }
+  if (!options_.accepted_losses->contains(kWholeTier))
+    outcome_.losses.emplace(kWholeTier, kTierIsElsewhere);
   return repository_.put_tier_marker();
 }
 
@@ -288,6 +295,12 @@ bool BackupJob::on_loss(GroupId group, const schema::BundleRecord& lost, const E
 }
 
 Result<void> BackupJob::publish(const Source& source, RaftGroupBackup::Copied& copied) {
+  // This backup only lists the losses. A publication would bind the tier to this location, although
+  // the operator may then decline, and correct backup.url instead.
+  if (outcome_.losses.contains(kWholeTier)) {
+    copied.missing = kTierIsElsewhere;
+    return {};
+  }
   auto published = cluster_.publish(source.tier, copied.list);
   if (published || published.error().code() == Errc::kCancelled) return published;
   copied.missing = fmt::format("cannot publish to group {}: {}", copied.list.group(),

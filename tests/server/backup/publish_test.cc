@@ -273,6 +273,17 @@ TEST_F(PublishTest, TierIsMaintainedAfterItsLastStreamWasDeleted) {
   EXPECT_TRUE(back_up(other.get()).backup.published());
 }
 
+TEST_F(PublishTest, ListingTheLossesDoesNotMoveTheTier) {
+  offload();
+  append_batches(2);
+  const std::int64_t version = tier().tier_version_us();
+  mount({other, other, other});
+  options.accepted_losses.emplace();
+  options.accepted_losses = back_up(other.get()).losses;
+  EXPECT_EQ(tier().tier_version_us(), version);
+  EXPECT_TRUE(back_up(other.get()).complete());
+}
+
 TEST_F(PublishTest, IndependentCopyHasOffloadedRecords) {
   offload();
   append_batches(3);
