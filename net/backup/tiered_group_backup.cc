@@ -221,7 +221,12 @@ Result<void> TieredGroupBackup::revise(Draft& draft, schema::BundleRecord bundle
   if (!bundle.has_object()) return replace_by(Bundles{bundle});
   TRY_ASSIGN(intact, is_intact(*bundle.mutable_object()));
   // Bit rot leaves the modification time as it was, so a damaged bundle is always read.
-  if (intact && !bundle.damaged() && !take_budget(bundle, is_chosen)) {
+  if (intact && bundle.damaged()) {
+    const auto batches = deps_.repository.bundle(deps_.group, bundle);
+    if (!batches) return replace_by(repair(bundle, batches.error()));
+    bundle.clear_damaged();
+  }
+  if (intact && !take_budget(bundle, is_chosen)) {
     TRY_ASSIGN(has_sidecar, is_intact(*bundle.mutable_sidecar()));
     if (has_sidecar) return replace_by(Bundles{bundle});
     const auto sidecar = deps_.repository.put_sidecar(origin_, bundle.object());

@@ -322,6 +322,7 @@ TEST_F(PublishTest, LostOnlyCopyIsDamageUntilItReturns) {
     EXPECT_EQ(tier().bundles().rbegin()->until_us(), made.backup.cutoff_us());
     EXPECT_TRUE(std::ranges::any_of(tier().bundles(), &schema::BundleRecord::damaged));
     store->objects.merge(saved);
+    EXPECT_EQ(back_up().copied.records_done, 0U);
     expect_intact();
     EXPECT_FALSE(std::ranges::any_of(tier().bundles(), &schema::BundleRecord::damaged));
   }
