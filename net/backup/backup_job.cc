@@ -126,6 +126,9 @@ class BackupJob {
   void resume(const Source& source, RaftGroupBackup::Last& known);
   // Returns an object's modification time. kNotFound if it is missing or its content has changed.
   [[nodiscard]] Result<WallTime> confirm(const schema::ObjectName& object);
+  // Does the downloads of confirm() for these bundles in parallel. After a tier was copied to
+  // another location, all its objects need one.
+  void read_changed(const BackupRepository::Bundles& bundles);
   // Updates the modification times of the bundles in the store, and adds missing ones to lost_.
   void confirm(schema::BundleList& list);
   [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
@@ -165,6 +168,8 @@ class BackupJob {
   Result<void> probed_;
   std::map<std::uint64_t, std::string> stream_names_;
   storage::StoredObjects data_;
+  // The objects that the last call of read_changed() found intact, with their modification times.
+  std::set<std::pair<std::string, WallTime>> read_intact_;
   // The files in open/ that this backup makes obsolete.
   std::set<std::string> superseded_;
   // The objects that this backup needs, by name.
@@ -201,7 +206,6 @@ Result<void> BackupJob::locate_tier() {
   (void)repository_.remove(Part::kData, BackupRepository::name_of(object));
   if (probed_) {
     outcome_.backup.set_published(true);
-    outcome_.listed_before = data_;
     return {};
   }
   if (probed_.error().code() == Errc::kCancelled) return probed_;
@@ -254,6 +258,8 @@ Result<void> BackupJob::claim_tier() {
 TieredGroupBackup::TierDeps BackupJob::tier_deps(GroupId group) {
   const auto on_read = [this](const schema::BundleRecord& sublist,
                               const BackupRepository::Bundles& bundles) {
+    read_changed(bundles);
+    if (last_locked_until_ == WallTime()) return;
     if (!last_bundles_.contains(BackupRepository::name_of(sublist.object()))) return;
     for (const schema::BundleRecord& bundle : bundles)
       last_bundles_.insert(BackupRepository::name_of(bundle.object()));
@@ -457,11 +463,32 @@ Result<WallTime> BackupJob::confirm(const schema::ObjectName& object) {
   if (found.archived) return fail(Errc::kNotFound, name + " is in an archive storage class");
   if (found.bytes == object.bytes() && found.written == wall_time(object.written_us()))
     return found.written;
+  if (read_intact_.contains({name, found.written})) return found.written;
   // Something has written to it since: another backup, a copy of the files, or ransomware.
   const auto read = repository_.get_data(object);
   if (read) return found.written;
   return fail(is_corruption(read.error()) ? Errc::kNotFound : read.error().code(),
               read.error().message());
+}
+
+void BackupJob::read_changed(const BackupRepository::Bundles& bundles) {
+  read_intact_.clear();
+  std::vector<schema::ObjectName> changed;
+  for (const schema::BundleRecord& bundle : bundles) {
+    for (const schema::ObjectName& object : objects_of(bundle)) {
+      const auto listed = data_.find(BackupRepository::name_of(object));
+      if (listed == data_.end() || listed->second.written == wall_time(object.written_us()))
+        continue;
+      changed.push_back(object);
+      read_intact_.emplace(listed->first, listed->second.written);
+    }
+  }
+  const auto read = [&changed](BackupRepository& own, std::size_t i) -> Result<void> {
+    TRY(own.get_data(changed[i]));
+    return {};
+  };
+  // After a failure, confirm() examines each of them.
+  if (!changed.empty() && !repository_.for_each(changed.size(), read)) read_intact_.clear();
 }
 
 void BackupJob::confirm(schema::BundleList& list) {
@@ -709,6 +736,8 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
 }
 
 Result<void> BackupJob::check_objects() {
+  // The listing of a large tier takes hundreds of megabytes.
+  data_.clear();
   TRY_ASSIGN(data, repository_.objects(Part::kData));
   data_ = std::move(data);
   for (auto& [name, object] : needed_) {
@@ -799,6 +828,11 @@ Result<void> BackupJob::finish() {
     outcome_.warnings.push_back(
         fmt::format("older records {}, until later backups have rewritten them",
                     id.empty() ? "remain unencrypted" : "still need backup key " + id));
+  }
+  if (publishes()) {
+    // This is still the listing of locate_tier().
+    outcome_.listed_before = std::exchange(data_, {});
+    for (const auto& [name, object] : needed_) outcome_.listed_before.erase(name);
   }
   TRY(check_objects());
   TRY_ASSIGN(policy, store_.policy());

@@ -308,6 +308,15 @@ TEST_F(PublishTest, LostObjectsAreRebuiltUnderNewNames) {
   for (const std::string& name : lost) EXPECT_FALSE(store->objects.contains(name));
 }
 
+TEST_F(PublishTest, OverwrittenBundleIsCopiedAgain) {
+  back_up();
+  store->clock += kHour;
+  for (auto& [name, written] : store->written) written = store->clock;
+  store->objects.at(path_of(bundles()[1].object())).back() ^= std::byte{1};
+  EXPECT_EQ(back_up().copied.records_done, 2U);
+  expect_intact();
+}
+
 TEST_F(PublishTest, LostOnlyCopyIsDamageUntilItReturns) {
   offload();
   for (const auto& record : {bundles()[1], schema::BundleRecord(tier().bundles(1))}) {
