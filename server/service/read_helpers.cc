@@ -1,11 +1,15 @@
 #include "server/service/read_helpers.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <utility>
@@ -37,6 +41,7 @@
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::server {
@@ -303,6 +308,19 @@ void serve_tier_probe(const Router& router, NodeId node, const Call& call,
   });
 }
 
+// Returns how many more offsets the new sublists flag as lost than those that they replace.
+std::uint64_t newly_lost(const TierTable& tier, const schema::PublishBundles& command) {
+  std::uint64_t lost = 0;
+  for (const schema::BundleRecord& added : command.sublists()) {
+    for (const schema::BundleShard& range : added.shards()) lost += range.lost();
+  }
+  for (const auto& removed :
+       tier.sublists() | std::views::drop(command.first()) | std::views::take(command.removed())) {
+    for (const schema::BundleShard& range : removed->shards()) lost -= std::min(lost, range.lost());
+  }
+  return lost;
+}
+
 void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Respond>& back) {
   const wire::ReadGroupRequest& request = call.request.read_group();
   // The backup has seen the level in the metadata, so this node is about to reach it.
@@ -314,8 +332,14 @@ void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Re
   if (bytes.size() > GroupBackupReader::kBytesMax || !parse_proto(command, bytes))
     return (*back)(
         failure(Error(Errc::kInvalidArgument, "the publication is malformed, or exceeds 4 MiB")));
-  const auto published = [back](const std::expected<WallTime, Refusal>& version) {
+  const auto published = [&router, back, group = request.group(), user = call.account.name](
+                             std::uint64_t lost, const std::expected<WallTime, Refusal>& version) {
     if (!version) return (*back)(failure(version.error()));
+    if (lost > 0) {
+      router.audit({.action = "accept loss",
+                    .name = std::to_string(group),
+                    .detail = fmt::format("a backup by {} gave up {} lost records", user, lost)});
+    }
     ServiceReply result;
     result.response.mutable_read_group()->set_tier_version_us(to_micros(*version));
     (*back)(std::move(result));
@@ -333,7 +357,8 @@ void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Re
                                  published, listed](DataGroup& group) mutable {
         if (request.has_tier_from())
           return read_sublists(group, request.tier_from(), deadline, listed);
-        publish_sublists(group, std::move(command), deadline, published);
+        const std::uint64_t lost = newly_lost(group.state().tier(), command);
+        publish_sublists(group, std::move(command), deadline, std::bind_front(published, lost));
       });
   if (!sent) (*back)(failure(sent.error()));
 }
