@@ -1,0 +1,65 @@
+"""Three nodes publish backups as their tier, in a directory.
+
+Usage: tier_publish_test.py PROGRAMS [TEST...]
+"""
+
+import json
+import pathlib
+import shutil
+import sys
+import unittest
+
+import secrets_test
+from secrets_test import wait_for
+
+LINES = "".join(f"line {n}\n" for n in range(100))
+UNHEALTHY = 10
+
+
+class Publishing(secrets_test.Case):
+    def setUp(self):
+        super().setUp()
+        self.store = self.directory / "store"
+        self.store.mkdir()
+        self.nodes = self.start_three("--backup-url", self.store)
+        self.node = self.nodes[1]
+        self.node.logctl("streams", "create", "app", "--shards", "1")
+        self.node.logctl("append", "app", stdin=LINES)
+        # After this one, the schedule stays out of the way.
+        wait_for(lambda: any(" stored in " in node.log() for node in self.nodes), self.node.log)
+
+    def offload(self):
+        def is_offloaded():
+            self.assertIn(self.node.run("backups", "create", self.store).returncode, (0, UNHEALTHY))
+            shard = json.loads(self.node.logctl("streams", "describe", "app", "-o", "json"))["shards"][0]
+            return shard.get("tier", {}).get("offloaded_records") == shard["end_offset"]
+
+        self.node.logctl("streams", "set", "app", "--local-retention", "0s")
+        wait_for(is_offloaded, self.node.log)
+
+    def test_two_nodes_suffice_for_the_tier_and_for_an_independent_copy(self):
+        self.nodes[0].stop()
+        self.offload()
+        self.assertEqual(self.node.logctl("read", "app", "-o", "raw"), LINES)
+        copy = self.directory / "copy"
+        copy.mkdir()
+        self.node.logctl("backups", "create", copy)
+        self.node.logctl("backups", "verify", copy)
+
+    def test_loss_needs_a_confirmation_and_is_audited(self):
+        self.node.add_user("ada", "--admin")
+        self.offload()
+        shutil.rmtree(next(self.store.glob("*/data")))
+        create = "backups", "create", self.store
+        self.assertIn("records of app", self.node.run(*create, "--accept-loss").stderr)
+        self.assertIn("has none of the cluster's offloaded records", self.node.run(*create).stderr)
+        self.node.logctl(*create, "--accept-loss", "--yes")
+        self.node.logctl("append", "app", stdin="later\n")
+        self.offload()
+        self.assertEqual(self.node.run("read", "app", "-o", "raw", "--skip-gaps").stdout, "later\n")
+        wait_for(lambda: "gave up 100 lost records" in self.node.logctl("audit", "-o", "json"))
+
+
+if __name__ == "__main__":
+    secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
+    unittest.main()
