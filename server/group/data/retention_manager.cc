@@ -254,6 +254,9 @@ std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
   const WallTime published = state_.tier().version();
   if (published == WallTime() || !replica_.admitting() || state_.find(key) == nullptr)
     return std::nullopt;
+  // Only a backup proves that the objects still exist. The store may have been given up since the
+  // last one, so a new local retention waits for the next.
+  if (env_.now().wall - published > kHour) return std::nullopt;
   const std::int64_t age_ms = local_retention_ms(key.stream);
   const auto old = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, env_.now());
   if (!old) return std::nullopt;

@@ -162,6 +162,16 @@ TEST_F(OffloadTest, RecordsLeaveOnlyIfTheyWereOldAtAPublication) {
   EXPECT_EQ(tier.unpublished_bytes() / kRecordSize, 2U);
 }
 
+TEST_F(OffloadTest, NewLocalRetentionDoesNotTrustAnOldPublication) {
+  serve();
+  append_and_publish(10);
+  cluster->advance(kHour);
+  set({.local_retention_ms = 0});
+  EXPECT_FALSE(shard().has_offloaded());
+  append_and_publish(1);
+  EXPECT_TRUE(shard().has_offloaded());
+}
+
 TEST_F(OffloadTest, RetentionKeepsYoungOffloadedRecords) {
   serve();
   set({.retention_ms = 90'000, .local_retention_ms = 0});
