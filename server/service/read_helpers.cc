@@ -294,7 +294,7 @@ void serve_tier_probe(const Router& router, NodeId node, const Call& call,
   const Refusal referral{.error = Error(Errc::kNotLeader, "too few nodes respond"),
                          .leader = unasked[any]};
   if (std::ranges::count(unasked, node) == 0) return (*back)(failure(referral));
-  const auto answer = [back, node, nodes = table->nodes().size()](const Result<void>& found) {
+  const auto answer = [back, node](std::size_t nodes, const Result<void>& found) {
     ServiceReply result;
     wire::TierProbeReply& reply = *result.response.mutable_read_group()->mutable_probe();
     reply.set_node(node.value());
@@ -302,9 +302,13 @@ void serve_tier_probe(const Router& router, NodeId node, const Call& call,
     if (!found) reply.set_error(found.error().message());
     (*back)(std::move(result));
   };
-  if (router.tier_cache() == nullptr) return answer(fail(Errc::kNotFound, "backup.url is not set"));
-  router.on_meta([&router, record, answer, referral, back](Group& group) {
-    if (!router.tier_cache()->probe(group.env(), record, answer)) (*back)(failure(referral));
+  router.on_meta([&router, table, record, answer, referral, back](Group& group) {
+    // After a lost quorum the table still lists the lost nodes, and the survivors need a backup.
+    const auto& members = group.replica().core().membership();
+    const auto done = std::bind_front(
+        answer, members.recovery > 0 ? members.voters.size() : table->nodes().size());
+    if (router.tier_cache() == nullptr) return done(fail(Errc::kNotFound, "backup.url is not set"));
+    if (!router.tier_cache()->probe(group.env(), record, done)) (*back)(failure(referral));
   });
 }
 

@@ -6,6 +6,7 @@ Usage: tier_publish_test.py PROGRAMS [TEST...]
 import json
 import pathlib
 import shutil
+import subprocess
 import sys
 import unittest
 
@@ -45,6 +46,29 @@ class Publishing(secrets_test.Case):
         copy.mkdir()
         self.node.logctl("backups", "create", copy)
         self.node.logctl("backups", "verify", copy)
+
+    def test_survivor_of_a_lost_quorum_publishes_its_own_history(self):
+        first, _, survivor = self.nodes
+        self.offload()
+        # With two nodes, a commit shows that both have all earlier entries.
+        first.stop()
+        self.offload()
+        self.node.logctl("streams", "create", "other")
+        self.assertTrue(first.start())
+        survivor.stop()
+        self.node.logctl("append", "app", stdin="lost\n")
+        self.offload()
+        first.stop()
+        self.node.stop()
+        recover = [secrets_test.PROGRAMS / "logd", "recover-group", "--data", survivor.data]
+        report = self.directory / "report"
+        report.write_bytes(subprocess.check_output(recover))
+        subprocess.check_output([*recover, "--survivors", report])
+        self.node = survivor
+        self.assertTrue(survivor.start())
+        survivor.logctl("append", "app", stdin="kept\n")
+        self.offload()
+        self.assertEqual(survivor.logctl("read", "app", "-o", "raw"), LINES + "kept\n")
 
     def test_loss_needs_a_confirmation_and_is_audited(self):
         self.node.add_user("ada", "--admin")
