@@ -277,9 +277,10 @@ bool BackupJob::on_loss(GroupId group, const schema::BundleRecord& lost, const E
   std::set<std::string> streams;
   for (const schema::BundleShard& shard : lost.shards())
     streams.insert(stream_names_.try_emplace(shard.stream(), "a deleted stream").first->second);
-  const std::string period =
-      fmt::format("from {} to {} in group {}", rfc3339(wall_time(lost.after_us()), Zone::kUtc),
-                  rfc3339(wall_time(lost.until_us()), Zone::kUtc), group.value());
+  const std::string period = fmt::format(
+      "from {} to {} in group {}",
+      lost.after_us() == 0 ? "the beginning" : rfc3339(wall_time(lost.after_us()), Zone::kUtc),
+      rfc3339(wall_time(lost.until_us()), Zone::kUtc), group.value());
   const std::string loss = fmt::format("records of {} {}", fmt::join(streams, ", "), period);
   // Records that are archived, or need another key, can still be recovered.
   const bool is_lost = cause.code() != Errc::kUnsupported;
