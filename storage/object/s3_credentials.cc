@@ -2,6 +2,8 @@
 
 #include <curl/curl.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <boost/property_tree/json_parser.hpp>
 #include <boost/property_tree/ptree.hpp>
@@ -40,6 +42,21 @@ RoleReply parse_role_reply(const std::string& text) {
   return tree;
 }
 
+// The AWS SDKs send the container's token in plain text only to this host and to the agents of ECS
+// and EKS.
+bool is_safe_container_url(std::string_view url) {
+  constexpr std::string_view kPlain = "http://";
+  if (!url.starts_with(kPlain)) return url.starts_with("https://");
+  url.remove_prefix(kPlain.size());
+  std::string_view host = url.substr(0, url.find('/'));
+  if (const auto rest = strip_right(host, "0123456789"); rest.ends_with(':'))
+    host = rest.substr(0, rest.size() - 1);
+  constexpr std::array<std::string_view, 5> kHosts = {"localhost", "[::1]", "169.254.170.2",
+                                                      "169.254.170.23", "[fd00:ec2::23]"};
+  return std::ranges::count(kHosts, host) > 0 ||
+         (host.starts_with("127.") && strip(host, "0123456789.").empty());
+}
+
 class RoleClient {
  public:
   RoleClient(const RoleOptions& options, const std::atomic<bool>& stop)
@@ -48,6 +65,12 @@ class RoleClient {
   Result<S3Credentials> fetch() {
     if (!variable("AWS_WEB_IDENTITY_TOKEN_FILE", variable("AWS_ROLE_ARN")).empty())
       return from_web_identity();
+    // The AWS SDKs prefer a profile to the remaining sources, which are another identity.
+    if (!variable("AWS_PROFILE").empty()) {
+      return fail(Errc::kPermissionDenied,
+                  "AWS_PROFILE is not supported; unset it to use the IAM role of this host, or set "
+                  "the variables that 'aws configure export-credentials --format env' prints");
+    }
     const std::string path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
     const std::string url = path.empty() ? variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
                                          : "http://169.254.170.2" + path;
@@ -85,14 +108,14 @@ class RoleClient {
   [[nodiscard]] Result<std::string> token_in(const char* name) const {
     std::ifstream in(variable(name));
     std::string token;
-    if (std::getline(in, token)) return token;
+    if (std::getline(in, token)) return std::string(strip(token));
     return failure(fmt::format("cannot read a token from '{}' ({})", variable(name), name));
   }
 
   Result<S3Credentials> from_web_identity() {
-    const std::string url =
-        variable("AWS_ENDPOINT_URL_STS",
-                 variable("AWS_ENDPOINT_URL", "https://sts." + options_.region + ".amazonaws.com"));
+    const std::string amazon = fmt::format("https://sts.{}.amazonaws.com{}", options_.region,
+                                           options_.region.starts_with("cn-") ? ".cn" : "");
+    const std::string url = variable("AWS_ENDPOINT_URL_STS", variable("AWS_ENDPOINT_URL", amazon));
     source_ = "STS at " + url;
     if (variable("AWS_ROLE_ARN").empty()) return failure("AWS_ROLE_ARN is not set");
     TRY_ASSIGN(token, token_in("AWS_WEB_IDENTITY_TOKEN_FILE"));
@@ -109,19 +132,25 @@ class RoleClient {
   Result<S3Credentials> from_container(const std::string& url) {
     // The URL is not quoted, because on ECS it is the secret.
     source_ = "the container endpoint";
+    if (!is_safe_container_url(url))
+      return failure("AWS_CONTAINER_CREDENTIALS_FULL_URI must use https:// or a loopback address");
     constexpr const char* kFile = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
     TRY_ASSIGN(token, variable(kFile).empty() ? variable("AWS_CONTAINER_AUTHORIZATION_TOKEN")
                                               : token_in(kFile));
+    if (token.contains('\r') || token.contains('\n')) return failure("its token has a line break");
     // libcurl omits a header that has no value.
     return credentials_from({.url = url, .header = "Authorization: " + token});
   }
 
   Result<S3Credentials> from_instance() {
     source_ = "the instance metadata service";
-    if (variable("AWS_EC2_METADATA_DISABLED") == "true")
+    if (equal_ignoring_case(variable("AWS_EC2_METADATA_DISABLED"), "true"))
       return failure("AWS_EC2_METADATA_DISABLED is set");
+    const bool ipv6 =
+        equal_ignoring_case(variable("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE"), "ipv6");
+    const char* const standard = ipv6 ? "http://[fd00:ec2::254]" : "http://169.254.169.254";
     const std::string host(
-        strip_right(variable("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://169.254.169.254"), "/"));
+        strip_right(variable("AWS_EC2_METADATA_SERVICE_ENDPOINT", standard), "/"));
     TRY_ASSIGN(token, send({.method = "PUT",
                             .url = host + "/latest/api/token",
                             .header = "X-aws-ec2-metadata-token-ttl-seconds: 60"}));
@@ -142,7 +171,8 @@ class RoleClient {
     const auto expires = parse_calendar_time(reply.get(path + "Expiration", ""));
     if (expires) found.expires = *expires;
     if (!found.key_id.empty() && !found.secret.empty()) return found;
-    return failure("its reply contains no key", Errc::kUnavailable);
+    // The instance metadata service reports a role that EC2 may not assume with status 200.
+    return failure(reply.get("Message", "its reply contains no key"), Errc::kUnavailable);
   }
 
   // Returns the body of a successful reply.
@@ -187,11 +217,14 @@ class RoleClient {
     if (status == 200) return body;
     const RoleReply reply = parse_role_reply(body);
     const std::string code = reply.get("ErrorResponse.Error.Code", "");
-    const bool is_transient =
-        status >= 500 || status == 429 || code == "Throttling" || code == "IDPCommunicationError";
-    return failure(code.empty() ? fmt::format("HTTP status {}", status)
-                                : code + ": " + reply.get("ErrorResponse.Error.Message", ""),
-                   is_transient ? Errc::kUnavailable : Errc::kPermissionDenied);
+    // STS also calls a token invalid if it could not fetch the provider's keys (aws/aws-cli#7194).
+    const bool is_transient = status >= 500 || status == 429 || code == "Throttling" ||
+                              code == "IDPCommunicationError" || code == "InvalidIdentityToken";
+    const std::string message = reply.get("ErrorResponse.Error.Message", reply.get("message", ""));
+    return failure(
+        fmt::format("{}{}{}", code.empty() ? fmt::format("HTTP status {}", status) : code,
+                    message.empty() ? "" : ": ", message),
+        is_transient ? Errc::kUnavailable : Errc::kPermissionDenied);
   }
 
   const RoleOptions& options_;

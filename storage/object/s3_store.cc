@@ -129,10 +129,13 @@ std::optional<std::string_view> advice_for(std::string_view code) {
   return std::nullopt;
 }
 
-// True if new credentials may help. The reply to HEAD has no body, and thus no code.
-bool refuses_credentials(const S3Reply& reply) {
+// True if new credentials may help. The reply to HEAD has no body, and thus no code. Other stores
+// than Amazon's have their own codes for expired credentials.
+bool refuses_credentials(const S3Reply& reply, const S3Credentials& used) {
+  const bool expired = used.expires && *used.expires <= own_time();
   return advice_for(reply.code) || reply.code == "InvalidToken" ||
-         (reply.code.empty() && (reply.status == 400 || reply.status == 403));
+         reply.code == "TokenRefreshRequired" ||
+         ((reply.code.empty() || expired) && reply.status >= 400 && reply.status <= 403);
 }
 
 // True if the same request may succeed later.
@@ -393,8 +396,12 @@ Result<void> S3Store::renew_credentials() {
   if (renewed) credentials_ = *renewed;
   const WallTime now = own_time();
   const Duration left = credentials_.expires.value_or(WallTime::max()) - now;
-  // Halving spaces out the attempts if the source fails, or returns short-lived credentials.
-  renew_at_ = now + std::max<Duration>({left - kRenewalMargin, left / 2, kSecond});
+  // Halving spaces out the attempts if the source fails, or returns short-lived credentials. During
+  // an outage, EC2 serves expired credentials that S3 still accepts. A source that hangs must not
+  // delay every request then.
+  renew_at_ = now + (left < Duration::zero()
+                         ? kRenewalMargin
+                         : std::max<Duration>({left - kRenewalMargin, left / 2, kSecond}));
   TRY(renewed);
   return {};
 }
@@ -409,7 +416,7 @@ Result<void> S3Store::renew_credentials_if_due() {
 Result<S3Reply> S3Store::authenticated_exchange(const S3Request& request) {
   TRY(renew_credentials_if_due());
   TRY_ASSIGN(reply, exchange(request));
-  if (!refuses_credentials(reply)) return reply;
+  if (!refuses_credentials(reply, credentials_)) return reply;
   const S3Credentials refused = credentials_;
   TRY(renew_credentials());
   return credentials_ == refused ? reply : exchange(request);

@@ -50,8 +50,9 @@ class Roles(unittest.TestCase):
                           "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": self.token}
         # The keys that were issued, that signed S3 requests, and that S3 refuses.
         self.issued, self.used, self.expired = [], [], []
-        # The statuses of the next requests for a key.
-        self.failures = []
+        # The statuses of the next requests for a key, and the body of those replies.
+        self.failures, self.failure_text = [], ""
+        self.refusal = "ExpiredToken"
         self.lifetime = 3600
         self.on_first_use = lambda: None
 
@@ -76,12 +77,12 @@ class Roles(unittest.TestCase):
         if len(self.used) == 1:
             self.on_first_use()
         if key in self.expired or (key in self.issued and request.headers["x-amz-security-token"] != key):
-            return 400, "<Error><Code>ExpiredToken</Code></Error>"
+            return 400, f"<Error><Code>{self.refusal}</Code></Error>"
         return 200, "<ListBucketResult/>"
 
     def issue(self, source):
         if self.failures:
-            return self.failures.pop(), ""
+            return self.failures.pop(), self.failure_text
         key = f"{source}{len(self.issued)}"
         self.issued.append(key)
         self.token.write_text(f"after {key}")
@@ -116,16 +117,39 @@ class Roles(unittest.TestCase):
         self.ls(DENIED, "set both", AWS_ACCESS_KEY_ID="key")
         self.ls(DENIED, "AWS_WEB_IDENTITY_TOKEN_FILE", AWS_ROLE_ARN="x")
         self.ls(DENIED, "AWS_ROLE_ARN", AWS_WEB_IDENTITY_TOKEN_FILE=self.token)
-        self.ls(DENIED, "or an IAM role", AWS_EC2_METADATA_DISABLED="true")
+        self.ls(DENIED, "or an IAM role", AWS_EC2_METADATA_DISABLED="True")
+        self.ls(DENIED, "AWS_PROFILE", AWS_PROFILE="other")
         self.ls(DENIED, "or an IAM role", AWS_EC2_METADATA_SERVICE_ENDPOINT="http://127.0.0.1:1")
         for source in (self.web, self.container, {}):
             self.failures = [404]
             self.ls(DENIED, "HTTP status 404", **source)
         self.assertEqual(self.issued, [])
 
+    def test_container_token_is_not_sent_in_plain_text_to_other_hosts(self):
+        for url in ("http://192.0.2.1/", "http://127.0.0.1.example/", "http://localhost:1@192.0.2.1/", "file:///x"):
+            self.ls(DENIED, "loopback", AWS_CONTAINER_CREDENTIALS_FULL_URI=url)
+        self.ls(DENIED, "line break", AWS_CONTAINER_CREDENTIALS_FULL_URI="http://127.0.0.2:1",
+                AWS_CONTAINER_AUTHORIZATION_TOKEN="a\r\nHost: b")
+
+    def test_reason_of_the_source_is_shown(self):
+        self.failures, self.failure_text = [400], '{"code": "InvalidIdInRequest", "message": "no such task"}'
+        self.ls(DENIED, "no such task", **self.container)
+        self.failures, self.failure_text = [200] * 9, '{"Code": "Refused", "Message": "cannot assume"}'
+        self.ls(UNAVAILABLE, "cannot assume")
+
+    def test_expired_key_is_used_until_it_is_refused_with_any_code(self):
+        self.lifetime = -60
+        self.on_first_use = lambda: time.sleep(1.1)
+        self.assertEqual(self.ls(), ["instance0"])
+        self.expired, self.refusal = ["instance1"], "AccessDenied"
+        self.assertEqual(self.ls(), ["instance1", "instance2"])
+
     def test_busy_source_is_asked_again(self):
         self.failures = [503, 429]
         self.ls()
+        self.failures = [400]
+        self.failure_text = "<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error></ErrorResponse>"
+        self.ls(**self.web)
         self.failures = [503] * 9
         self.ls(UNAVAILABLE, "the container endpoint", **self.container)
 
@@ -142,8 +166,8 @@ class Roles(unittest.TestCase):
         self.assertEqual(self.ls(), ["old", "new"])
 
     def test_key_is_renewed_before_it_is_refused(self):
-        self.lifetime = 2
-        self.on_first_use = lambda: time.sleep(1.1)
+        self.lifetime = 6
+        self.on_first_use = lambda: time.sleep(3.1)
         self.assertEqual(self.ls()[:2], ["instance0", "instance1"])
 
     def test_key_remains_in_use_if_its_renewal_fails(self):
