@@ -170,10 +170,12 @@ Result<std::vector<std::byte>> get_checked(storage::ObjectStore& store, const st
   return std::unexpected(checked.error());
 }
 
-// True if `record` and `shards` describe the same range for every shard, apart from lost records.
-bool are_same(const schema::BundleRecord& record, const BundleShards& shards) {
-  const auto is_stored = [](const schema::BundleShard& stated) {
-    return stated.first() + stated.lost() != stated.end();
+// True if `record` and `shards` describe the same range for every wanted shard, apart from lost
+// records.
+bool are_same(const schema::BundleRecord& record, const BundleShards& shards,
+              const std::function<bool(ShardKey)>& wanted) {
+  const auto is_stored = [&](const schema::BundleShard& stated) {
+    return stated.first() + stated.lost() != stated.end() && (!wanted || wanted(key_of(stated)));
   };
   return std::ranges::equal(
       record.shards() | std::views::filter(is_stored), shards,
@@ -209,9 +211,10 @@ bool matches_record(const schema::BundleList& sublist, const schema::BundleRecor
          std::ranges::all_of(record.shards(), is_covered);
 }
 
-Result<std::vector<Entry>> decode_column_bundle(GroupId group, const Payload& bytes) {
+Result<std::vector<Entry>> decode_column_bundle(GroupId group, const Payload& bytes,
+                                                const std::function<bool(ShardKey)>& wanted) {
   TRY_ASSIGN(segment, storage::open_column_bundle(group, bytes, "corrupt bundle"));
-  return storage::read_column_bundle(*segment);
+  return storage::read_column_bundle(*segment, wanted);
 }
 
 // Divides two or more batches, whose bundle has `stored_bytes`, into at least two parts that
@@ -472,11 +475,13 @@ Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& gro
 }
 
 Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
-                                                    const schema::BundleRecord& record) {
+                                                    const schema::BundleRecord& record,
+                                                    const std::function<bool(ShardKey)>& wanted) {
   const std::string name = path_of(record.object());
   TRY_ASSIGN(bytes, get_data(record.object()));
-  auto batches = record.has_sidecar() ? decode_column_bundle(group, Payload(std::move(bytes)))
-                                      : read_bundle(group, bytes);
+  auto batches = record.has_sidecar()
+                     ? decode_column_bundle(group, Payload(std::move(bytes)), wanted)
+                     : read_bundle(group, bytes);
   if (!batches) return std::unexpected(named(batches.error(), name));
   BundleShards shards;
   for (const Entry& batch : *batches) {
@@ -488,7 +493,7 @@ Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
   const bool in_time =
       batches->empty() || (batches->front().header.append_time > wall_time(record.after_us()) &&
                            batches->back().header.append_time <= wall_time(record.until_us()));
-  if (in_time && are_same(record, shards)) return batches;
+  if (in_time && are_same(record, shards, record.has_sidecar() ? wanted : nullptr)) return batches;
   return fail(Errc::kCorrupt, fmt::format("{} does not match its entry in the bundle list", name));
 }
 

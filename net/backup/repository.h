@@ -147,9 +147,11 @@ class BackupRepository {
   // contiguous.
   [[nodiscard]] Result<schema::BundleList> list(const schema::GroupBackup& group);
   // Returns a bundle's batches in append time order, after checking them against the list entry
-  // `record`, which must name a bundle of either format.
-  [[nodiscard]] Result<std::vector<Entry>> bundle(GroupId group,
-                                                  const schema::BundleRecord& record);
+  // `record`, which must name a bundle of either format. If `wanted` is set, a bundle of format 2
+  // yields only those shards.
+  [[nodiscard]] Result<std::vector<Entry>> bundle(
+      GroupId group, const schema::BundleRecord& record,
+      const std::function<bool(ShardKey)>& wanted = nullptr);
 
   using Bundles = std::vector<schema::BundleRecord>;
   // Returns the bundles that an entry of a group's list stands for. A sublist is read from either

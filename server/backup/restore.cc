@@ -12,6 +12,7 @@
 #include <memory>
 #include <optional>
 #include <ranges>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -232,6 +233,17 @@ Result<void> begin(storage::Directory& root) {
 // False for a list of format 1.
 bool lists_sublists(const schema::BundleList& list) {
   return std::ranges::any_of(list.bundles(), net::is_sublist);
+}
+
+// No further bundle is read ahead once the batches in memory have this size.
+constexpr std::uint64_t kDecodedBytesMax = std::uint64_t{100} << 20;
+
+std::uint64_t decoded_bytes(const schema::BundleRecord& bundle, const std::set<ShardKey>& shards) {
+  std::uint64_t bytes = 0;
+  for (const schema::BundleShard& range : bundle.shards()) {
+    if (shards.contains(net::key_of(range))) bytes += range.bytes();
+  }
+  return bytes;
 }
 
 class Restore {
@@ -595,24 +607,60 @@ class Restore {
     }
   }
 
+  // Returns the shards that have records for the disk in a bundle or a sublist.
+  [[nodiscard]] std::set<ShardKey> local_shards(GroupId group, const schema::BundleRecord& record) {
+    std::set<ShardKey> keys;
+    for (const schema::BundleShard& range : record.shards()) {
+      if (local_records(range, group) > 0) keys.insert(net::key_of(range));
+    }
+    return keys;
+  }
+
+  struct LocalBundle {
+    const schema::BundleRecord& record;
+    std::set<ShardKey> shards;
+    Result<std::vector<Entry>> batches{};
+  };
+
+  // Reads the bundles that have records for the disk, and visits them in order. One quiet stream
+  // that is not tiered has such records in every bundle of its group. The other shards are
+  // therefore not decoded, and several bundles are read at once.
+  Result<void> read_local(GroupId group, const net::BackupRepository::Bundles& bundles,
+                          const std::function<Result<void>(LocalBundle&)>& visit) {
+    for (auto next = bundles.begin(); next != bundles.end();) {
+      std::vector<LocalBundle> round;
+      for (std::uint64_t bytes = 0;
+           next != bundles.end() && bytes < kDecodedBytesMax && round.size() < kBundlesCopiedAtOnce;
+           ++next) {
+        std::set<ShardKey> shards = local_shards(group, *next);
+        bytes += decoded_bytes(*next, shards);
+        if (!shards.empty()) round.push_back({.record = *next, .shards = std::move(shards)});
+      }
+      TRY(repository_.for_each(round.size(), [&](net::BackupRepository& from, std::size_t i) {
+        round[i].batches = from.bundle(group, round[i].record,
+                                       [&](ShardKey key) { return round[i].shards.contains(key); });
+        return Result<void>();
+      }));
+      for (LocalBundle& bundle : round) TRY(visit(bundle));
+    }
+    return {};
+  }
+
   Result<void> copy_batches(GroupId group, GroupWriter& writer) {
     const auto found = groups_.find(group.value());
     if (found == groups_.end()) return {};
     TRY_ASSIGN(state, repository_.state(*found->second));
     TRY_ASSIGN(list, repository_.list(*found->second));
-    const auto needed = std::views::filter([&](const schema::BundleRecord& entry) {
-      return std::ranges::any_of(entry.shards(), [&](const schema::BundleShard& range) {
-        return local_records(range, group) > 0;
-      });
-    });
     net::ShardChains chains;
-    for (const schema::BundleRecord& entry : list.bundles() | needed) {
+    const auto write = [&](LocalBundle& bundle) -> Result<void> {
+      TRY(bundle.batches);
+      chains.pass(net::ShardChains::after(chains.before(bundle.record), *bundle.batches));
+      return write_batches(group, *std::move(bundle.batches), writer);
+    };
+    for (const schema::BundleRecord& entry : list.bundles()) {
+      if (local_shards(group, entry).empty()) continue;
       TRY_ASSIGN(bundles, repository_.bundles_of(group, entry));
-      for (const schema::BundleRecord& bundle : bundles | needed) {
-        TRY_ASSIGN(batches, repository_.bundle(group, bundle));
-        chains.pass(net::ShardChains::after(chains.before(bundle), batches));
-        TRY(write_batches(group, std::move(batches), writer));
-      }
+      TRY(read_local(group, bundles, write));
     }
     return chains.check(state);
   }

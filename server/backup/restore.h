@@ -13,8 +13,8 @@
 //
 // The directory then looks as if the node had just received each group as a snapshot. A node does
 // not start while `restoring` exists (check_not_restoring), so a restore may be killed at any time:
-// the next one removes the partial data and starts over. Used by `logd restore`. Deterministic,
-// single-threaded and blocking.
+// the next one removes the partial data and starts over. Used by `logd restore`. Deterministic and
+// blocking; only the store may use other threads.
 
 #include <cstdint>
 #include <expected>

@@ -18,9 +18,6 @@ namespace lignum::server {
 
 namespace {
 
-// One for each connection of ObjectStore::for_each().
-constexpr std::size_t kBundlesCopiedAtOnce = 16;
-
 // The sidecar is derived from the bundle, which saves a download, and replaces a lost one.
 Result<void> put_bundle_copy(net::BackupRepository& to, const Payload& bundle, WallTime version,
                              schema::BundleRecord& record) {

@@ -4,6 +4,7 @@
 // deletes only its own objects, and the old directory can be deleted
 // (docs/design/0057-tiering.md).
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <span>
@@ -14,6 +15,9 @@
 #include "raft/base/error.h"
 
 namespace lignum::server {
+
+// One for each connection of ObjectStore::for_each().
+inline constexpr std::size_t kBundlesCopiedAtOnce = 16;
 
 // Blocking. Holds one sublist and up to 16 bundles in memory. The callbacks run on the caller's
 // thread.

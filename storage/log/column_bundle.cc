@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <span>
@@ -248,12 +249,16 @@ Result<SegmentPtr> open_column_bundle(GroupId group, const Payload& object, std:
   return segment;
 }
 
-Result<std::vector<Entry>> read_column_bundle(const Segment& bundle) {
+Result<std::vector<Entry>> read_column_bundle(const Segment& bundle,
+                                              const std::function<bool(ShardKey)>& wanted) {
   TRY_ASSIGN(index, bundle.load_index());
   std::vector<Location> locations;
-  for (const IndexEntry& entry : index->entries()) {
-    locations.push_back({.position = entry.position, .bytes = entry.bytes});
+  for (const auto& [key, entries] : index->shards()) {
+    if (wanted && !wanted(key)) continue;
+    for (const ShardEntry& entry : entries)
+      locations.push_back({.position = entry.position, .bytes = entry.bytes});
   }
+  std::ranges::sort(locations, {}, &Location::position);
   TRY_ASSIGN(batches, bundle.read_intact(locations, std::numeric_limits<std::size_t>::max()));
   for (Entry& batch : batches) {
     batch.header.group = {};

@@ -9,6 +9,7 @@
 //
 // The functions here do no I/O, and any thread may call them.
 
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -49,8 +50,9 @@ inline constexpr Errc kNotInSidecar = Errc::kOverloaded;
     GroupId group, const Payload& object, std::string name,
     std::shared_ptr<columns::ColumnCache> cache = nullptr);
 
-// Returns all batches of an open bundle in order, with no index, term or group chain in their
-// headers. Fails with kCorrupt.
-[[nodiscard]] Result<std::vector<Entry>> read_column_bundle(const Segment& bundle);
+// Returns the batches of an open bundle in order, with no index, term or group chain in their
+// headers. If `wanted` is set, only those shards are decoded. Fails with kCorrupt.
+[[nodiscard]] Result<std::vector<Entry>> read_column_bundle(
+    const Segment& bundle, const std::function<bool(ShardKey)>& wanted = nullptr);
 
 }  // namespace lignum::storage

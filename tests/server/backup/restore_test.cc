@@ -572,6 +572,16 @@ TEST_F(TierRestore, SkippingReadsNoOffloadedBundleAndWritesNoObject) {
   EXPECT_TRUE(destination.objects.empty());
 }
 
+TEST_F(TierRestore, UnwantedShardsAreNotDecoded) {
+  const GroupId group = cluster.node(0).host().router().table()->find(StreamId(stream))->shards[0];
+  net::BackupRepository repository(store, net::cluster_name(backup.cluster_id()), keys);
+  for (const bool wanted : {false, true}) {
+    const auto batches =
+        repository.bundle(group, second_bundle(), [=](ShardKey) { return wanted; });
+    EXPECT_NE(batches.value().empty(), wanted);
+  }
+}
+
 TEST_F(TierRestore, OnlySelectedStreamsAreWrittenToTheDisk) {
   ASSERT_FALSE(ask(cluster, append_request(make_stream("other"), 0), make_batch(7, {})).error);
   backup = publish(cluster, store).backup;
