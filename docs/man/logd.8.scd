@@ -288,7 +288,7 @@ of _URL_ if that is not set. The nodes of the new cluster need this location as 
 	Select a cluster, if _URL_ contains backups of several.
 
 *--allow-incomplete*
-	Also accept an incomplete backup, and continue if offloaded records are lost.
+	Also accept an incomplete backup, and continue if objects of a tier are lost.
 
 *--stream* _PATTERN_
 	Restore only the records of the matching streams and of the internal ones, all onto the disk.

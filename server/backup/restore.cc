@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <expected>
 #include <functional>
 #include <iterator>
 #include <map>
@@ -37,6 +38,7 @@
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/state/meta/meta_state.h"
+#include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
@@ -264,7 +266,10 @@ class Restore {
   }
 
   Result<RestoreOutcome> run(storage::Directory& root) {
+    // A shard's start must be known before its first batch is written.
+    finds_lost_objects_ = options_.on_loss != nullptr;
     TRY_ASSIGN(planned, plan());
+    outcome_.offloaded_records = planned.offloaded_records;
     // Nothing has been modified before this point.
     TRY(begin(root));
     if (planned.offloaded_records > 0) {
@@ -491,27 +496,61 @@ class Restore {
     return options_.selects(stream.name) || is_internal_stream(stream.name);
   }
 
-  // Only the tier can have a gap where the operator has accepted a loss. A replica would take a gap
-  // in its log for corruption, so a shard on the disk must begin after it.
-  Result<void> skip_losses(GroupId group, const schema::BundleRecord& entry) {
-    if (std::ranges::none_of(entry.shards(), &schema::BundleShard::lost)) return {};
-    TRY_ASSIGN(bundles, repository_.bundles_of(group, entry));
-    for (const schema::BundleRecord& bundle : bundles) {
-      for (const schema::BundleShard& range : bundle.shards()) {
-        const ShardKey key = net::key_of(range);
-        const std::uint64_t after = range.first() + range.lost();
-        Part* const part = part_of(key, group);
-        if (part == nullptr || range.lost() == 0 || after <= local_from(key, group)) continue;
-        TRY(options_.on_damage(
-            {Errc::kCorrupt,
-             fmt::format("offsets {} to {} of {}/{} are lost, so the earlier ones cannot be "
-                         "restored to a disk",
-                         range.first(), after - 1, metadata_.table()->find(key.stream)->name,
-                         net::shard_of(key).shard.value())}));
-        part->end.set_start(after);
-      }
-    }
+  // Fails unless the restore may continue without what `error` names.
+  Result<void> tolerate(const Error& error) const {
+    if (!is_lost_object(error) || backup_.format() <= net::kFirstBackupFormat)
+      return std::unexpected(error);
+    if (!options_.on_loss)
+      return fail(error.code(), error.message() + "; --allow-incomplete restores the rest");
+    options_.on_loss(error.message());
     return {};
+  }
+
+  // A replica would take a gap in its log for corruption, so a shard's records on the disk must
+  // begin after the losses that the operator has accepted, and after lost objects.
+  Result<void> skip_losses(GroupId group, const schema::BundleRecord& entry) {
+    if (!finds_lost_objects_ && std::ranges::none_of(entry.shards(), &schema::BundleShard::lost))
+      return {};
+    if (!net::is_sublist(entry) || local_shards(group, entry).empty()) return {};
+    const auto bundles = repository_.bundles_of(group, entry);
+    if (!bundles) return skip_object(group, entry, bundles.error());
+    for (const schema::BundleRecord& bundle : *bundles) {
+      for (const schema::BundleShard& range : bundle.shards())
+        TRY(skip_lost(group, range, range.lost()));
+    }
+    if (!finds_lost_objects_) return {};
+    return read_local(group, *bundles, [&](const LocalBundle& bundle) {
+      return bundle.batches ? Result<void>()
+                            : skip_object(group, bundle.record, bundle.batches.error());
+    });
+  }
+
+  Result<void> skip_object(GroupId group, const schema::BundleRecord& record, const Error& why) {
+    TRY(tolerate(why));
+    for (const schema::BundleShard& range : record.shards())
+      TRY(skip_lost(group, range, range.end() - range.first()));
+    return {};
+  }
+
+  // Keeps the first `lost` offsets of `range`, and all earlier ones, off the disk.
+  Result<void> skip_lost(GroupId group, const schema::BundleShard& range, std::uint64_t lost) {
+    const ShardKey stored = net::key_of(range);
+    if (lost == 0 || range.first() + lost <= local_from(stored, group)) return {};
+    const bool is_log = net::is_compacted_log(stored);
+    const ShardKey key = is_log ? net::owner_of_compacted_log(stored) : stored;
+    Part& part = *part_of(key, group);
+    const net::StreamRoute& stream = *metadata_.table()->find(key.stream);
+    if (options_.tier != nullptr && is_tiered(stream) && !part.compacted) {
+      // The tier can have gaps, so the earlier records remain readable there.
+      part.local_start = Offset(range.end());
+      part.last_offloaded = wall_time(range.last_append_us());
+      return {};
+    }
+    part.compacted.reset();
+    if (!is_log) part.end.set_start(range.first() + lost);
+    return tolerate({Errc::kCorrupt,
+                     fmt::format("{}/{} has lost records, and can be restored only from offset {}",
+                                 stream.name, net::shard_of(key).shard.value(), part.end.start())});
   }
 
   // Turns `parts` into a contiguous list of sections that begins with records, and returns it. The
@@ -646,6 +685,11 @@ class Restore {
     return {};
   }
 
+  // It is too late to skip a loss, because the earlier batches are in the log.
+  Result<void> fail_to_copy(const Error& error) const {
+    return options_.on_loss ? std::unexpected(error) : tolerate(error);
+  }
+
   Result<void> copy_batches(GroupId group, GroupWriter& writer) {
     const auto found = groups_.find(group.value());
     if (found == groups_.end()) return {};
@@ -653,14 +697,15 @@ class Restore {
     TRY_ASSIGN(list, repository_.list(*found->second));
     net::ShardChains chains;
     const auto write = [&](LocalBundle& bundle) -> Result<void> {
-      TRY(bundle.batches);
+      if (!bundle.batches) return fail_to_copy(bundle.batches.error());
       chains.pass(net::ShardChains::after(chains.before(bundle.record), *bundle.batches));
       return write_batches(group, *std::move(bundle.batches), writer);
     };
     for (const schema::BundleRecord& entry : list.bundles()) {
       if (local_shards(group, entry).empty()) continue;
-      TRY_ASSIGN(bundles, repository_.bundles_of(group, entry));
-      TRY(read_local(group, bundles, write));
+      const auto bundles = repository_.bundles_of(group, entry);
+      if (!bundles) return fail_to_copy(bundles.error());
+      TRY(read_local(group, *bundles, write));
     }
     return chains.check(state);
   }
@@ -690,7 +735,7 @@ class Restore {
     TierCopier copier({.from = repository_,
                        .to = *tier_,
                        .origin = {.group = group, .tier_version = wall_time(backup_.cutoff_us())},
-                       .on_damage = options_.on_damage,
+                       .on_damage = std::bind_front(&Restore::tolerate, this),
                        .progress = [this](std::uint64_t bytes) {
                          tier_bytes_ += bytes;
                          return options_.progress(outcome_.bytes + tier_bytes_);
@@ -807,6 +852,8 @@ class Restore {
   // The directory of the new cluster; null unless the tier is copied.
   std::unique_ptr<net::BackupRepository> tier_;
   std::uint64_t tier_bytes_ = 0;
+  // Makes plan() read the bundles with records for the disk.
+  bool finds_lost_objects_ = false;
 };
 
 }  // namespace

@@ -17,7 +17,6 @@
 // blocking; only the store may use other threads.
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <string>
 #include <vector>
@@ -57,10 +56,9 @@ struct RestoreOptions {
   std::function<bool(const std::string&)> selects = [](const std::string&) { return true; };
   // Each shard begins after its offloaded records.
   bool skip_offloaded = false;
-  // Called for a loss in the tier that need not end the restore. It continues unless this fails.
-  std::function<Result<void>(const Error&)> on_damage = [](const Error& error) {
-    return Result<void>(std::unexpected(error));
-  };
+  // If set, a loss in a backup of format 2 is reported here and does not end the restore. The
+  // bundles with records for the disk are then read twice.
+  std::function<void(const std::string&)> on_loss = nullptr;
 };
 
 struct RestorePlan {
@@ -80,6 +78,8 @@ struct RestoreOutcome {
   std::uint64_t streams = 0;
   // The names of the restored users.
   std::vector<std::string> users;
+  // Those that are only in the copy of the tier.
+  std::uint64_t offloaded_records = 0;
 };
 
 // Fails with kAlreadyExists unless the directory is empty or holds only an interrupted restore.

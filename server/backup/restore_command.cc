@@ -335,14 +335,13 @@ Result<RestorePlan> select_records(const RestoreRequest& request, const RestoreD
                                    net::BackupRepository& repository,
                                    const schema::BackupRecord& backup, RestoreOptions& options) {
   options.skip_offloaded = request.skip_offloaded;
-  // The restore repeats the plan, and would repeat its warnings.
-  const auto reported = std::make_shared<std::set<std::string>>();
-  options.on_damage = [&request, &deps, reported](const Error& error) -> Result<void> {
-    if (!request.allow_incomplete)
-      return fail(error.code(), error.message() + "; --allow-incomplete restores the rest");
-    if (reported->insert(error.message()).second) deps.warn("INCOMPLETE: " + error.message());
-    return {};
-  };
+  if (request.allow_incomplete) {
+    // The restore repeats the plan, and would repeat its warnings.
+    const auto reported = std::make_shared<std::set<std::string>>();
+    options.on_loss = [&deps, reported](const std::string& loss) {
+      if (reported->insert(loss).second) deps.warn("INCOMPLETE: " + loss);
+    };
+  }
   const auto unmatched = std::make_shared<std::vector<std::string>>(request.streams);
   options.selects = [&request, unmatched](const std::string& name) {
     const auto matches = [&](const std::string& pattern) { return matches_pattern(pattern, name); };
@@ -435,10 +434,10 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
   }
   TRY_ASSIGN(outcome, write_directory(deps, repository, backup, plan, token, options));
   print_outcome(request, deps, backup, outcome);
-  if (plan.offloaded_records > 0) {
+  if (outcome.offloaded_records > 0) {
     deps.print(fmt::format(
         "{} more records are offloaded; to read them, every node needs backup.url = \"{}\"{}\n",
-        grouped(plan.offloaded_records), tier_url,
+        grouped(outcome.offloaded_records), tier_url,
         keys.encryption.empty() ? "" : " and this backup.key_file"));
   }
   return {};

@@ -33,7 +33,14 @@ Result<void> put_bundle_copy(net::BackupRepository& to, const Payload& bundle, W
 
 Result<schema::BundleRecord> TierCopier::copy(const schema::BundleRecord& sublist) {
   if (!sublist.has_object()) return sublist;
-  TRY_ASSIGN(bundles, deps_.from.bundles_of(deps_.origin.group, sublist));
+  auto read = deps_.from.bundles_of(deps_.origin.group, sublist);
+  if (!read && is_lost_object(read.error())) {
+    TRY(deps_.on_damage(read.error()));
+    schema::BundleRecord lost = sublist;
+    lost.set_damaged(true);
+    return lost;
+  }
+  TRY_ASSIGN(bundles, std::move(read));
   for (std::size_t i = 0; i < bundles.size(); i += kBundlesCopiedAtOnce) {
     TRY(copy_bundles(
         std::span(bundles).subspan(i, std::min(kBundlesCopiedAtOnce, bundles.size() - i))));
@@ -55,10 +62,8 @@ Result<void> TierCopier::copy_bundles(std::span<schema::BundleRecord> bundles) {
     for (const schema::BundleShard& range : bundles[i].shards()) bytes += range.bytes();
     bundles[i].set_damaged(!read[i]);
     if (read[i]) continue;
-    // An outage, a missing key or an archived object is no loss.
-    const Error& error = read[i].error();
-    if (error.code() != Errc::kNotFound && error.code() != Errc::kCorrupt) TRY(read[i]);
-    TRY(deps_.on_damage(error));
+    if (!is_lost_object(read[i].error())) TRY(read[i]);
+    TRY(deps_.on_damage(read[i].error()));
   }
   TRY(deps_.to.for_each(bundles.size(), [&](net::BackupRepository& to, std::size_t i) {
     if (!bundles[i].has_object() || !read[i]) return Result<void>();

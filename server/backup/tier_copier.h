@@ -19,6 +19,11 @@ namespace lignum::server {
 // One for each connection of ObjectStore::for_each().
 inline constexpr std::size_t kBundlesCopiedAtOnce = 16;
 
+// True for a missing or corrupt object. An outage, a missing key or an archived object is no loss.
+[[nodiscard]] inline bool is_lost_object(const Error& error) {
+  return error.code() == Errc::kNotFound || error.code() == Errc::kCorrupt;
+}
+
 // Blocking. Holds one sublist and up to 16 bundles in memory. The callbacks run on the caller's
 // thread.
 class TierCopier {
@@ -28,8 +33,8 @@ class TierCopier {
     net::BackupRepository& from;
     net::BackupRepository& to;
     net::BackupRepository::Origin origin;
-    // Called for a missing or corrupt bundle. Unless it fails, the copy lacks that bundle too, and
-    // is marked as damaged.
+    // Called for a missing or corrupt bundle or sublist. Unless it fails, the copy lacks it too,
+    // and is marked as damaged.
     std::function<Result<void>(const Error&)> on_damage;
     // Called with the bytes of the batches that were just copied. An error ends the copy.
     std::function<Result<void>(std::uint64_t)> progress;

@@ -506,14 +506,16 @@ class TierRestore : public RestoreTest {
     return ask(from, read_request(stream, 0, 25)).response.read().start_offset();
   }
   // Returns the bundle with offsets 1 to 4 of shard 0.
-  schema::BundleRecord second_bundle() {
+  schema::BundleRecord second_bundle() { return bundle_from(1).first; }
+  // Returns the bundle that begins at this offset, and its sublist.
+  std::pair<schema::BundleRecord, schema::BundleRecord> bundle_from(std::uint64_t offset) {
     net::BackupRepository repository(store, net::cluster_name(backup.cluster_id()), keys);
     for (const schema::GroupBackup& group : backup.groups()) {
       const auto list = repository.list(group).value_or(schema::BundleList());
       for (const schema::BundleRecord& entry : list.bundles()) {
         const auto bundles = repository.bundles_of(GroupId(group.group()), entry).value();
         for (const schema::BundleRecord& bundle : bundles) {
-          if (bundle.has_object() && bundle.shards(0).first() == 1) return bundle;
+          if (bundle.has_object() && bundle.shards(0).first() == offset) return {bundle, entry};
         }
       }
     }
@@ -524,7 +526,7 @@ class TierRestore : public RestoreTest {
            net::BackupRepository::name_of(object);
   }
   void allow_damage() {
-    options.on_damage = [](const Error&) { return Result<void>(); };
+    options.on_loss = [](const std::string&) {};
   }
 
   Store destination;
@@ -606,6 +608,39 @@ TEST_F(TierRestore, DamageNeedsConsentAndNeverBecomesAGap) {
     return name == path ? Store::Fault::kFails : Store::Fault::kNone;
   };
   EXPECT_EQ(failure(), Errc::kUnavailable) << "an outage is no damage";
+}
+
+TEST_F(TierRestore, LostLocalRecordsCostATieredStreamNoOthers) {
+  store.erase(path_of(bundle_from(22).first.object()));
+  EXPECT_EQ(failure(), Errc::kNotFound);
+  allow_damage();
+  const auto restored = restore_and_serve(0);
+  EXPECT_FALSE(ask(*restored, read_request(stream, 0, 0)).error);
+  EXPECT_EQ(ask(*restored, read_request(stream, 0, 22)).error.value().code(), Errc::kUnavailable);
+  EXPECT_TRUE(publish(*restored, destination, publish(*restored, destination).losses).complete());
+}
+
+TEST_F(TierRestore, OtherStreamBeginsAfterItsLostBundle) {
+  stream = make_stream("other");
+  for (const std::uint32_t records : {23U, 1U, 1U})
+    ASSERT_EQ(append(cluster, 0, records), std::nullopt);
+  backup = publish(cluster, store).backup;
+  store.erase(path_of(bundle_from(23).first.object()));
+  allow_damage();
+  const auto restored = restore_and_serve(4);
+  EXPECT_EQ(start_of(*restored), 24U);
+  EXPECT_EQ(read_all(*restored, 24), read_all(cluster, 24));
+}
+
+TEST_F(TierRestore, LostSublistIsDamageToo) {
+  const schema::BundleRecord sublist = bundle_from(1).second;
+  store.erase(path_of(sublist.object()));
+  store.erase(path_of(sublist.copy()));
+  EXPECT_EQ(failure(), Errc::kNotFound);
+  allow_damage();
+  const auto restored = restore_and_serve(3);
+  EXPECT_EQ(ask(*restored, read_request(stream, 0, 1)).error.value().code(), Errc::kUnavailable);
+  EXPECT_TRUE(publish(*restored, destination, publish(*restored, destination).losses).complete());
 }
 
 TEST_F(TierRestore, AcceptedLossStaysInTheTierButNeverEntersALog) {
