@@ -272,7 +272,7 @@ struct Listing {
   std::string lines;
   // Why the newest backup of a cluster is not complete.
   std::string warnings;
-  // The ids of all clusters in the store.
+  // The ids of the clusters that have a complete backup.
   std::vector<std::string> ids;
   bool corrupt = false;
 };
@@ -483,9 +483,11 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
   TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
   Listing listing;
   for (const std::string& cluster : clusters) {
-    // An interrupted restore leaves a directory too. It must not invite deleting the original.
-    TRY_ASSIGN(names, net::BackupRepository(*store, cluster).backups());
-    if (!names.empty()) listing.ids.push_back(net::cluster_id(cluster));
+    // The original must not be deleted until its successor can be restored. An error is reported
+    // below.
+    net::BackupRepository repository(*store, cluster);
+    const auto ages = net::read_ages(repository);
+    if (ages && ages->complete) listing.ids.push_back(net::cluster_id(cluster));
   }
   for (const std::string& cluster : clusters) {
     net::BackupRepository repository(*store, cluster, keys);

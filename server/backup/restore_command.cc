@@ -414,8 +414,13 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
   const std::string& tier_url = deps.backup_url.empty() ? request.url : deps.backup_url;
   if (backup.format() > net::kFirstBackupFormat && request.streams.empty() &&
       !request.skip_offloaded) {
-    TRY_ASSIGN(opened, storage::open_store(tier_url, never));
-    tier = std::move(opened);
+    auto opened = storage::open_store(tier_url, never);
+    if (!opened) {
+      return fail(opened.error().code(),
+                  "cannot open the location for the new cluster's tier (--backup-url): " +
+                      opened.error().message());
+    }
+    tier = *std::move(opened);
   }
   options.tier = tier.get();
   TRY_ASSIGN(plan, select_records(request, deps, repository, backup, options));
@@ -439,6 +444,7 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
         "{} more records are offloaded; to read them, every node needs backup.url = \"{}\"{}\n",
         grouped(outcome.offloaded_records), tier_url,
         keys.encryption.empty() ? "" : " and this backup.key_file"));
+    deps.print("keep the old backups until the new cluster has a complete backup of its own\n");
   }
   return {};
 }

@@ -92,6 +92,16 @@ class Backups(BackupCase):
         self.assertIn((done.returncode, done.stdout), [(0, SECRET + "\n"), (4, "")], done.stderr)
         return done.returncode == 0
 
+    def test_cluster_is_replaced_only_once_its_successor_can_be_restored(self):
+        store = self.back_up()
+        old = set(store.glob("*/backups/*"))
+        successor = self.start_node(self.restore(store, *self.in_place).home)
+        self.expect(self.run_on(successor, "backups", "create", store), 0, "")
+        self.assertIn("(replaced)", self.run_alone("logctl", "backups", "ls", store).stdout)
+        new, = set(store.glob("*/backups/*")) - old
+        new.write_bytes(b"corrupt")
+        self.assertNotIn("(replaced)", self.run_alone("logctl", "backups", "ls", store).stdout)
+
     def test_replaced_key_of_an_administrator_is_refused(self):
         store = self.back_up()
         backup, = store.glob("*/backups/*")
