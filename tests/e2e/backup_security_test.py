@@ -123,7 +123,7 @@ class Backups(BackupCase):
         self.assertEqual(older.read_bytes()[:2], b"\x08\x01")
         newer = older.with_name("2999" + older.name[4:])
         newer.touch()
-        replace_file(newer, b"\x08\x02" + older.read_bytes()[2:])
+        replace_file(newer, b"\x08\x03" + older.read_bytes()[2:])
         files = sorted(store.glob("*/*/*"))
         why = "was written by a newer version of Lignum; upgrade"
         for command, code in ("ls", 0), ("verify", 7):
