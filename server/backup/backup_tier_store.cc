@@ -25,8 +25,12 @@ Result<TierObject> BackupTierStore::load(GroupId group, const TierObjectRef& obj
     loaded = read(*connection, group, object);
   }
   // Old versions take another request and further permissions, so they are only a last resort.
-  if (!loaded && net::is_corruption(loaded.error()) && connection->store->include_old_versions()) {
-    loaded = read(*connection, group, object);
+  if (!loaded && net::is_corruption(loaded.error())) {
+    const auto included = connection->store->include_old_versions();
+    // A passing failure must not make the object look lost, because it may have an intact version.
+    if (!included && included.error().may_retry())
+      return fail(Errc::kUnavailable, included.error().message());
+    if (included) loaded = read(*connection, group, object);
   }
   const MutexLock lock(mutex_);
   if (loaded) {
@@ -65,7 +69,7 @@ Result<TierObject> BackupTierStore::read(const Connection& connection, GroupId g
   const schema::ObjectName& name =
       object.kind == TierObjectKind::kSidecar ? object.record->sidecar() : object.record->object();
   TRY_ASSIGN(bytes, repository.get_data(name));
-  // The buffer has grown by doubling, but the cache has reserved only the size of the object.
+  // The buffer of a reply without a length may be larger than what the cache has reserved.
   bytes.shrink_to_fit();
   TRY_ASSIGN(segment, storage::open_column_bundle(group, Payload(std::move(bytes)),
                                                   net::BackupRepository::name_of(name), columns_));

@@ -29,6 +29,8 @@ class MemoryStore final : public storage::ObjectStore {
   WallTime clock = wall_time(1);
   // If true, list() omits objects that were written at the current value of `clock`.
   bool lists_late = false;
+  // The result of include_old_versions(). The store keeps none.
+  Result<void> versions_lookup;
 
   // The operation for which `fault` is asked. kRead stands for both get() and find().
   enum class Call : std::uint8_t { kList, kRead, kPut, kRemove };
@@ -94,6 +96,7 @@ class MemoryStore final : public storage::ObjectStore {
     return outcome_of(injected);
   }
   [[nodiscard]] Result<WallTime> now() override { return clock; }
+  [[nodiscard]] Result<void> include_old_versions() override { return versions_lookup; }
 
  private:
   [[nodiscard]] Fault fault_of(Call call, const std::string& name) const {

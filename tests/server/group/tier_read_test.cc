@@ -132,6 +132,15 @@ TEST_F(TierReadTest, MissingCorruptOrWrongBundleIsNeitherAGapNorAHalt) {
   EXPECT_FALSE(find({.at = tier->time_of(1)}));
 }
 
+TEST_F(TierReadTest, ObjectIsNotLostWhileItsOldVersionsAreUnreachable) {
+  tier->offload(kOffloaded);
+  tier->store->erase(ManualTier::path_of(tier->bundles[0].object()));
+  EXPECT_TRUE(read(0)->error().bad_object);
+  tier->new_cache(1 << 20);
+  tier->store->versions_lookup = fail(Errc::kUnavailable, "slow down");
+  EXPECT_FALSE(read(0)->error().bad_object);
+}
+
 TEST_F(TierReadTest, AcceptedLossIsAGap) {
   schema::BundleRecord& lost = tier->bundles[1];
   lost.clear_object();
