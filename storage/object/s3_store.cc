@@ -122,6 +122,27 @@ struct S3Reply {
   std::string message;
 };
 
+// The destination of a reply's body.
+struct S3Download {
+  CURL* curl = nullptr;
+  std::vector<std::byte>* body = nullptr;
+};
+
+std::size_t receive_body(const char* data, std::size_t /*unit*/, std::size_t size, void* download) {
+  const auto [curl, body] = *static_cast<S3Download*>(download);
+  if (body->size() + size > kObjectBytesMax) return 0;
+  // Growth by doubling would take up to three times the memory that the tier's cache has reserved.
+  curl_off_t length = 0;
+  if (body->empty() &&
+      curl_easy_getinfo(curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &length) == CURLE_OK &&
+      length > 0 && std::cmp_less_equal(length, kObjectBytesMax)) {
+    body->reserve(static_cast<std::size_t>(length));
+  }
+  const Bytes bytes = std::as_bytes(std::span(data, size));
+  body->insert(body->end(), bytes.begin(), bytes.end());
+  return size;
+}
+
 std::optional<std::string_view> advice_for(std::string_view code) {
   if (code == "InvalidAccessKeyId") return "the store does not know the key in AWS_ACCESS_KEY_ID";
   if (code == "SignatureDoesNotMatch") return "AWS_SECRET_ACCESS_KEY is not the secret of this key";
@@ -317,14 +338,7 @@ void S3Store::set_connection_options() {
       CURLOPT_XFERINFOFUNCTION, +[](void* self, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
         return static_cast<S3Store*>(self)->stop_ ? 1 : 0;
       });
-  set(
-      CURLOPT_WRITEFUNCTION, +[](char* data, std::size_t, std::size_t size, void* into) {
-        auto& body = *static_cast<std::vector<std::byte>*>(into);
-        if (body.size() + size > kObjectBytesMax) return std::size_t{0};
-        const Bytes bytes = std::as_bytes(std::span(data, size));
-        body.insert(body.end(), bytes.begin(), bytes.end());
-        return size;
-      });
+  set(CURLOPT_WRITEFUNCTION, &receive_body);
 }
 
 Result<S3Reply> S3Store::exchange(const S3Request& request) {
@@ -354,7 +368,8 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
     headers.reset(curl_slist_append(headers.release(), line.c_str()));
   set(CURLOPT_HTTPHEADER, headers.get());
   S3Reply reply;
-  set(CURLOPT_WRITEDATA, &reply.body);
+  S3Download download{.curl = curl_.get(), .body = &reply.body};
+  set(CURLOPT_WRITEDATA, &download);
   bool header_complete = false;
   set(CURLOPT_HEADERDATA, &header_complete);
   set(CURLOPT_HEADERFUNCTION, &track_header_end);
