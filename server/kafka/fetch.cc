@@ -90,6 +90,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     Offset next;
     // The client's byte limit for this partition, minus the bytes already in the reply.
     std::size_t capacity = 0;
+    bool tiered = false;
     Fetched* response = nullptr;
     [[nodiscard]] bool has_new_records() const {
       return response->error == Code::kNone && std::cmp_greater(response->watermark, next.value());
@@ -113,6 +114,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                       .oldest = stream.oldest(shard.shard).first,
                       .next = Offset(static_cast<std::uint64_t>(requested.offset)),
                       .capacity = size_from(requested.bytes_max),
+                      .tiered = is_tiered(stream),
                       .response = &response});
   }
 
@@ -253,9 +255,10 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
 
   // The node's own service finds the older sections of a shard that has moved.
   void read_older(const Part& part, const ReadRequest& request, Exchange::Completion<Read> back) {
+    // Only the deadline limits another node's wait for the store. It must also allow for the hop.
     Call call{.request = {},
               .payload = {},
-              .deadline = job_.now() + Exchange::kCallTimeout,
+              .deadline = job_.now() + (part.tiered ? 2 * kStoreWait : Exchange::kCallTimeout),
               .account = {.name = job_.link().account},
               .memory = request.memory};
     wire::ReadRequest& wanted = *call.request.mutable_read();
@@ -349,7 +352,11 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       }
     }
     const bool starved = full_ && bytes_ == 0;
-    if (starved) job_.link().fetch_from = job_.now() + kNoMemoryMs * kMillisecond / 2;
+    // Some clients repeat a failed fetch at once, and the store may be down for hours.
+    const bool failed = bytes_ == 0 && std::ranges::any_of(parts_, [](const Part& part) {
+                          return part.tiered && part.response->error != Code::kNone;
+                        });
+    if (starved || failed) job_.link().fetch_from = job_.now() + kNoMemoryMs * kMillisecond / 2;
     job_.response.throttle_ms = starved ? kNoMemoryMs : job_.throttle_ms(RateLimits::Flow::kRead);
   }
 

@@ -122,6 +122,7 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
   request.deadline = std::min(waits_until, deadline);
   request.linearizable = wanted.linearizable();
   request.confirm_by = deadline;
+  request.store_deadline = deadline;
   request.known_shards = wanted.known_shards();
   request.account = context.account;
   request.canceled = context.cancelled;

@@ -6,7 +6,7 @@ target_compile_definitions(kafka_tests PRIVATE
   LIGNUM_RECORDED_MESSAGES="${CMAKE_CURRENT_SOURCE_DIR}/recorded_messages.txt")
 
 lignum_test(kafka_session_tests
-  SOURCES failover_test.cc order_test.cc session_test.cc
+  SOURCES failover_test.cc order_test.cc session_test.cc tier_test.cc
   LIBRARIES lignum_kafka lignum_client lignum_peer lignum_restore lignum_sim LABELS server)
 lignum_test(kafka_node_tests
   SOURCES node_test.cc record_test.cc

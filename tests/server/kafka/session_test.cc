@@ -40,7 +40,6 @@
 #include "tests/server/kafka/memory_broker.h"
 #include "tests/server/kafka/test_client.h"
 #include "tests/server/kafka/wire.h"
-#include "tests/server/manual_tier.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server::kafka {
@@ -127,23 +126,6 @@ TEST_F(KafkaSessions, TopicDeletionCompletesWaitingFetch) {
   ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
   EXPECT_TRUE(first_of(reader->receive<Fetch>()).records.buffers.empty());
   EXPECT_LT(now(), before + 5 * kSecond);
-}
-
-TEST_F(KafkaSessions, FetchOfOffloadedRecordsIsEmptyWhileSlowAndRetriableAfterFailure) {
-  for (int i = 0; i < 4; ++i) ASSERT_EQ(produce(1), Code::kNone);
-  testing::ManualTier tier(*node, node->host().router().table()->find(kTopic)->id);
-  tier.offload(3);
-  tier.store->erase(testing::ManualTier::path_of(tier.bundles[1].object()));
-  node->world.slow(Pool::kStore, kMinute);
-  const MonotonicTime before = now();
-  const auto slow = first_of(client->call(fetch_of({0})));
-  EXPECT_EQ(slow.error, Code::kNone);
-  EXPECT_EQ(slow.watermark, 4);
-  EXPECT_TRUE(slow.records.buffers.empty());
-  EXPECT_LT(now(), before + kSecond);
-  node->world.slow(Pool::kStore, Duration::zero());
-  EXPECT_FALSE(first_of(client->call(fetch_of({0}))).records.buffers.empty());
-  EXPECT_EQ(first_of(client->call(fetch_of({2}))).error, Code::kNotLeaderOrFollower);
 }
 
 TEST_F(KafkaSessions, FetchWaitsForMinBytes) {
