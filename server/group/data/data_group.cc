@@ -29,7 +29,6 @@
 #include "raft/output.h"
 #include "server/base/env.h"
 #include "server/base/pending_request_counts.h"
-#include "server/base/tier_store.h"
 #include "server/base/waiters.h"
 #include "server/group/data/compacted_log_reader.h"
 #include "server/group/data/retention_manager.h"
@@ -591,16 +590,9 @@ void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome
     std::erase_if(result.splits, [&](const SearchSplit& at) { return at.offset <= found->offset; });
     reply(std::move(result));
   };
-  if (!offloaded) {
-    return find_compacted(std::bind_front(&ShardReader::read, &reader_), request, outcome.bounds,
-                          std::move(finish));
-  }
-  const Offset from = request.at ? Offset() : request.from.value_or(Offset());
-  reader_.tier().find_record({.shard = request.shard,
-                              .from = std::max(from, shard->start),
-                              .at = request.at.value_or(WallTime::min())},
-                             TierObjectKind::kSidecar, {.account = request.account},
-                             std::move(finish));
+  if (offloaded) return history().find_offloaded(*shard, request, std::move(finish));
+  find_compacted(std::bind_front(&ShardReader::read, &reader_), request, outcome.bounds,
+                 std::move(finish));
 }
 
 void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {

@@ -4,6 +4,7 @@
 #include <expected>
 #include <iterator>
 #include <optional>
+#include <utility>
 
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -72,6 +73,28 @@ bool ShardHistory::finds_offloaded(const Shard& shard, const OffsetsRequest& req
   if (!shard.has_offloaded()) return false;
   if (request.at) return *request.at <= shard.last_offloaded;
   return request.from && *request.from < shard.local_start;
+}
+
+void ShardHistory::find_offloaded(const Shard& shard, const OffsetsRequest& request,
+                                  Reply<TierReader::Position> reply) const {
+  TierWait wait{.account = request.account};
+  if (request.at) {
+    return tier_.find_record({.shard = request.shard, .from = shard.start, .at = *request.at},
+                             TierObjectKind::kSidecar, wait, std::move(reply));
+  }
+  // An outage stops these consumers, so their lag must stay visible. A scrape of the metrics allows
+  // two seconds for it.
+  constexpr Duration kLagWait = 500 * kMillisecond;
+  wait.deadline = env_.now().monotonic + kLagWait;
+  const Offset from = std::max(request.from.value_or(Offset()), shard.start);
+  const auto ranges = state_.tier().ranges(request.shard, from);
+  const WallTime latest =
+      std::min(shard.last_offloaded, ranges.empty() ? WallTime::max() : ranges.front().last_append);
+  tier_.find_record({.shard = request.shard, .from = from}, TierObjectKind::kSidecar, wait,
+                    [from, latest, reply = std::move(reply)](const auto& found) mutable {
+                      const WallTime time = found ? found->time.value_or(latest) : latest;
+                      reply(TierReader::Position{.offset = from, .time = time});
+                    });
 }
 
 std::optional<Offset> ShardHistory::find_local(const Shard& shard, const OffsetsRequest& request,

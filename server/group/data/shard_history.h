@@ -20,9 +20,8 @@
 
 namespace lignum::server {
 
-// Never waits for the store, so an outage cannot hold up the retention of other shards. For
-// offloaded records, it answers from the state and from the last lookup that it has made in the
-// background. A request that needs an exact answer uses TierReader::find_record().
+// Only find_offloaded() waits for the store, so an outage cannot hold up the retention of other
+// shards. The other functions answer from the state and from the last lookup in the background.
 //
 // Owned by a ShardReader, and used on its reactor. A result is valid only if `footers` stays
 // complete.
@@ -43,6 +42,11 @@ class ShardHistory {
 
   // True if the request's time or offset lies among the offloaded records.
   [[nodiscard]] static bool finds_offloaded(const Shard& shard, const OffsetsRequest& request);
+  // Serves such a request. A lookup by time is exact, or fails as TierReader does. A lookup by
+  // offset never fails: if the store does not supply the record's time promptly, a later time takes
+  // its place, so that a consumer's lag is a lower bound.
+  void find_offloaded(const Shard& shard, const OffsetsRequest& request,
+                      Reply<TierReader::Position> reply) const;
   // Returns OffsetsOutcome::offset for a request that selects no offloaded or compacted record.
   [[nodiscard]] std::optional<Offset> find_local(const Shard& shard, const OffsetsRequest& request,
                                                  storage::FooterSet& footers) const;

@@ -141,6 +141,17 @@ TEST_F(TierReadTest, ObjectIsNotLostWhileItsOldVersionsAreUnreachable) {
   EXPECT_FALSE(read(0)->error().bad_object);
 }
 
+TEST_F(TierReadTest, LagIsALowerBoundWhileTheStoreHangs) {
+  tier->offload(kOffloaded);
+  node->world.slow(Pool::kStore, kHour);
+  const auto found = std::make_shared<OffsetsOutcome>();
+  tier->group().offsets({.shard = tier->key, .from = Offset(2)},
+                        [found](auto reply) { *found = reply.value_or(OffsetsOutcome()); });
+  node->world.advance(kSecond);
+  EXPECT_EQ(found->offset, Offset(2));
+  EXPECT_EQ(found->offset_time, tier->time_of(3));
+}
+
 TEST_F(TierReadTest, AcceptedLossIsAGap) {
   schema::BundleRecord& lost = tier->bundles[1];
   lost.clear_object();
