@@ -114,8 +114,10 @@ std::vector<SizeRequest> size_requests(std::span<StreamDescription> streams) {
 
 // Returns the first of the sorted `records`, as many as one erase request should name. The leader
 // reads each batch in which a range of offsets begins or ends, and must do so within the deadline.
-std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> records) {
-  constexpr std::size_t kScatteredBatchesMax = 500;
+std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> records,
+                                                const wire::StreamInfo& stream) {
+  // Each offloaded batch may take a download of its own.
+  const std::size_t scattered_batches_max = stream.has_local_retention_ms() ? 16 : 500;
   records = records.first(std::min(records.size(), kEraseRangesMax));
   std::size_t batches = 0;
   WallTime counted;
@@ -123,7 +125,7 @@ std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> 
     if (records[i].offset == records[i - 1].offset.next() || records[i].append_time == counted)
       continue;
     counted = records[i].append_time;
-    if (++batches == kScatteredBatchesMax) return records.first(i);
+    if (++batches == scattered_batches_max) return records.first(i);
   }
   return records;
 }
@@ -304,7 +306,7 @@ Result<void> AdminClient::erase(std::string_view stream, ShardNumber shard,
   TRY_ASSIGN(info, resolve(stream));
   std::ranges::sort(records, {}, &RecordPosition::offset);
   for (std::span<const RecordPosition> rest = records; !rest.empty();) {
-    const auto part = next_erase_part(rest);
+    const auto part = next_erase_part(rest, info);
     rest = rest.subspan(part.size());
     std::vector<OffsetRange> ranges;
     ranges.reserve(part.size());
