@@ -101,20 +101,25 @@ boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool 
 }
 
 // Returns false if the chart is incomplete: it timed out, would have too many rows, or some records
-// are unreadable.
+// are unreadable. Fails if the time ends during an outage, which would look like a lack of records.
 Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
                          net::MemoryCharge& charge) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
   stats.limit_intervals(kChartRowsMax);
   bool whole = true;
+  std::optional<Error> stalled;
   while (exchange.is_open() && std::chrono::steady_clock::now() < until) {
     TRY_ASSIGN(item, tail.next(kCountsWait));
     if (std::holds_alternative<Tail::End>(item)) return whole;
+    const auto* const idle = std::get_if<Tail::Idle>(&item);
+    stalled = idle != nullptr ? idle->stalled : std::nullopt;
     whole = whole && !unreadable_text(item);
     TRY(stats.add(counts_in(stats.request(), item)));
     TRY(charge.set(stats.bytes()));
     if (stats.is_truncated()) break;
   }
+  if (stalled && stalled->code() == Errc::kUnavailable)
+    return fail(Errc::kUnavailable, stalled->message());
   return false;
 }
 

@@ -300,7 +300,7 @@ def check_an_incomplete_chart_shows_lower_bounds(page):
         })(fetch);
         readCounts()""")
     page.expect(shown, [["web1 ≥ 760", "web2 ≥ 380", "old ≥ 60"], "Records over time: at least 1,200 records",
-                        "There are too many records to count them all"])
+                        "Not all records could be counted"])
 
 
 def check_too_many_fields_are_marked(page):

@@ -129,7 +129,7 @@ export async function readCounts() {
   let text = '';
   try {
     counts = await (await pendingResponse).json();
-    if (!counts.complete) text = 'There are too many records to count them all';
+    if (!counts.complete) text = 'Not all records could be counted';
     if (counts.error_max) text = approximationText(counts.error_max);
   } catch (error) {
     if (isZoneError(error) && !isZoneUnknown) {
