@@ -45,8 +45,12 @@ DiskSpaceGuard::DiskSpaceGuard(const Deps& deps, Host& host)
       housekeeper_(deps.housekeeper),
       host_(host) {}
 
-bool DiskSpaceGuard::is_large_command(std::size_t bytes) const {
-  return large_commands_ && bytes + kLogEntryOverheadBytes > kReserveBytes;
+bool DiskSpaceGuard::claim(std::size_t bytes, std::size_t all) {
+  if (!large_commands_ || !log_.prepare_error() || all <= log_.space_in_segment()) return false;
+  claimed_ = true;
+  if (bytes + kLogEntryOverheadBytes <= kReserveBytes) return false;
+  log_.expect_housekeeping(all);
+  return true;
 }
 
 storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
@@ -55,14 +59,9 @@ storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
     host_.wake_by(housekeeper_.force_checkpoint());
   } else {
     const std::size_t all = unstaged_bytes_ + bytes + kLogEntryOverheadBytes;
-    const bool large = use == EntryUse::kFreesSpace && is_large_command(bytes);
-    if (large) log_.expect_housekeeping(all);
+    const bool large = use == EntryUse::kFreesSpace && claim(bytes, all);
     found = use == EntryUse::kTakesSpace ? log_.space(all) : log_.housekeeping_space(all);
-    if (large && found == storage::SpaceStatus::kReady) claimed_until_.reset();
-    if (large && found == storage::SpaceStatus::kNoSpace) {
-      claimed_until_ = env_.now().monotonic + kClaim;
-      found = storage::SpaceStatus::kPreparing;
-    }
+    if (large && found == storage::SpaceStatus::kNoSpace) found = storage::SpaceStatus::kPreparing;
   }
   if (found == storage::SpaceStatus::kReady) return found;
   missed_ = bytes;
@@ -86,6 +85,7 @@ std::optional<std::uint64_t> DiskSpaceGuard::space_left() const {
   if (overrun() || (stall && stall->code() == Errc::kNoSpace)) return 0;
   const auto& error = log_.prepare_error();
   if (!error || error->code() != Errc::kNoSpace) return std::nullopt;
+  if (claimed_) return 0;
   // space() adds the overhead once more to each message.
   return std::max(log_.space_in_segment(), kLogEntryOverheadBytes) - kLogEntryOverheadBytes;
 }
@@ -125,8 +125,8 @@ void DiskSpaceGuard::receive(raft::Message message) {
   if (incoming_.empty() && !is_paced(message)) {
     // A command that a majority cannot store would also block the trims behind it.
     const Entry& first = std::get<raft::AppendEntries>(message.body).entries.front();
-    if (first.header.kind == EntryKind::kCommand && is_large_command(first.payload.size()))
-      log_.expect_housekeeping(bytes + kLogEntryOverheadBytes);
+    if (first.header.kind == EntryKind::kCommand)
+      claim(first.payload.size(), bytes + kLogEntryOverheadBytes);
     log_.expect_replicated(bytes + kLogEntryOverheadBytes);
     const storage::SpaceStatus found = space(bytes);
     if (found == storage::SpaceStatus::kNoSpace)
@@ -186,6 +186,7 @@ void DiskSpaceGuard::on_preparation() {
   const auto& error = log_.prepare_error();
   if (!error) {
     reported_error_.reset();
+    claimed_ = false;
     env_.report(Severity::kInfo,
                 fmt::format("group {}: segments can be prepared again", group_.value()));
     return;

@@ -45,8 +45,6 @@ class DiskSpaceGuard {
   static constexpr Duration kPrepareRetry = kSecond;
   // How long space_left() stays 0 after entries from the leader have found the disk full.
   static constexpr Duration kOverrunPause = kSecond;
-  // How long is_claimed() stays true if the entry is not attempted again.
-  static constexpr Duration kClaim = 10 * kSecond;
   // How often a lasting failure is reported again.
   static constexpr Duration kErrorReportInterval = kMinute;
 
@@ -81,10 +79,10 @@ class DiskSpaceGuard {
   // From now on, such an entry also finds space if it is too large for the reserve. A group with a
   // tier needs that, because it cannot offload records before their sublists are published.
   void allow_large_commands() { large_commands_ = true; }
-  // True while a segment is kept for such an entry. Appends would take it before its next attempt.
-  [[nodiscard]] bool is_claimed() const {
-    return claimed_until_ && env_.now().monotonic < *claimed_until_;
-  }
+  // True from the time that such a group needs the reserve or the work space until the disk has
+  // room again. Appends would otherwise fill each new segment, and so cause the next publication,
+  // until no work space is left for the commands that could empty the disk.
+  [[nodiscard]] bool is_claimed() const { return claimed_; }
   // Counts the bytes of a proposed entry until on_staged() reports that all proposals are staged.
   void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }
   void on_staged() { unstaged_bytes_ = 0; }
@@ -127,7 +125,9 @@ class DiskSpaceGuard {
   [[nodiscard]] bool overrun() const {
     return overrun_until_ && env_.now().monotonic < *overrun_until_;
   }
-  [[nodiscard]] bool is_large_command(std::size_t bytes) const;
+  // Prepares for a command of `bytes` that frees space, and is among entries of `all` bytes.
+  // Returns true if it needs a segment from the work space.
+  bool claim(std::size_t bytes, std::size_t all);
   // True if `message` has records that must wait for compression. This is not part of space(),
   // whose waits the disk watchdog would take for a hung disk.
   [[nodiscard]] bool is_paced(const raft::Message& message) const;
@@ -153,7 +153,7 @@ class DiskSpaceGuard {
   // The end of the current kOverrunPause.
   std::optional<MonotonicTime> overrun_until_;
   bool large_commands_ = false;
-  std::optional<MonotonicTime> claimed_until_;
+  bool claimed_ = false;
 
   // The last reported reason why the log cannot grow.
   struct ReportedError {

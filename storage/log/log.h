@@ -318,6 +318,7 @@ class Log {
   virtual void append(std::span<const Entry> entries) = 0;
   // Why the last attempt to preallocate a segment failed; nullopt after a success. It is set as
   // soon as the attempt fails, while space() still returns kReady until the active segment is full.
+  // A segment from the work space does not clear it.
   [[nodiscard]] virtual const std::optional<Error>& prepare_error() const = 0;
   // A segment is preallocated in several steps, each a background I/O task. Returns the number of
   // steps that have finished or failed since the log was opened. While space() is not kReady, a

@@ -296,8 +296,9 @@ void SpareSegments::prepared(const Result<void>& outcome) {
   const auto preparation = std::exchange(preparing_, nullptr);
   steps_before_ += preparation->steps();
   const bool failed_before = error_.has_value();
-  error_.reset();
   if (outcome) {
+    // A segment from the work space does not show that the disk has room again.
+    if (preparation->plan().use != SpaceUse::kTrims) error_.reset();
     next_use_ = SpaceUse::kRecords;
     short_of_space_ = preparation->plan().bytes < planned_bytes_;
     release();

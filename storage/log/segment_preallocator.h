@@ -265,7 +265,7 @@ class SpareSegments {
   void on_flush_taken();
   void on_flushed(const Demand& demand);
 
-  // Why the last preallocation failed; nullopt if it did not fail.
+  // As Log::prepare_error().
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
   // True if a segment had to be made smaller for lack of space, until forget_shortage().
   [[nodiscard]] bool short_of_space() const { return short_of_space_; }

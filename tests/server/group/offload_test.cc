@@ -225,7 +225,7 @@ TEST_F(OffloadTest, FullDisksTakeALargePublicationWhileProducersRetry) {
   // Without a margin, the followers also depend on the work space.
   store.free_bytes_min = kSegmentSize / 4;
   serve(3);
-  set({.local_retention_ms = 0});
+  set({.local_retention_ms = to_millis(kDay)});
   for (std::size_t i = 0; i < 3; ++i) {
     const auto& disk = cluster->cell(i).disk;
     disk->set_capacity(disk->used_bytes() + 10 * kSegmentSize);
@@ -238,6 +238,10 @@ TEST_F(OffloadTest, FullDisksTakeALargePublicationWhileProducersRetry) {
   clients->advance(2 * kSecond);
   fill();
   ASSERT_TRUE(try_publish(kLarge));
+  clients->advance(2 * kSettle);
+  // The rest of the publication's segment is work space, too.
+  EXPECT_EQ(try_append(), Errc::kNoSpace);
+  set({.local_retention_ms = 0});
   clients->advance(3 * kSettle);
   EXPECT_EQ(shard().local_start, shard().next);
   append(100);
