@@ -19,6 +19,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/shard_history.h"
+#include "server/group/data/tier_reader.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -30,6 +31,7 @@
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/text/units.h"
@@ -141,6 +143,13 @@ std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until, const Sha
   const Shard& shard = state.shards().at(key);
   Offset end = state.offloadable_until(key);
   if (end == shard.local_from() || until <= shard.last_offloaded) return std::nullopt;
+  // This needs no log, so it also makes the records readable that a survivor of a lost quorum
+  // lacks.
+  const TierRange& newest = state.tier().ranges(key, Offset(end.value() - 1)).front();
+  if (const auto last = last_append_of(*shard_in(*newest.sublist, key));
+      last && *last <= until && newest.end == end) {
+    return OffloadPoint{.local_start = end, .last_offloaded = *last};
+  }
   end = std::min(end, history.find_time(key, until + Duration(1), footers).value_or(end));
   if (end <= shard.local_from()) return std::nullopt;
   const auto last = history.append_time_at(key, Offset(end.value() - 1), footers);

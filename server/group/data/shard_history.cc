@@ -21,9 +21,12 @@ namespace lignum::server {
 std::optional<Offset> ShardHistory::find_time(ShardKey key, WallTime time,
                                               storage::FooterSet& footers) {
   const Shard* const shard = state_.find(key);
-  if (shard == nullptr || !shard->has_offloaded() || time > shard->last_offloaded) {
+  if (shard == nullptr || state_.tier().ranges(key, shard->start).empty())
     return log_().find_time(key, time, footers);
-  }
+  // The survivor of a lost quorum may have freed records without learning that they were offloaded.
+  // Unlike the log, find_local() does not take those for old.
+  if (!shard->has_offloaded() || time > shard->last_offloaded)
+    return find_local(*shard, {.shard = key, .at = time}, footers);
   refresh(key, *shard, time);
   const auto ranges = state_.tier().ranges(key, shard->start);
   const auto recent = std::ranges::lower_bound(ranges, time, {}, &TierRange::last_append);

@@ -97,6 +97,7 @@ class OffloadTest : public ::testing::Test {
       part.set_stream(key.stream.value());
       part.set_first(tier.covered_until(key, Offset()).value());
       part.set_end(current.next.value());
+      part.set_last_append_us(to_micros(current.last_append));
       part.set_bytes((part.end() - part.first()) * kRecordSize);
       Entry entry;
       entry.payload = encode_publish_bundles(command);
@@ -181,6 +182,28 @@ TEST_F(OffloadTest, RetentionKeepsYoungOffloadedRecords) {
   EXPECT_EQ(shard().start, Offset(0));
   clients->advance(40 * kSecond);
   EXPECT_EQ(shard().start, Offset(50));
+}
+
+// A replica that catches up can free offloaded records before it has the command, and a recovery
+// from a lost quorum can then make it the leader.
+TEST_F(OffloadTest, RetentionKeepsPublishedRecordsThatTheLogLacks) {
+  serve();
+  set({.retention_ms = to_millis(2 * kMinute), .local_retention_ms = to_millis(kDay)});
+  append(1);
+  clients->advance(3 * kMinute);
+  append_and_publish(100);
+  append(30);
+  on_leader([this](DataGroup& group) {
+    group.replica().log().set_shard_start(key, Offset(131), group.replica().applied().index);
+  });
+  for (int i = 0; i < 3; ++i) {
+    on_leader([](DataGroup& group) { group.replica().checkpoint(); });
+    append(1);
+  }
+  ASSERT_LE(cluster->status_of(0, GroupId(1)).usage.disk_bytes, 2 * kSegmentSize);
+  EXPECT_EQ(shard().start, Offset(1));
+  set({.local_retention_ms = 0});
+  EXPECT_EQ(shard().local_start, Offset(101));
 }
 
 TEST_F(OffloadTest, SizeLimitCountsOffloadedRecordsAndIsNotUndercut) {
