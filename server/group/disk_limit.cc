@@ -244,9 +244,8 @@ std::string DiskLimit::warning() const {
   return fmt::format(
       "the logs take {}, above the limit of {} (limits.disk), and nothing more can be evicted: {} "
       "are in streams with --evict never, and {} are below their minimum age or not in the tier "
-      "yet. Appends continue "
-      "until the disk is full; allow more with 'logctl streams set STREAM --evict after:DURATION', "
-      "or extend the disk",
+      "yet. Appends continue until the disk is full; allow more with 'logctl streams set STREAM "
+      "--evict after:DURATION', or extend the disk. Tiered streams need a recent backup instead",
       human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.protected_bytes),
       human_bytes(plan_.young_bytes));
 }
