@@ -79,9 +79,13 @@ std::uint64_t TierTable::estimate_bytes(ShardKey key, OffsetRange offsets) const
 bool TierTable::append(const SublistPtr& sublist) {
   const std::int64_t earliest = sublists_.empty() ? 0 : sublists_.back()->until_us();
   if (sublist->after_us() < earliest || sublist->until_us() <= sublist->after_us()) return false;
+  std::optional<ShardKey> previous;
   for (const schema::BundleShard& part : sublist->shards()) {
+    const ShardKey key{.stream = StreamId(part.stream()), .shard = ShardNumber(part.shard())};
+    // Readers find a range in its sublist by a binary search, and rely on its success.
+    if (std::exchange(previous, key) >= key) return false;
     if (part.first() == part.end()) continue;
-    auto& known = ranges_[{.stream = StreamId(part.stream()), .shard = ShardNumber(part.shard())}];
+    auto& known = ranges_[key];
     const bool follows = known.empty() || known.back().end.value() <= part.first();
     if (!follows || part.first() > part.end() || !sublist->has_object()) return false;
     const std::int64_t last = part.last_append_us();

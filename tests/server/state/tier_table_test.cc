@@ -110,8 +110,10 @@ TEST_F(TierTableTest, MalformedPublicationsAreIgnored) {
   nameless.mutable_sublists(0)->clear_object();
   auto overlapping = run({{10, 20}}, 1);
   overlapping.mutable_sublists(0)->mutable_shards(0)->set_first(9);
+  auto unsorted = run({{10, 20}}, 1);
+  unsorted.mutable_sublists(0)->add_shards()->set_stream(1);
   for (const auto& command : {run({}, 2), run({}, 1, UINT32_MAX), run({{10, 20}}),
-                              run({{10, 101}}, 1), nameless, overlapping}) {
+                              run({{10, 101}}, 1), nameless, overlapping, unsorted}) {
     EXPECT_EQ(publish(command), Errc::kInvalidArgument);
   }
 }
