@@ -53,6 +53,7 @@ class ShardHistory {
 
   // Called when a shard has been dropped.
   void forget(ShardKey key) { lookups_.erase(key); }
+  [[nodiscard]] const ShardState& state() const { return state_; }
 
  private:
   struct Lookup {

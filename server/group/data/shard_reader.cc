@@ -666,7 +666,7 @@ storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
   // A trim or an erasure during a download makes the job start over.
   search.tier = repeated && search.shards == earlier
                     ? repeated
-                    : std::make_shared<TierSearch>(tier_.table().sublists(), offloaded, options,
+                    : std::make_shared<TierSearch>(history_.state(), offloaded, options,
                                                    search.request.job->reads_until());
   return std::bind_front(&TierSearch::run, search.tier, tier_.finder());
 }

@@ -74,7 +74,6 @@ class TierReader {
   void load(TierObjectRef object, TierWait wait, Reply<TierObjectPtr> reply);
   // The result returns an object if it is in memory, and otherwise null. Any thread may call it.
   [[nodiscard]] std::function<TierObjectPtr(const TierObjectRef&)> finder() const;
-  [[nodiscard]] const TierTable& table() const { return deps_.table; }
   // Starts a download if there is room for it.
   void prefetch(const TierObjectRef& object, const std::string& account) const;
 

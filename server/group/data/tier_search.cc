@@ -15,6 +15,7 @@
 #include "server/group/data/tier_reader.h"
 #include "server/group/requests.h"
 #include "server/group/tier_cache.h"
+#include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/segment_index.h"
 #include "storage/log/log.h"
@@ -55,10 +56,16 @@ std::vector<storage::SearchedShard> shards_of_cursors(const auto& cursors) {
 
 }  // namespace
 
-TierSearch::TierSearch(std::vector<SublistPtr> sublists, std::span<const SearchRequest::Part> parts,
+TierSearch::TierSearch(const ShardState& state, std::span<const SearchRequest::Part> parts,
                        const storage::SearchOptions& options, WallTime until)
-    : sublists_(std::move(sublists)), options_(options), until_(until) {
-  for (const SearchRequest::Part& part : parts) cursors_.push_back({part});
+    : sublists_(state.tier().sublists()), options_(options), until_(until) {
+  for (const SearchRequest::Part& part : parts) {
+    const Shard& shard = *state.find(part.shard.key);
+    // Both conversions round down.
+    const TimeMs latest = to_millis(shard.last_offloaded) + to_millis(shard.event_time_lead) + 1;
+    cursors_.push_back(
+        {part, {.end = shard.local_start, .append_time = shard.last_offloaded}, latest});
+  }
 }
 
 std::vector<storage::SearchResult> TierSearch::run(const Find& find,
@@ -67,6 +74,12 @@ std::vector<storage::SearchResult> TierSearch::run(const Find& find,
   phase_ = Phase::kSearching;
   looked_at_ = 0;
   wanted_.clear();
+  // A search for recent event times must work while the store is down. The lists do not ensure
+  // that, because the sublist with the newest offloaded records usually has local ones too.
+  for (Cursor& cursor : cursors_) {
+    if (!cursor.after && collector->ignores({.latest = cursor.latest}))
+      advance(cursor, cursor.offloaded);
+  }
   for (const SublistPtr& sublist : sublists_) visit_sublist(sublist, find);
   std::vector<storage::SearchResult> results;
   results.reserve(cursors_.size());

@@ -15,9 +15,11 @@
 #include <vector>
 
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/base/tier_store.h"
 #include "server/group/requests.h"
 #include "server/group/tier_cache.h"
+#include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/log/log.h"
 
@@ -34,9 +36,9 @@ class TierSearch {
   // Returns an object if it is in memory, and otherwise null.
   using Find = std::function<TierObjectPtr(const TierObjectRef&)>;
 
-  // All records of `parts` must be offloaded. `sublists` are those of the group. The reader is not
-  // expected to go on to records that were appended at or after `until`.
-  TierSearch(std::vector<SublistPtr> sublists, std::span<const SearchRequest::Part> parts,
+  // All records of `parts` must be offloaded. `state` is used only during the call. The reader is
+  // not expected to go on to records that were appended at or after `until`.
+  TierSearch(const ShardState& state, std::span<const SearchRequest::Part> parts,
              const storage::SearchOptions& options, WallTime until);
 
   // Like a storage::SearchPlan. A shard whose records are lost, or whose Part::after is wrong, is
@@ -53,6 +55,9 @@ class TierSearch {
  private:
   // `shard.from` advances, and `after` is cleared once it has been compared.
   struct Cursor : SearchRequest::Part {
+    // The shard's last offloaded batch, and an upper bound for the event times up to it.
+    storage::SearchResult::Last offloaded;
+    TimeMs latest = 0;
     storage::SearchResult result{.postponed = true};
 
     [[nodiscard]] bool is_open() const { return result.postponed && shard.from < shard.below; }
@@ -73,7 +78,7 @@ class TierSearch {
   void compare(Cursor& cursor, std::optional<WallTime> before);
   void give_up(Cursor& cursor);
 
-  const std::vector<SublistPtr> sublists_;
+  std::vector<SublistPtr> sublists_;
   const storage::SearchOptions options_;
   const WallTime until_;
   std::vector<Cursor> cursors_;

@@ -310,6 +310,13 @@ TEST_F(TierSearchTest, WaitingSearchHoldsNoSlotAndCanBeCanceled) {
   EXPECT_EQ(code_of(call(search("request"))), Errc::kUnavailable);
 }
 
+TEST_F(TierSearchTest, RecentEventTimesNeedNoDownload) {
+  tier->offload(kOffloaded);
+  kafka::MemoryClient client(*broker);
+  EXPECT_GT(first_of(client.call(kafka::offset_at(kStart + 118'000))).offset, 0);
+  EXPECT_EQ(tier->cache->stats().downloads, 0U);
+}
+
 TEST_F(TierSearchTest, ErasureDuringADownloadApplies) {
   tier->offload(kOffloaded);
   node->world.slow(Pool::kStore, kSecond);
