@@ -59,13 +59,20 @@ std::vector<storage::SearchedShard> shards_of_cursors(const auto& cursors) {
 TierSearch::TierSearch(const ShardState& state, std::span<const SearchRequest::Part> parts,
                        const storage::SearchOptions& options, WallTime until)
     : sublists_(state.tier().sublists()), options_(options), until_(until) {
+  WallTime begin = WallTime::max();
   for (const SearchRequest::Part& part : parts) {
+    // The range before `from` confirms the reader's position.
+    const Offset before(std::max(part.shard.from, Offset(1)).value() - 1);
+    const auto ranges = state.tier().ranges(part.shard.key, before);
+    if (!ranges.empty()) begin = std::min(begin, wall_time(ranges.front().sublist->until_us()));
     const Shard& shard = *state.find(part.shard.key);
     // Both conversions round down.
     const TimeMs latest = to_millis(shard.last_offloaded) + to_millis(shard.event_time_lead) + 1;
     cursors_.push_back(
         {part, {.end = shard.local_start, .append_time = shard.last_offloaded}, latest});
   }
+  // Otherwise each job would look up each shard in all the sublists that it has left behind.
+  std::erase_if(sublists_, [&](const auto& each) { return wall_time(each->until_us()) < begin; });
 }
 
 std::vector<storage::SearchResult> TierSearch::run(const Find& find,
