@@ -67,8 +67,8 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
 
   // The query language is exact to the millisecond only up to the year 2255. For later times the
   // query matches more, and find_record() decides.
+  static constexpr std::int64_t kExactMsMax = 4'000'000'000'000;
   static std::string query_from(std::int64_t time_ms) {
-    constexpr std::int64_t kExactMsMax = 4'000'000'000'000;
     const std::int64_t from = std::min(time_ms, kExactMsMax);
     return fmt::format("_time:>=@{}.{:03}", from / 1000, from % 1000);
   }
@@ -101,6 +101,8 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
     read.set_from_offset(part.from);
     read.set_bytes_max(kStepBytes);
     read.set_query(query_from(part.time_ms));
+    // All later records match too, so the node would download offloaded ones in advance.
+    read.set_reads_until_us(to_micros(std::min(part.time_ms, kExactMsMax) * kMillisecond));
     call.search = Search::of(exchange_.broker().node, call);
     // Not through call_node(): the client gets no records, so its read quota is not charged.
     serve_in_sections(exchange_.router(), std::move(call),

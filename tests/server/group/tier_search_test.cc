@@ -317,6 +317,12 @@ TEST_F(TierSearchTest, RecentEventTimesNeedNoDownload) {
   EXPECT_EQ(tier->cache->stats().downloads, 0U);
 }
 
+TEST_F(TierSearchTest, KafkaTimeLookupPrefetchesNothing) {
+  tier->offload(kOffloaded);
+  EXPECT_EQ(first_of(kafka::MemoryClient(*broker).call(kafka::offset_at(kStart))).offset, 0);
+  EXPECT_EQ(tier->cache->stats().downloads, 3U);
+}
+
 TEST_F(TierSearchTest, ErasureDuringADownloadApplies) {
   tier->offload(kOffloaded);
   node->world.slow(Pool::kStore, kSecond);
