@@ -551,6 +551,7 @@ struct ShardReader::PendingSearch {
   // Set if those shards are offloaded. `awaited` keeps the last download in the cache.
   std::shared_ptr<TierSearch> tier = {};
   TierObjectPtr awaited = {};
+  MonotonicTime pinned_until = {};
 };
 
 void ShardReader::fetch_matches(ReadRequest request, Reply<ReadOutcome> reply) {
@@ -680,6 +681,7 @@ bool ShardReader::download_for(const SearchPtr& search) {
     tier_.load(*awaited, wait, [this, search](std::expected<TierObjectPtr, Refusal> object) {
       if (!object) return search->reply(std::unexpected(object.error()));
       search->awaited = *std::move(object);
+      search->pinned_until = env_.now().monotonic + TierReader::kWaitMax / 3;
       admit_search(search);
     });
   }
@@ -928,6 +930,10 @@ std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
   if (next_cancel_scan_ <= now.monotonic) {
     next_cancel_scan_ = now.monotonic + kCancelScanSpacing;
     wake_canceled(parked_shards());
+    // A user with a long queue of searches must not pin the whole cache.
+    for (const auto& [ticket, queued] : queued_searches_) {
+      if (queued->pinned_until <= now.monotonic) queued->awaited.reset();
+    }
   }
   if (parked_count_ > 0 && earliest_deadline_ <= now.monotonic) {
     earliest_deadline_ = MonotonicTime::max();

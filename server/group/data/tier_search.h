@@ -47,7 +47,7 @@ class TierSearch {
                                                        storage::BatchCollector* collector);
 
   // Returns the object for lack of which run() has achieved nothing. The caller downloads it, and
-  // keeps it in memory while it calls run() again. That happens at most three times.
+  // calls run() again. That happens at most three times if the object is still in memory.
   [[nodiscard]] std::optional<TierObjectRef> take_awaited();
   // The objects that the next jobs will need, the most urgent one first.
   [[nodiscard]] std::vector<TierObjectRef> wanted() const { return wanted_; }

@@ -20,6 +20,7 @@
 #include "net/client/proto_convert.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
@@ -321,6 +322,24 @@ TEST_F(TierSearchTest, KafkaTimeLookupPrefetchesNothing) {
   tier->offload(kOffloaded);
   EXPECT_EQ(first_of(kafka::MemoryClient(*broker).call(kafka::offset_at(kStart))).offset, 0);
   EXPECT_EQ(tier->cache->stats().downloads, 3U);
+}
+
+TEST_F(TierSearchTest, QueuedSearchDoesNotKeepOthersOutOfTheCache) {
+  tier->offload(kOffloaded);
+  tier->new_cache(1);
+  node->world.slow(Pool::kStore, 10 * kMillisecond);
+  ServiceContext context = broker->context;
+  context.budgets.searches = net::Budget({.name = "search", .units = 1});
+  std::optional<ServiceReply> reply;
+  dispatch(context, {.request = search("request"), .caller = {.local = true, .has_token = true}},
+           [&reply](ServiceReply answer) { reply = std::move(answer); });
+  node->world.run();
+  net::Grant slot = context.budgets.searches.try_acquire({}, 1).value();
+  EXPECT_EQ(code_of(call(search("", 100))), Errc{});
+  EXPECT_FALSE(reply);
+  slot = {};
+  node->world.advance(kSecond);
+  EXPECT_EQ(code_of(reply), Errc{});
 }
 
 TEST_F(TierSearchTest, ErasureDuringADownloadApplies) {
