@@ -43,6 +43,8 @@ void SearchProgress::begin(const Tail& tail, const TailOptions& where,
   if (begins_.empty()) return;
   at_end_ = TailOptions{.streams = where.streams, .shard = where.shard, .skip_deleted = true};
   if (until) at_end_->start = {.kind = TailStart::Kind::kTime, .time = *until};
+  // Finding that time may wait for the backup location.
+  watch_opening(*at_end_);
 }
 
 void SearchProgress::update(const Tail& tail, std::uint64_t matches) {
