@@ -123,12 +123,13 @@ class Faults(TierCase):
     def test_hanging_store_blocks_neither_cancellation_nor_shutdown(self):
         with self.proxy.failing("hang"):
             self.empty_cache()
-            search = self.start_logctl("count app trace=t1234", "10m")
+            searches = [self.start_logctl(command, "10m") for command in ("read app -r -S 1h", "count app trace=t1234")]
             self.wait_until(lambda: "\nlignum_tier_cache_bytes 0\n" not in self.node.request("/metrics"),
                             "a download begins")
             self.assertEqual(self.fetch(), [])
-            search.send_signal(signal.SIGINT)
-            self.assertEqual(search.communicate(timeout=60)[0], "")
+            for search in searches:
+                search.send_signal(signal.SIGINT)
+                self.assertEqual(search.communicate(timeout=60)[0], "")
             self.node.stop()
             self.assertEqual(self.node.process.returncode, 0)
         self.node.restart()

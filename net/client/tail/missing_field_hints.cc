@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "raft/base/error.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/matching.h"
@@ -145,11 +146,17 @@ Sample sample(Client& client, const TailOptions& where,
               std::vector<query::QueriedField>& requested) {
   Sample found;
   const std::vector<query::QueriedField> wanted = requested;
+  // The last records may be offloaded, and a hint is not worth waiting for the backup location.
+  const auto in_time = [end = std::chrono::steady_clock::now() + kWaitLimit]() -> Result<void> {
+    if (std::chrono::steady_clock::now() < end) return {};
+    return fail(Errc::kTimeout, "no sample");
+  };
   const auto tail = client.tail({.streams = where.streams,
                                  .shard = where.shard,
                                  .start = {.kind = TailStart::Kind::kLast, .count = kSampleMax},
                                  .filter = where.filter,
-                                 .skip_gaps = true});
+                                 .skip_gaps = true,
+                                 .while_opening = in_time});
   const auto deadline = std::chrono::steady_clock::now() + kWaitLimit;
   while (tail && std::chrono::steady_clock::now() < deadline) {
     const auto item = (*tail)->next(std::chrono::milliseconds(100));

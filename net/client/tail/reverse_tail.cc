@@ -94,7 +94,8 @@ Result<void> ReverseTail::open_window() {
       window = {.streams = window.streams,
                 .shard = window.shard,
                 .skip_gaps = window.skip_gaps,
-                .skip_deleted = window.skip_deleted};
+                .skip_deleted = window.skip_deleted,
+                .while_opening = window.while_opening};
     }
     window.start = {.kind = TailStart::Kind::kLast, .count = range_.limit.value_or(1)};
   }
