@@ -31,6 +31,9 @@ class RateLimits {
     kBestEffortEvents
   };
 
+  // Converts User::search_cpu into the rate of kSearchCpu.
+  static constexpr std::uint64_t kCpuUsPerPercent = 10'000;
+
   // A bucket holds what its rate supplies in `burst`.
   explicit RateLimits(Duration burst = kSecond) : burst_(burst) {}
 

@@ -493,7 +493,9 @@ void App::Impl::open_tier(const SegmentStoreOptions& segments) {
   host_->router().set_tier_cache(std::make_shared<TierCache>(
       std::make_unique<BackupTierStore>(connect, host_->identity().cluster.text(),
                                         segments.column_cache),
-      budgets().memory, budgets().memory.options().units / 4));
+      budgets().memory, budgets().memory.options().units / 4,
+      TierAccounting{.users = [this] { return host_->router().users(); },
+                     .thread_cpu_time = thread_cpu_time}));
 }
 
 Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber& start) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <iterator>
 #include <memory>
@@ -16,6 +17,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/rate_limits.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
 #include "storage/format/segment_index.h"
@@ -58,15 +60,35 @@ struct TierCache::Slot {
   std::optional<Result<TierObject>> loaded{};
 };
 
-TierCache::TierCache(std::unique_ptr<TierStore> store, net::Budget memory, std::size_t bytes_max)
+TierCache::TierCache(std::unique_ptr<TierStore> store, net::Budget memory, std::size_t bytes_max,
+                     TierAccounting accounting)
     : store_(std::move(store)),
       memory_(std::move(memory)),
       bytes_max_(bytes_max),
-      downloads_({.name = "download", .units = std::max(bytes_max, kDownloadsMax)}) {}
+      downloads_({.name = "download", .units = std::max(bytes_max, kDownloadsMax)}),
+      accounting_(std::move(accounting)) {}
+
+TierCache::Quota TierCache::quota_of(const std::string& account) const {
+  if (!accounting_.users) return {};
+  const auto users = accounting_.users();
+  const auto user = users->find(account);
+  if (user == users->end()) return {};
+  return {.bytes = user->second.read_rate,
+          .cpu_us = user->second.search_cpu * RateLimits::kCpuUsPerPercent};
+}
+
+bool TierCache::is_over_quota(const std::string& account, MonotonicTime now) {
+  const Quota quota = quota_of(account);
+  return rates_.admit(account, RateLimits::Flow::kRead, quota.bytes, 0, now) > Duration::zero() ||
+         rates_.admit(account, RateLimits::Flow::kSearchCpu, quota.cpu_us, 0, now) >
+             Duration::zero();
+}
 
 TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRef& object,
                                      const std::string& account, const Wake& wake) {
   const schema::ObjectName& name = stored_name(object);
+  const MonotonicTime now = env.now().monotonic;
+  const bool may_download = !is_over_quota(account, now);
   Ticket slot;
   {
     const MutexLock lock(mutex_);
@@ -77,6 +99,7 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
       if (!slot->loaded && std::ranges::count(slot->wakes, wake) == 0) slot->wakes.push_back(wake);
       return slot;
     }
+    if (!may_download) return nullptr;
     const std::size_t bytes = cached_bytes(object);
     auto share = downloads_.try_acquire(
         {.name = account},
@@ -87,15 +110,24 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
                                        .scratch_bytes = name.key_id().empty() ? 0 : name.bytes(),
                                        .demanded = wake != nullptr,
                                        .download = *std::move(share)});
-    if (!reserve(*slot, env.now().monotonic)) return nullptr;
+    if (!reserve(*slot, now)) return nullptr;
     if (wake) slot->wakes.push_back(wake);
     by_hash_.emplace(name.sha256(), slots_.insert(slots_.end(), slot));
     ++stats_.downloads;
   }
+  const Quota quota = quota_of(account);
+  rates_.charge(account, RateLimits::Flow::kRead, quota.bytes, name.bytes(), now);
   // The completion refers to no group, because others may be waiting after this one has stopped.
   env.run<Result<TierObject>>(
       Pool::kStore,
-      [self = shared_from_this(), group, object] { return self->store_->load(group, object); },
+      [self = shared_from_this(), group, object, account, quota, now] {
+        const Duration before = self->accounting_.thread_cpu_time();
+        auto loaded = self->store_->load(group, object);
+        const Duration used = self->accounting_.thread_cpu_time() - before;
+        self->rates_.charge(account, RateLimits::Flow::kSearchCpu, quota.cpu_us,
+                            static_cast<std::uint64_t>(to_micros(used)), now);
+        return loaded;
+      },
       [self = shared_from_this(), &env, slot](Result<Result<TierObject>> ran) {
         self->complete(env, *slot, ran ? *std::move(ran) : std::unexpected(ran.error()));
       },

@@ -17,6 +17,8 @@
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/rate_limits.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
 
@@ -25,6 +27,14 @@ namespace lignum::server {
 // Keeps its object in the cache. Hold it while the object's segment is in use, but never while
 // waiting for another object: such holders could fill the cache and block each other.
 using TierObjectPtr = std::shared_ptr<const TierObject>;
+
+// What a TierCache needs to enforce the users' quotas. Both are called on any thread.
+struct TierAccounting {
+  // As Router::users(). Without it, nobody has a quota.
+  std::function<std::shared_ptr<const AccessTable>()> users{};
+  // Returns the CPU time of the calling thread. Simulations have none.
+  std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };
+};
 
 // An LRU cache that reserves memory before each download. Readers of one object share a download.
 // Thread-safe, and never blocks; TierReader does the waiting. Must be owned by a shared_ptr.
@@ -55,13 +65,17 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   };
 
   // The cache takes up to `bytes_max` from `memory`. A larger object is cached alone.
-  TierCache(std::unique_ptr<TierStore> store, net::Budget memory, std::size_t bytes_max);
+  TierCache(std::unique_ptr<TierStore> store, net::Budget memory, std::size_t bytes_max,
+            TierAccounting accounting = {});
 
   // Starts the download on Pool::kStore, unless that has happened already. Returns null if the
-  // cache or the account's share of the downloads is full; the caller may try again later. Without
-  // `wake`, this is a prefetch, whose object yields its place to one that a reader waits for.
+  // cache or the account's share of the downloads is full, or if is_over_quota(); the caller may
+  // try again later. Without `wake`, this is a prefetch, whose object yields its place to one that
+  // a reader waits for.
   Ticket request(Env& env, GroupId group, const TierObjectRef& object, const std::string& account,
                  const Wake& wake) EXCLUDES(mutex_);
+  // True while the account's earlier downloads exceed its user's --read-rate or --search-cpu.
+  [[nodiscard]] bool is_over_quota(const std::string& account, MonotonicTime now);
   // Returns null during the download. Fails like TierStore::load().
   [[nodiscard]] Result<TierObjectPtr> take(const Ticket& ticket, MonotonicTime now)
       EXCLUDES(mutex_);
@@ -80,6 +94,13 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
  private:
   using Position = std::list<Ticket>::iterator;
 
+  // Per second; 0 means no limit.
+  struct Quota {
+    std::uint64_t bytes = 0;
+    std::uint64_t cpu_us = 0;
+  };
+  [[nodiscard]] Quota quota_of(const std::string& account) const;
+
   // Evicts objects until the memory for `slot` is available. Returns false if that is impossible.
   [[nodiscard]] bool reserve(Slot& slot, MonotonicTime now) REQUIRES(mutex_);
   void complete(Env& env, Slot& slot, Result<TierObject> loaded) EXCLUDES(mutex_);
@@ -90,6 +111,10 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   const std::size_t bytes_max_;
   // The bytes of the downloads in progress, so that one account cannot claim the whole cache.
   const net::Budget downloads_;
+  const TierAccounting accounting_;
+  // These are not the buckets of the requests. Otherwise a download would lock its reader out until
+  // the object had expired again. The burst is long because even one record takes a whole bundle.
+  RateLimits rates_{kMinute};
   std::atomic<bool> probing_ = false;
   mutable Mutex mutex_;
   // The least recently used one is first.

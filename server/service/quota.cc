@@ -119,11 +119,10 @@ std::string search_account(const ServiceContext& context, const Call& call) {
 
 Duration charge_search_cpu(const ServiceContext& context, const std::string& account,
                            Duration cpu_time) {
-  constexpr std::uint64_t kUsPerPercent = 10'000;
   const auto users = context.router.users();
   const auto user = users->find(account);
   if (user == users->end()) return Duration::zero();
-  const std::uint64_t rate = user->second.search_cpu * kUsPerPercent;
+  const std::uint64_t rate = user->second.search_cpu * RateLimits::kCpuUsPerPercent;
   const MonotonicTime now = context.router.now().monotonic;
   context.rates->charge(account, Flow::kSearchCpu, rate,
                         static_cast<std::uint64_t>(to_micros(cpu_time)), now);

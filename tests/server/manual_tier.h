@@ -85,12 +85,12 @@ class ManualTier {
     CHECK(group().replica().propose_at_least({}, std::move(entry)).has_value());
     node_.world.run();
   }
-  void new_cache(std::size_t bytes) {
+  void new_cache(std::size_t bytes, TierAccounting accounting = {}) {
     const auto connect = [shared = store, keys = keys_] {
       return BackupTierStore::Connection{.store = shared, .keys = keys};
     };
     cache = std::make_shared<TierCache>(std::make_unique<BackupTierStore>(connect, "c", nullptr),
-                                        memory, bytes);
+                                        memory, bytes, std::move(accounting));
     node_.host().router().set_tier_cache(cache);
   }
 

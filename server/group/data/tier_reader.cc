@@ -142,6 +142,10 @@ void TierReader::serve(Waiter waiter) {
     Refusal late = tier_unavailable(
         ticket ? "it is slow or unreachable; retry"
                : "it is slow, or other reads occupy the cache; retry, or raise limits.memory");
+    if (!ticket && cache->is_over_quota(wait.account, now)) {
+      late = tier_unavailable(
+          "this user's downloads exceed its --read-rate or --search-cpu on this node; retry later");
+    }
     late.awaits_store = true;
     return reply(std::unexpected(std::move(late)));
   }

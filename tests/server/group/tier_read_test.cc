@@ -17,6 +17,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/access/access_table.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
 #include "server/group/data/shard_history.h"
@@ -222,6 +223,28 @@ TEST_F(TierReadTest, OneAccountGetsHalfOfTheDownloads) {
                                          i < 99 ? "greedy" : "other");
   }
   EXPECT_EQ(tier->cache->stats().downloads, TierCache::kDownloadsMax / 2 + 1);
+}
+
+TEST_F(TierReadTest, UserOverAQuotaGetsOnlyCachedObjects) {
+  tier->offload(kOffloaded);
+  // The first download, that of the sublist, exceeds either quota.
+  std::vector<User> limited(2);
+  limited[0].read_rate = 1;
+  limited[1].search_cpu = 1;
+  for (User& user : limited) {
+    user.name = "eve";
+    const auto users = std::make_shared<const AccessTable>(AccessTable{{user.name, user}});
+    tier->new_cache(1 << 20, {.users = [users] { return users; },
+                              .thread_cpu_time =
+                                  [used = Duration::zero()]() mutable { return used += kSecond; }});
+    const auto refused = read(0, {.account = "eve"});
+    node->world.advance(TierReader::kWaitMax + kSecond);
+    ASSERT_EQ(code(refused), Errc::kUnavailable);
+    EXPECT_THAT(refused->error().error.message(), ::testing::HasSubstr("--read-rate"));
+    EXPECT_EQ(tier->cache->stats().downloads, 1U);
+    EXPECT_TRUE(has_batch(read(0, {.account = "ada"}), 0));
+    EXPECT_TRUE(has_batch(read(0, {.account = "eve"}), 0));
+  }
 }
 
 TEST_F(TierReadTest, HistoryIsNeverAheadAndCatchesUp) {
