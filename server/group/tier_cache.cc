@@ -199,7 +199,11 @@ void TierCache::complete(Env& env, Slot& slot, Result<TierObject> loaded) {
     const std::size_t unneeded = loaded ? slot.scratch_bytes : slot.memory.units();
     slot.memory.shrink(unneeded);
     stats_.bytes -= unneeded;
-    slot.download = {};
+    // An object whose readers have given up cannot be evicted for a while. It stays in its
+    // account's share meanwhile, or reads that are canceled at once could occupy the whole cache.
+    // The list and the completion hold one ticket each.
+    const bool is_awaited = by_hash_.at(slot.name.sha256())->use_count() > 2;
+    if (!loaded || !slot.demanded || is_awaited) slot.download = {};
     slot.touched = now;
     slot.loaded = std::move(loaded);
     wakes.swap(slot.wakes);
@@ -214,6 +218,7 @@ Result<TierObjectPtr> TierCache::take(const Ticket& ticket, MonotonicTime now) {
   if (!loaded) return nullptr;
   if (!*loaded) return std::unexpected(loaded->error());
   if (std::exchange(ticket->used, true)) ++stats_.hits;
+  ticket->download = {};
   ticket->touched = now;
   slots_.splice(slots_.end(), slots_, by_hash_.at(ticket->name.sha256()));
   return TierObjectPtr(ticket, &**loaded);
@@ -233,7 +238,8 @@ TierObjectPtr TierCache::find(const TierObjectRef& object, MonotonicTime now) {
 void TierCache::expire(MonotonicTime now) {
   const MutexLock lock(mutex_);
   for (auto at = slots_.begin(); at != slots_.end();) {
-    const Slot& slot = **at;
+    Slot& slot = **at;
+    if (slot.loaded && now >= slot.touched + kGrace) slot.download = {};
     const bool expired = at->use_count() == 1 && slot.loaded &&
                          now >= slot.touched + (*slot.loaded ? kExpiry : kGrace);
     at = expired ? erase(at) : std::next(at);

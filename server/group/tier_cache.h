@@ -109,7 +109,8 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   const std::unique_ptr<TierStore> store_;
   const net::Budget memory_;
   const std::size_t bytes_max_;
-  // The bytes of the downloads in progress, so that one account cannot claim the whole cache.
+  // The bytes of the downloads that are in progress or abandoned, so that one account cannot claim
+  // the whole cache.
   const net::Budget downloads_;
   const TierAccounting accounting_;
   // These are not the buckets of the requests. Otherwise a download would lock its reader out until

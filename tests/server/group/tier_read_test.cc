@@ -247,6 +247,25 @@ TEST_F(TierReadTest, UserOverAQuotaGetsOnlyCachedObjects) {
   }
 }
 
+TEST_F(TierReadTest, AbandonedDownloadStaysInTheShareOfItsAccount) {
+  const auto abandon = [this](std::size_t bundle, const char* account) {
+    tier->group().tier_reader().load(
+        {.kind = TierObjectKind::kBundle,
+         .record = std::make_shared<schema::BundleRecord>(tier->bundles[bundle])},
+        {.account = account, .deadline = MonotonicTime()}, [](const auto& /*object*/) {});
+    node->world.run();
+    return tier->cache->stats().downloads;
+  };
+  // The new cache has room for three bundles, and an account's share for one.
+  abandon(0, "eve");
+  tier->new_cache(tier->cache->stats().bytes * 7 / 2);
+  EXPECT_EQ(abandon(0, "eve"), 1U);
+  EXPECT_EQ(abandon(1, "eve"), 1U);
+  EXPECT_EQ(abandon(2, "ada"), 2U);
+  node->world.advance(TierCache::kGrace + 2 * kSecond);
+  EXPECT_EQ(abandon(1, "eve"), 3U);
+}
+
 TEST_F(TierReadTest, HistoryIsNeverAheadAndCatchesUp) {
   tier->offload(kOffloaded);
   const auto env = node->world.make_env();
