@@ -42,6 +42,9 @@ struct ColumnWriterOptions {
   std::size_t shared_block_bytes = std::size_t{32} << 10;
   // Limit for the decompressed size of all compressed batches. Further ones are not searchable.
   std::size_t decompressed_bytes_max = std::size_t{512} << 20;
+  // A batch that decompresses to more than this many times its size is not searchable either. The
+  // default excludes none.
+  std::size_t expansion_max = kBatchBytesMax;
   // The records of a larger batch, after decompression, are not stored in the columns.
   std::size_t batch_bytes_max = kBatchBytesMax;
   // Further blocks are left out of the Bloom filter.

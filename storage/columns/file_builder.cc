@@ -78,9 +78,9 @@ InputBatch FileBuilder::open_batch(Entry batch) {
   const bool compressed = header && (header->attributes & kBatchCodecMask) != 0;
   if (compressed && decompressed_bytes_ >= options_.decompressed_bytes_max) return input;
   // Larger batches could exceed the limits of a block.
-  auto reader =
-      BatchReader::open(input.payload.bytes(), {.decompressed_bytes_max = kBatchBytesMax});
-  if (compressed) decompressed_bytes_ += reader ? reader->remaining().size() : kBatchBytesMax;
+  const std::size_t limit = std::min(kBatchBytesMax, input.payload.size() * options_.expansion_max);
+  auto reader = BatchReader::open(input.payload.bytes(), {.decompressed_bytes_max = limit});
+  if (compressed) decompressed_bytes_ += reader ? reader->remaining().size() : limit;
   if (reader && reader->remaining().size() <= options_.batch_bytes_max)
     input.reader = std::move(*reader);
   return input;

@@ -39,6 +39,9 @@ namespace lignum::storage {
 namespace {
 
 constexpr SegmentId kBundleSegment{std::numeric_limits<std::uint64_t>::max()};
+// One thread converts the records of all users, so a few kilobytes must not cost it seconds.
+// Batches that expand further are only stored whole, and the searches that read them pay for that.
+constexpr std::size_t kBundleExpansionMax = 32;
 // A sidecar begins with: magic u32, bytes of the bundle that it omits u32, tier version i64.
 constexpr std::uint32_t kSidecarMagic = 0x534E474C;  // "LGNS"
 constexpr std::size_t kSidecarHeaderBytes = 16;
@@ -199,6 +202,7 @@ Result<Payload> write_column_bundle(GroupId group, WallTime tier_version,
   }
   columns::ColumnWriterOptions options{.key = search_index_key(*layout.seal("", nullptr)),
                                        .extractor = search_keys,
+                                       .expansion_max = kBundleExpansionMax,
                                        .caller_verifies = true};
   const PlainBundleFile plain(group, layout, entries);
   if (auto bundle = convert_bundle(plain, layout, options)) return bundle;

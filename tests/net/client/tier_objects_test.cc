@@ -172,6 +172,23 @@ TEST_F(TierObjects, OddBatchLeavesItsBundleSearchable) {
   EXPECT_TRUE(storage::columns_of(*segment->open().value())->head().runs.back().searchable);
 }
 
+TEST_F(TierObjects, OnlyHeavilyCompressedBatchIsNotConverted) {
+  std::vector<Entry> all;
+  for (const std::size_t size : {500'000U, 500U}) {
+    const std::vector<std::byte> value(size, std::byte{'a'});
+    BatchBuilder builder;
+    ASSERT_TRUE(builder.add({.value = Bytes(value)}));
+    all.push_back(batch_of(builder.build({}, Codec::kZstd).value()));
+  }
+  const Bundles bundles = put(all);
+  expect_batches(bundles, all);
+  const Payload bytes(repository_.get_data(bundles.front().object()).value());
+  const auto segment = storage::open_column_bundle(kTierGroup, bytes, "bundle").value();
+  const auto reader = storage::columns_of(*segment->open().value());
+  EXPECT_FALSE(reader->head().runs.front().searchable);
+  EXPECT_TRUE(reader->head().runs.back().searchable);
+}
+
 TEST_F(TierObjects, SidecarHasEverythingButTheRecords) {
   const Payload bytes(repository_.get_data(next_bundle().sidecar()).value());
   const auto segment = storage::open_column_bundle(kTierGroup, bytes, "sidecar").value();
