@@ -223,8 +223,10 @@ class Planner {
     if (stream.contains("compact")) return;
     for (const char* member : {"retention", "retention_bytes", "local_retention", "evict"}) {
       const auto* const policy = deciding_policy(result_["policies"], step.name, member);
+      // Only the local retention can be absent. The records then stay on the disks.
+      const json::value current = stream.contains(member) ? stream.at(member) : "forever";
       if (policy == nullptr || !defined_.contains("policies/" + policy->first) ||
-          text_member(stream, member) == text_member(policy->second, member)) {
+          current == policy->second.at(member)) {
         continue;
       }
       step.request[member] = policy->second.at(member);

@@ -79,7 +79,8 @@ once, it asks for confirmation. For streams that are created later, see 'logctl 
 
 --local-retention moves older records from the disks to the nodes' backup location (backup.url),
 where reads and searches still find them. That location then has their only copy, and the stream
-stays tiered; 'forever' stops further offloading. Read docs/operating/tiering.md first.
+stays tiered. Read docs/operating/tiering.md first. 'forever' offloads no further records, and does
+not make a stream tiered.
 
 --shards adds shards while the stream is in use; they cannot be removed again. Existing records stay
 where they are, and keys then map to other shards. 'logctl read' and 'logctl tail' still return the
@@ -245,11 +246,10 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
     differ.push_back(fmt::format("evict {}, not {}", eviction_text(stream), asked));
     changes += " --evict " + asked;
   }
-  if (wanted.local_retention && wanted.local_retention != stream.local_retention) {
+  const milliseconds local = stream.local_retention.value_or(milliseconds(-1));
+  if (wanted.local_retention && *wanted.local_retention != local) {
     const std::string asked = retention_flag(*wanted.local_retention);
-    differ.push_back(fmt::format("local-retention {}, not {}",
-                                 stream.local_retention.transform(retention_flag).value_or("off"),
-                                 asked));
+    differ.push_back(fmt::format("local-retention {}, not {}", retention_flag(local), asked));
     changes += " --local-retention " + asked;
   }
   if (differ.empty()) return error;

@@ -115,8 +115,9 @@ void commit_document(const Router& router, const Call& call, const schema::Docum
     const schema::Document* const stored = documents->find(kind, id);
     respond(documents_reply(stored == nullptr ? "{}" : document_json(*stored, *documents, true)));
   };
-  router.on_meta(call.audit, [payload = payload_of(command), deadline = call.deadline, use,
-                              tiers = change.document().settings().has_local_retention_ms(),
+  const schema::ChangeStream& policy = change.document().settings();
+  const bool tiers = policy.has_local_retention_ms() && policy.local_retention_ms() >= 0;
+  router.on_meta(call.audit, [payload = payload_of(command), deadline = call.deadline, use, tiers,
                               done = std::move(done)](MetaGroup& meta) mutable {
     const auto allowed = tiers ? meta.check_can_tier() : Result<void>();
     if (!allowed) return done(refuse(allowed.error()));

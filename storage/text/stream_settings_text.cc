@@ -33,7 +33,7 @@ Result<std::chrono::milliseconds> parse_local_retention(std::string_view text) {
   if (text == "forever") return std::chrono::milliseconds(-1);
   if (text == "off") {
     return fail(Errc::kInvalidArgument,
-                "a tiered stream stays tiered; write 'forever' to stop further offloading");
+                "write 'forever' to keep records on the disks; a tiered stream stays tiered");
   }
   TRY_ASSIGN(age, parse_duration(text));
   return std::chrono::ceil<std::chrono::milliseconds>(age);

@@ -34,7 +34,7 @@ class Settings(SettingsCase):
     def test_stream_becomes_tiered_and_stays_so(self):
         self.logctl("streams", "create", "app")
         self.assertEqual(self.local("app"), "off")
-        self.assert_refused("streams create app --local-retention 1h", "local-retention off, not 1h")
+        self.assert_refused("streams create app --local-retention 1h", "local-retention forever, not 1h")
         for text, value in ("1h", HOUR), ("0s", 0), ("forever", None):
             self.logctl("streams", "set", "app", "--local-retention", text)
             self.assertEqual(self.local("app"), value)
@@ -96,6 +96,23 @@ class NodeDefault(SettingsCase):
         for change in (SET, "5"), (DELETE, None):
             self.assertEqual(self.kafka.change("app", ("local.retention.ms", *change)), OK)
         self.assertEqual(self.kafka.settings("app")["local.retention.ms"], (str(HOUR), DEFAULT_SOURCE))
+
+    def test_forever_overrides_the_default_and_makes_no_stream_tiered(self):
+        file = self.directory / "forever.yaml"
+        file.write_text("policies: [{name: hot-*, local_retention: forever}]\n"
+                        "streams: [{name: applied, local_retention_ms: null}]")
+        self.logctl("apply", "-f", file)
+        self.logctl("append", "hot-logs", "--create", stdin="one\n")
+        for verb in "create", "create", "set":
+            self.logctl("streams", verb, "flag", "--local-retention", "forever")
+        self.assertEqual(self.kafka.create("topic", {"local.retention.ms": "-2"}), OK)
+        self.assertEqual(list(map(self.local, ["applied", "hot-logs", "flag", "topic"])), 4 * ["off"])
+        again = self.run_logctl("apply", "-f", file)
+        self.assertNotRegex(again.stdout + again.stderr, "hot-logs|local_retention")
+        self.assertEqual(self.kafka.create("hot-topic", {"remote.storage.enable": "true"}), OK)
+        self.assertIsNone(self.local("hot-topic"))
+        self.logctl("streams", "create", "tiered")
+        self.assert_refused("streams create tiered --local-retention forever", "1h, not forever")
 
     def test_default_needs_a_backup_location(self):
         done = subprocess.run([self.programs / "logd", "--data", self.directory / "other", *self.flags[-2:]],

@@ -507,8 +507,11 @@ void MetaGroup::created(const CreateStreamRequest& request, bool existed,
   if (stream == nullptr) {
     return reply(refuse(Errc::kUnavailable, "the stream was deleted meanwhile; retry"));
   }
-  const auto wanted = requested_settings(request, stream->shards.size());
+  auto wanted = requested_settings(request, stream->shards.size());
   if (!wanted) return reply(refuse(wanted.error()));
+  // "Forever" has no effect on a new stream, but conflicts with one that offloads its records.
+  if (is_tiered(*stream) && !wanted->local_retention_ms)
+    wanted->local_retention_ms = request.settings.local_retention_ms;
   const auto same = check_same_settings(*stream, *wanted);
   if (!same) return reply(refuse(same.error()));
   settle_shards(*stream, request.deadline,

@@ -254,6 +254,16 @@ std::string requested_config(const net::StreamSettings& settings, std::string_vi
 Result<void> set_tiering(net::StreamRoute& stream, const net::StreamSettings& update) {
   const std::string enable = requested_config(update, kRemoteStorageEnable);
   if (!is_tiered(stream) && !update.local_retention_ms && !enable.contains("true")) return {};
+  std::optional<std::int64_t> age_ms = stream.local_retention_ms;
+  if (update.local_retention_ms && requested_config(update, kLocalRetentionMs).empty()) {
+    TRY(check_retention("local_retention_ms", *update.local_retention_ms));
+    age_ms = update.local_retention_ms;
+  } else if (!is_tiered(stream) || update.config.contains(kLocalRetentionMs)) {
+    // Kafka's -2 keeps the records on the disks for their whole retention, as -1 does.
+    age_ms = std::max<std::int64_t>(config_number(stream, kLocalRetentionMs).value_or(-1), -1);
+  }
+  // A request to keep the records on the disks must not make the stream tiered for good.
+  if (!is_tiered(stream) && age_ms == -1 && !enable.contains("true")) return {};
   if (is_compacted(stream) || is_internal_stream(stream.name)) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("stream '{}' cannot both have a local retention and be {}", stream.name,
@@ -265,14 +275,7 @@ Result<void> set_tiering(net::StreamRoute& stream, const net::StreamSettings& up
                             "retention; set local.retention.ms=-1 to stop offloading",
                             stream.name));
   }
-  if (update.local_retention_ms && requested_config(update, kLocalRetentionMs).empty()) {
-    TRY(check_retention("local_retention_ms", *update.local_retention_ms));
-    stream.local_retention_ms = update.local_retention_ms;
-  } else if (!is_tiered(stream) || update.config.contains(kLocalRetentionMs)) {
-    // Kafka's -2 keeps the records on the disks for their whole retention, as -1 does.
-    stream.local_retention_ms =
-        std::max<std::int64_t>(config_number(stream, kLocalRetentionMs).value_or(-1), -1);
-  }
+  stream.local_retention_ms = age_ms;
   stream.config.erase(std::string(kRemoteStorageEnable));
   stream.config.erase(std::string(kLocalRetentionMs));
   return {};
@@ -306,6 +309,7 @@ net::StreamSettings with_defaults(net::StreamSettings settings, const net::Strea
   if (takes_default_tiering(settings)) settings.local_retention_ms = defaults.local_retention_ms;
   // The command says "never" by omitting the field.
   if (settings.evict_after_ms.value_or(-1) < 0) settings.evict_after_ms.reset();
+  if (settings.local_retention_ms == -1) settings.local_retention_ms.reset();
   return settings;
 }
 

@@ -64,6 +64,8 @@ class PublishTest : public ClusterTest {
     for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = 1;
     serve();
     mount({store, store, store});
+    // The stream becomes tiered, but offloads nothing yet.
+    set_local_retention(0);
     set_local_retention(-1);
     append_batches(11);
   }
