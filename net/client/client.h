@@ -189,7 +189,8 @@ struct StreamOptions {
   // the write permission, and never conflicts with an existing stream.
   bool for_logs = false;
   // Makes the stream tiered, which cannot be undone: records of this age leave the disks, and are
-  // read from the backup location (docs/operating/tiering.md). Negative: no further ones do.
+  // read from the backup location (docs/operating/tiering.md). Negative: no further ones do, and
+  // a stream that is not tiered stays so, whatever the defaults.
   std::optional<std::chrono::milliseconds> local_retention{};
 };
 
