@@ -171,6 +171,11 @@ std::string eviction_text(const StreamDescription& stream) {
   return eviction_policy_text(stream.evict_after.value_or(kNeverEvict));
 }
 
+// A disk limit deletes no records of a tiered stream, whatever its policy.
+std::string eviction_in_effect(const StreamDescription& stream) {
+  return stream.local_retention ? "never (tiered)" : eviction_text(stream);
+}
+
 // Rejects STREAM/SHARD for commands that apply to a whole stream.
 Result<void> refuse_shard(const std::string& name) {
   const std::size_t slash = name.find('/');
@@ -269,7 +274,7 @@ void tell(Session& session, const StreamDescription& stream, ListFormat format) 
   session.terminal.status(
       fmt::format("stream {}: {} shard{}, kept {}{}", stream.name, stream.shards.size(),
                   stream.shards.size() == 1 ? "" : "s", retention_text(stream),
-                  stream.evict_after ? ", evict " + eviction_text(stream) : ""));
+                  stream.evict_after ? ", evict " + eviction_in_effect(stream) : ""));
   if (stream.retention && stream.local_retention >= stream.retention) {
     session.terminal.status(
         "its records are deleted before they reach the local retention; raise --retention");
@@ -420,7 +425,7 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
     table.add(row({stream.name, std::to_string(stream.shards.size()),
                    size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
                    stream.local_retention ? offloaded : "-", retention_text(stream),
-                   eviction_text(stream), short_time(stream.created, session.global.zone)}));
+                   eviction_in_effect(stream), short_time(stream.created, session.global.zone)}));
   }
   if (options.format == ListFormat::kJson) return ExitCode::kOk;
   if (streams.empty()) {
@@ -476,7 +481,7 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
   }
   session.terminal.data(fmt::format("{} (id {}), kept {}, evict {}, created {}\n", stream.name,
                                     stream.id.value(), retention_text(stream),
-                                    eviction_text(stream),
+                                    eviction_in_effect(stream),
                                     short_time(stream.created, session.global.zone)));
   for (const auto& [name, value] : stream.config) {
     session.terminal.data(fmt::format("  {}={}\n", name, value));

@@ -72,7 +72,7 @@ class Settings(SettingsCase):
         self.assertEqual(self.local("topic"), 2 * HOUR)
 
     def test_offloaded_records_are_reported_everywhere(self):
-        self.logctl("streams", "create", "cold", "--local-retention", "0s")
+        self.logctl("streams", "create", "cold", "--local-retention", "0s", "--evict", "after:1h")
         self.logctl("append", "cold", stdin="one\ntwo\n")
         self.wait_until(lambda: '"offloaded_records":2' in self.node.request("/v1/streams/cold"), "both are offloaded")
         tier = self.logctl_json("streams", "describe", "cold")[0]["shards"][0]["tier"]
@@ -80,7 +80,7 @@ class Settings(SettingsCase):
         self.assertNotIn("unpublished_since", tier)
         listed, = json.loads(self.node.request("/v1/streams?counters=true&match=cold"))["streams"]
         self.assertEqual((listed["records"], listed["bytes"], listed["tier"]), (2, 0, tier))
-        self.assertRegex(self.logctl("streams", "ls"), r"cold +1 +2 +0 B +[1-9]")
+        self.assertRegex(self.logctl("streams", "ls"), r"cold +1 +2 +0 B +[1-9].* never \(tiered\)")
         self.assertRegex(self.logctl("streams", "describe", "cold"), r"LAG\n0 +0 B +\d+ B +2 +0 B +-")
         self.assertRegex(self.node.request("/metrics"), r'lignum_raft_group_offloaded_bytes\{group="\d"\} [1-9]')
         self.assertEqual(self.logctl("read", "cold", "-o", "raw"), "one\ntwo\n")

@@ -196,7 +196,9 @@ function showStreamList(element, signal) {
             'Retention',
             stream => [
               retentionText(stream),
-              stream.evict_after_ms !== undefined && soft(', evictable'),
+              stream.local_retention_ms !== undefined
+                ? soft(`, ${settingsOf(stream).local_retention} local`)
+                : stream.evict_after_ms !== undefined && soft(', evictable'),
             ],
             'minor',
           ],
@@ -348,7 +350,7 @@ function showStream(element, signal, name) {
                 'Size limit',
                 stream.retention_bytes === undefined ? 'unlimited' : bytes(stream.retention_bytes),
               ],
-              ['Eviction', evict.replace(':', ' ')],
+              ['Eviction', local ? 'never (tiered)' : evict.replace(':', ' ')],
               ['Created', fullTime(Date.parse(stream.created))],
               ...Object.entries(stream.config || {}),
             ),
