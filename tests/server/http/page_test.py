@@ -303,6 +303,16 @@ def check_an_incomplete_chart_shows_lower_bounds(page):
                         "Not all records could be counted"])
 
 
+def check_a_failed_read_is_neither_a_record_nor_an_empty_result(page):
+    # With status 200, the read has failed after it began.
+    for status in 200, 503:
+        page.show(f"#streams=web{PAST}")
+        page.run("""window.fetch = (real => (path, options) => path.includes('/records')
+              ? new Response('{"error":"no store"}\\n', {status: %d}) : real(path, options))(fetch);
+            go({query: 'status=500'})""" % status)
+        page.expect_texts("#nothing-text", ["The search has failed: no store"])
+
+
 def check_too_many_fields_are_marked(page):
     append(page.node, "broad", [{"time": "2026-12-01T10:00:00Z", "msg": " ".join(f"f{n}=1" for n in range(301))}])
     page.show(f"#streams=broad{PAST}")

@@ -46,7 +46,7 @@ export function show() {
   stopReading();
   current = new AbortController();
   lastId = '';
-  Object.assign(reach, {top: '', bottom: '', cursor: null, since: null});
+  Object.assign(reach, {top: '', bottom: '', cursor: null, since: null, error: ''});
   setQueryError('');
   hint = '';
   findWords(filterTerms());
@@ -169,6 +169,7 @@ function scheduleReconnect() {
 async function reading(side, read) {
   const {signal} = current;
   reach[side] = 'busy';
+  reach.error = '';
   changed('rows');
   let result = '';
   try {
@@ -179,7 +180,8 @@ async function reading(side, read) {
     if (signal.aborted) return;
     if (error.status === 400) rejectQuery(error.message);
     else if (error.status === 403) deny(error.message);
-    else if (error.status !== 404 && error.status !== 401) showToast(errorMessageOf(error));
+    else if (error.status !== 404 && error.status !== 401) reach.error = errorMessageOf(error);
+    if (reach.error) showToast(reach.error);
   }
   if (signal.aborted) return;
   reach[side] = result;

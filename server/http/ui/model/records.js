@@ -1,6 +1,6 @@
 // Reads records, with the fields that the server has found in them.
 
-import {get, pathOf} from '../lib/api.js';
+import {get, HttpError, pathOf} from '../lib/api.js';
 import {showToast} from '../lib/dom.js';
 import {second, stripAnsi} from '../lib/format.js';
 
@@ -39,7 +39,10 @@ export async function readRecords(names, parameters, signal, take) {
     }
     const found = rowsOf(lines.filter(line => !isNotice(line)));
     if (found.at(-1)?.record.cursor) cursor = found.pop().record.cursor;
+    // A read that fails after it has begun ends with the error instead of a record.
+    const failure = found.at(-1)?.record.error && found.pop().record;
     if (found.length) take(found);
+    if (failure) throw new HttpError(500, failure.error, failure.code);
     if (done) return cursor;
   }
 }

@@ -229,8 +229,9 @@ function showListStatus() {
     end: state.at ? 'There are no newer records' : 'End of the selected time range',
     full: 'Narrow the time range to see more records',
   };
-  $('above').textContent = (rows.length && above[top]) || '';
-  $('below').textContent = (rows.length && !isLive() && below[bottom]) || '';
+  const failure = reach.error && `The search has failed: ${reach.error}`;
+  $('above').textContent = (rows.length && (above[top] || failure)) || '';
+  $('below').textContent = (rows.length && !isLive() && (below[bottom] || failure)) || '';
   $('pill').hidden = following || !unseen;
   $('pill-text').textContent = plural(unseen, 'new record');
   list.classList.toggle('refused', Boolean(queryError));
@@ -240,15 +241,16 @@ function showListStatus() {
   const isConnecting = source && !source.isOpen && !denied;
   const isBusy = top === 'busy' || bottom === 'busy' || isConnecting;
   $('nothing').hidden = !isEmpty;
-  $('nothing-button').hidden = isBusy || !state.query;
+  $('nothing-button').hidden = isBusy || !state.query || Boolean(failure);
   let text = 'There are no records. New ones appear here.';
   if (denied) text = denied;
   else if (isBusy) text = 'Searching …';
+  else if (failure) text = failure;
   else if (!isLive()) text = 'No matching records in this time range.';
   else if (state.query) text = 'No record matches the filter yet. New ones appear here.';
   $('nothing-text').textContent = text;
   $('nothing-streams').textContent = isEmpty && !denied ? selectionNote() : '';
-  if (isEmpty && !isBusy && state.query) askForHint();
+  if (isEmpty && !isBusy && !failure && state.query) askForHint();
 }
 
 function showSelection() {
