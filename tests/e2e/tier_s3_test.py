@@ -150,7 +150,8 @@ class Restore(TierCase):
         restored = self.directory / "restored"
         restored.mkdir()
         subprocess.run([self.programs / "logd", "restore", self.url, "--data", restored / "data", "--token-file",
-                        self.directory / "data/token", "--backup-key-file", self.directory / "key"], check=True)
+                        self.directory / "data/token", "--old-cluster-is-gone", "--backup-key-file",
+                        self.directory / "key"], check=True)
         delete = ("backups", "delete", self.url, source, "--yes")
         self.assertIn("--including-tier", self.run_logctl(*delete).stderr)
         self.logctl(*delete, "--including-tier")
