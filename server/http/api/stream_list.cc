@@ -99,14 +99,15 @@ Result<StreamListing> stream_listing_of(const Request& request) {
                        .limit = limit};
 }
 
-// Returns the member `topics` and a comma, or nothing if there are none. It contains indexes into
-// `page`, because repeating the names could double the size of the reply.
-std::string topic_indexes_member(std::span<const StreamDescription> page) {
+// Returns a member that lists the streams with a property, and a comma, or nothing if there are
+// none. It contains indexes into `page`, because repeating the names could double the reply.
+std::string indexes_member(std::string_view name, std::span<const StreamDescription> page,
+                           auto property) {
   std::vector<std::size_t> indexes;
   for (std::size_t i = 0; i < page.size(); ++i) {
-    if (page[i].is_topic) indexes.push_back(i);
+    if (page[i].*property) indexes.push_back(i);
   }
-  return indexes.empty() ? "" : fmt::format(R"("topics":[{}],)", fmt::join(indexes, ","));
+  return indexes.empty() ? "" : fmt::format(R"("{}":[{}],)", name, fmt::join(indexes, ","));
 }
 
 }  // namespace
@@ -136,7 +137,10 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
   page = page.subspan(std::min<std::size_t>(listing.offset, page.size()));
   page = page.first(std::min<std::size_t>(listing.limit.value_or(page.size()), page.size()));
   if (listing.counters && !listing.by_size) backend.client.measure_streams(page);
-  if (listing.names) body += topic_indexes_member(page);
+  if (listing.names) {
+    body += indexes_member("topics", page, &StreamDescription::is_topic);
+    body += indexes_member("tiered", page, &StreamDescription::local_retention);
+  }
   body += R"("streams":[)";
   std::size_t listed = 0;
   for (const StreamDescription& stream : page) {

@@ -67,6 +67,10 @@ class Console(PageCase):
         self.page.submit(local_retention="36h")
         self.page.expect_text("Keeps on the disks for 36h")
         self.page.expect_text("only in the backup location")
+        # A live search of any other stream goes back to its first record.
+        self.append("cold", 1)
+        self.show("#streams=cold&q=line")
+        self.page.expect_texts("#above", ["Widen the time range to search older records"])
 
     def test_stream_is_created_changed_read_and_deleted(self):
         page = self.page

@@ -4,7 +4,7 @@ import {errorMessageOf, get, pathOf} from '../lib/api.js';
 import {refreshCluster} from '../lib/cluster.js';
 import {showToast} from '../lib/dom.js';
 import {second} from '../lib/format.js';
-import {isoTime} from '../lib/time.js';
+import {isoTime, now} from '../lib/time.js';
 import {chart, countLive, invalidateCounts, readCounts} from './counts.js';
 import {invalidateValues, sampleFields} from './fields.js';
 import {parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
@@ -18,6 +18,7 @@ import {
   changed, filterTerms, hasResult, isByEventTime, isLive, recordQuery, setDenied, setQueryError,
   state,
 } from './state.js';
+import {isTierChosen} from './streams.js';
 import {findWords} from './words.js';
 
 const kHiddenMs = 60e3; // a hidden page stops following after this time
@@ -214,6 +215,12 @@ export async function readOlder() {
     }
   }
   await reading('top', async signal => {
+    // A filter that matches few records would download the whole tier.
+    if (isLive() && filterTerms().length && (await isTierChosen())) {
+      const since = now() - state.span;
+      if (oldest && Date.parse(oldest.append_time) <= since) return 'range';
+      Object.assign(parameters, {since: isoTime(since), range_by: 'append-time'});
+    }
     let found = 0;
     await readRecords(state.streams, parameters, signal, read => {
       found += read.length;
@@ -223,7 +230,8 @@ export async function readOlder() {
       const older = read.filter(({record}) => !positions.has(positionOf(record)));
       if (older.length && !signal.aborted) prependRows(older);
     });
-    return found < parameters.limit ? 'end' : '';
+    if (found >= parameters.limit) return '';
+    return parameters.since ? 'range' : 'end';
   });
 }
 

@@ -23,7 +23,7 @@ export let selected = null; // a row
 export let isDetailOpen = false; // whether all of the selected record is shown
 
 // The paging state of each end of the list: '' (more may exist), 'busy', 'end' or 'full'.
-// `error` says why the last page could not be read.
+// 'range': only the time range was searched. `error` says why the last page could not be read.
 export const reach = {top: '', bottom: '', cursor: null, since: null, error: ''};
 
 export function clearRows() {

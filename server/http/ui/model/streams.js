@@ -19,6 +19,8 @@ const kSearchedMax = 100; // with more streams, the page does not begin by searc
 export let streams = null; // the sorted names; null until the server has sent them
 export let topics = new Set(); // the names that are Kafka topics
 export const isTopic = name => topics.has(name);
+let tiered = []; // the names of the tiered streams
+let firstListing; // the result of watchStreams()
 export let refreshStreams = () => {};
 const listing = {epoch: null, at: 0};
 let namesInView = [];
@@ -70,6 +72,11 @@ export function chosenStreams() {
   return chosen.names;
 }
 
+export async function isTierChosen() {
+  await firstListing;
+  return tiered.some(matcherOf(state.streams));
+}
+
 // Returns a sentence if the selection of streams may be why nothing was found, or else ''.
 export function selectionNote() {
   // Internal streams, such as __audit, are not listed.
@@ -118,6 +125,7 @@ async function readNames(signal) {
   const wasMissing = streams && !chosenStreams().length;
   streams = reply.streams;
   topics = new Set(reply.topics?.map(index => streams[index]));
+  tiered = (reply.tiered || []).map(index => streams[index]);
   Object.assign(listing, {epoch: reply.epoch, at: performance.now()});
   // The stream that the page waits for was created.
   if (wasMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length) show();
@@ -146,7 +154,7 @@ async function readCounters(signal) {
 // Polls until `signal` is aborted. The result is resolved once the names are known, or cannot be.
 export function watchStreams(signal) {
   listing.epoch = null;
-  return new Promise(listed => {
+  firstListing = new Promise(listed => {
     refreshStreams = poll(signal, 3 * second, async request => {
       try {
         if (listing.epoch === null) await readNames(request);
@@ -161,4 +169,5 @@ export function watchStreams(signal) {
       changed('rates');
     });
   });
+  return firstListing;
 }

@@ -223,7 +223,11 @@ list.addEventListener(
 // Updates the status messages above and below the list, and the empty state.
 function showListStatus() {
   const {top, bottom} = reach;
-  const above = {busy: 'Loading older records …', end: 'There are no older records'};
+  const above = {
+    busy: 'Loading older records …',
+    end: 'There are no older records',
+    range: 'Widen the time range to search older records',
+  };
   const below = {
     busy: 'Reading …',
     end: state.at ? 'There are no newer records' : 'End of the selected time range',
@@ -246,7 +250,7 @@ function showListStatus() {
   if (denied) text = denied;
   else if (isBusy) text = 'Searching …';
   else if (failure) text = failure;
-  else if (!isLive()) text = 'No matching records in this time range.';
+  else if (!isLive() || top === 'range') text = 'No matching records in this time range.';
   else if (state.query) text = 'No record matches the filter yet. New ones appear here.';
   $('nothing-text').textContent = text;
   $('nothing-streams').textContent = isEmpty && !denied ? selectionNote() : '';
