@@ -68,6 +68,7 @@ constexpr const char* kRemainingCopies = R"(copies can remain (docs/operating/er
   - on each node's disk until it has rewritten the affected segments; 'logctl stat' shows that
   - on nodes that are down or cut off, until they have caught up
   - in earlier backups, until they expire; restoring one brings the records back
+  - with tiered streams, also in later backups, as long as they warn of erased records
   - in trimmed or expired records, which stay on disk until the next purge (purge_interval), and
     in a batch that a trim has cut, until you trim past it
   - in alerts, metrics and their history, and rules can still send them to receivers; an
