@@ -35,7 +35,7 @@ function settingFields(values = {}) {
     textField(name, label, {
       hint,
       value: values[name],
-      ...(values[name] ? {required: ''} : {placeholder: name in values ? 'off' : 'default'}),
+      ...(values[name] ? {required: ''} : {placeholder: name in values ? 'forever' : 'default'}),
     });
   return [
     fieldRow(
@@ -50,7 +50,7 @@ function settingFields(values = {}) {
     field(
       'local_retention',
       'Keep on the disks for',
-      'Such as 7d. Older records move to the backup location, which then has their only copy. This cannot be undone.',
+      'Such as 1d; less than records are kept. Older ones move to the backup location, which then has their only copy. This cannot be undone.',
     ),
   ];
 }
