@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <tuple>
 #include <variant>
 #include <vector>
 
@@ -39,15 +40,17 @@ class TierFeature final : public Feature {
     // With the feature "disk-limit", this policy would delete the records of any other stream.
     context.admin.set_up(
         {"streams", "set", stream_.name, "--local-retention", "0s", "--evict", "after:0s"});
+    // On a busy machine, no backup may finish during the faults. If none does now either, the run
+    // reports that it had nothing to check.
+    for (std::uint64_t i = 0; i < kRecordsPerRead; ++i) append();
+    std::ignore = eventually(cluster::kPatience, [this] { return read_offloaded() && read_ > 0; });
+    read_ = 0;
   }
 
   void run_until(StopSignal& stop) override {
     while (stop.wait_for(kPause)) {
       set_outage(static_cast<int>(context_.recorder.seconds()) % kCycleSeconds >= kUpSeconds);
-      const std::string value = fmt::format(R"({{"msg":"tiered","id":"{:x}"}})", random_.next());
-      const auto ack =
-          client_->append_wait(stream_.name, {.key = to_bytes(value), .value = to_bytes(value)});
-      if (ack) acknowledged_[ack->shard][ack->offset] = value;
+      append();
       if (!read_offloaded()) ++failed_reads_;
     }
     set_outage(false);
@@ -81,6 +84,13 @@ class TierFeature final : public Feature {
   // The store is available for the first kUpSeconds of each cycle.
   static constexpr int kCycleSeconds = 25;
   static constexpr int kUpSeconds = 21;
+
+  void append() {
+    const std::string value = fmt::format(R"({{"msg":"tiered","id":"{:x}"}})", random_.next());
+    const auto ack =
+        client_->append_wait(stream_.name, {.key = to_bytes(value), .value = to_bytes(value)});
+    if (ack) acknowledged_[ack->shard][ack->offset] = value;
+  }
 
   // To the nodes, this looks like an unmounted file system.
   void set_outage(bool down) {
