@@ -90,8 +90,9 @@ class Cluster:
         return sum(shard["start_offset"] for stream in LOG_STREAMS for shard in self.shards(stream))
 
     def within_limits(self):
+        # The exit status is not 0 while a disk is full.
         stats = [subprocess.run([*self.client, "--endpoints", peer, "stat", "-o", "json"],
-                                stdout=subprocess.PIPE, check=True).stdout for peer in self.peers]
+                                stdout=subprocess.PIPE, check=False).stdout for peer in self.peers]
         limits = [json.loads(stat)["disk_limit"] for stat in stats]
         return all(limit["used_bytes"] <= limit["limit_bytes"] for limit in limits)
 

@@ -10,6 +10,7 @@ The disks are those of disk_limit_bench.py. See tests/e2e/s3_test.py for install
 """
 
 import argparse
+import base64
 import contextlib
 import json
 import pathlib
@@ -18,6 +19,7 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
 import time
 
 from disk_limit_bench import LINE_BYTES, NO_LINE_ENDS, Cluster, digest_of, run_in_namespace
@@ -73,6 +75,8 @@ class TieredCluster(Cluster):
         self.stop()
         self.nodes = [self.start(number) for number in range(3)]
         self.wait_until_formed()
+        # The nodes hand leaderships over after a start, which would delay the first read.
+        time.sleep(2)
 
     def spawn(self, *words, **options):
         process = subprocess.Popen(self.command(*words), **options)
@@ -80,8 +84,18 @@ class TieredCluster(Cluster):
         self.stack.callback(process.kill)
         return process
 
-    def append(self, stream, lines):
-        writer = self.spawn("-q", "append", stream, "--multiline", "off", stdin=subprocess.PIPE)
+    def append(self, stream, lines, *flags):
+        """Returns False if the append fails or meets a full disk, for which logctl would wait forever."""
+        writer = self.spawn("append", stream, *flags, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+
+        def watch():
+            for message in writer.stderr:
+                if b" appended to " not in message:
+                    print(message.decode(), end="", flush=True)
+                if b"disk is full" in message:
+                    writer.kill()
+
+        threading.Thread(target=watch, daemon=True).start()
         with contextlib.suppress(BrokenPipeError), writer.stdin:
             writer.stdin.writelines(lines)
         return writer.wait() == 0
@@ -102,13 +116,13 @@ class TieredCluster(Cluster):
                       f"per TB {len(made) * 1e12 / size:,.0f} requests and {moved * 1e3 / size:.1f} GB")
 
 
-def live_rate(cluster, stream, records=2_000_000):
+def live_rate(cluster, stream, records):
     """Returns the records per second that pass from a writer to a live tail."""
     cluster.logctl("streams", "create", stream, "--local-retention", "1d")
     tail = cluster.spawn("tail", "-f", stream, "--from", "start", "-o", "raw", stdout=subprocess.PIPE)
     began = time.monotonic()
     with subprocess.Popen(["head", f"-{records}"], stdin=tail.stdout, stdout=subprocess.DEVNULL):
-        if not cluster.append(stream, [b"a recent record\n" * records]):
+        if not cluster.append(stream, [b"a recent record\n" * records], "--multiline", "off"):
             tail.kill()
             sys.exit("an append failed")
     tail.kill()
@@ -117,14 +131,17 @@ def live_rate(cluster, stream, records=2_000_000):
 
 def measure_isolation(cluster, arguments):
     cluster.restart()
-    alone = max(live_rate(cluster, f"alone{turn}") for turn in range(3))
-    end = cluster.shards("app")[0]["end_offset"]
+    records = 1000 * arguments.total_mb
+    alone = max(live_rate(cluster, f"alone{turn}", records) for turn in range(3))
+    shards = cluster.shards("app")
     with cluster.proxy.failing("hang"):
         for number in range(arguments.readers):
-            cluster.spawn("tail", "-f", "app/0", "--from", str(end * number // arguments.readers),
+            shard = shards[number % len(shards)]
+            cluster.spawn("tail", "-f", f"app/{shard['shard']}",
+                          "--from", str(shard["end_offset"] * number // arguments.readers),
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         time.sleep(5)
-        beside = max(live_rate(cluster, f"beside{turn}") for turn in range(3))
+        beside = max(live_rate(cluster, f"beside{turn}", records) for turn in range(3))
         peak = max(int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{node.pid}/status").read_text())[1])
                    for node in cluster.nodes)
         began = time.monotonic()
@@ -141,6 +158,8 @@ def reads(arguments, stack):
     def lines():
         nonlocal size, trace
         for number, record in enumerate(service_log(records, 8, now - DAY, now)):
+            # Without keys, all records would go to one shard.
+            record["key"] = str(number // 10)
             line = json.dumps(record, separators=(",", ":")).encode() + b"\n"
             size += len(line)
             if number == records // 2:
@@ -150,15 +169,17 @@ def reads(arguments, stack):
     # The first backup waits until all records are there, so that it writes full bundles.
     with cluster.proxy.failing("denied"):
         cluster.logctl("streams", "create", "app", "--shards", str(arguments.shards), "--local-retention", "0s")
-        if not cluster.append("app", lines()):
+        if not cluster.append("app", lines(), "--json", "--key-field", "key"):
             sys.exit("an append failed")
         cluster.stop()
     with cluster.measured(f"offload {size / 1e6:.0f} MB", size):
         cluster.restart()
         cluster.wait_until(lambda: all(shard.get("bytes") == 0 for shard in cluster.shards("app")), "all is offloaded")
+        # An interrupted backup would be repeated during the reads.
+        cluster.wait_until(lambda: " stored in s3:" in cluster.logs(), "the backup ends")
     minute = f"-S {rfc3339(now - DAY / 2)} -U {rfc3339(now - DAY / 2 + 60)}"
     for command in ("read app/0 -n 1", "read app -o raw", f"read app trace_id={trace}", f"read app {minute}",
-                    "count app --by level", "count app --by host"):
+                    "count app --by level", "count app status=200 --by path"):
         cluster.restart()
         with cluster.measured(command, size):
             subprocess.run(cluster.command(*command.split()), stdout=subprocess.DEVNULL, check=True)
@@ -180,11 +201,15 @@ def space(arguments, stack):
             chunk = [b"x" + generator.randbytes(LINE_BYTES - 3).translate(NO_LINE_ENDS) + b"x\n"
                      for _ in range(10**6 // LINE_BYTES)]
             digest += digest_of(chunk)
-            yield from chunk
+            for line in chunk:
+                yield b'{"key":"%d","msg":{"base64":"%s"}}\n' % (generator.getrandbits(32), base64.b64encode(line[:-1]))
             time.sleep(max(0, due - time.monotonic()))
 
+    def write(stream, megabytes):
+        return cluster.append(stream, lines(megabytes), "--records")
+
     with cluster.measured(f"write {arguments.total_mb} MB", arguments.total_mb * 10**6):
-        if not cluster.append("app", lines(arguments.total_mb)) or "not enough disk space" in cluster.logs():
+        if not write("app", arguments.total_mb) or "segment cannot be prepared" in cluster.logs():
             sys.exit(f"a disk has filled although the store works:\n{cluster.logs()}")
     written = digest
     local = sum(shard["bytes"] for shard in cluster.shards("app"))
@@ -193,14 +218,15 @@ def space(arguments, stack):
     shutil.rmtree(cluster.disks[2] / "data")
     cluster.nodes[2] = cluster.start(2)
     cluster.wait_until_formed()
-    print(f"a replaced node has {shutil.disk_usage(cluster.disks[2]).used / local:.2f} times the local records")
+    used = shutil.disk_usage(cluster.disks[2]).used - (cluster.disks[2] / "data/reserve").stat().st_size
+    print(f"a replaced node has {used / local:.2f} times the local records")
     # This writer fails, so it gets a stream whose content is not compared.
     cluster.logctl("streams", "create", "flood", "--shards", str(arguments.shards), "--local-retention", "1d")
     with cluster.proxy.failing("down"):
-        if cluster.append("flood", lines(2 * arguments.disk_mib)):
+        if write("flood", 2 * arguments.disk_mib):
             sys.exit("the disks did not fill during the outage")
     began = time.monotonic()
-    cluster.wait_until(lambda: cluster.within_limits() and cluster.append("flood", lines(10)), "appends resume")
+    cluster.wait_until(lambda: cluster.within_limits() and write("flood", 10), "appends resume")
     print(f"full disks recover {time.monotonic() - began:.0f} s after the outage")
     reader = cluster.spawn("read", "app", "-o", "raw", stdout=subprocess.PIPE)
     if digest_of(reader.stdout) != written or any(shard["start_offset"] for shard in cluster.shards("flood")):
