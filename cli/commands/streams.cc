@@ -634,6 +634,11 @@ Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options) {
                                               options.stream, cuts.front().start.value()));
     return ExitCode::kOk;
   }
+  // The error about a full disk advises a trim.
+  if (tier_totals(stream).offloaded_records != 0) {
+    session.terminal.status(
+        "a trim deletes the offloaded records first, which frees no disk space");
+  }
   const std::string what = describe(options, cuts);
   if (options.dry_run) {
     session.terminal.status(what + " (not done: --dry-run)");

@@ -84,6 +84,7 @@ class Settings(SettingsCase):
         self.assertRegex(self.logctl("streams", "describe", "cold"), r"LAG\n0 +0 B +\d+ B +2 +0 B +-")
         self.assertRegex(self.node.request("/metrics"), r'lignum_raft_group_offloaded_bytes\{group="\d"\} [1-9]')
         self.assertEqual(self.logctl("read", "cold", "-o", "raw"), "one\ntwo\n")
+        self.assertIn("frees no disk", self.run_logctl("streams", "trim", "cold/0", "--before", "1", "--dry-run").stderr)
 
 
 class NodeDefault(SettingsCase):
