@@ -172,7 +172,7 @@ std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& tabl
   if (end == shard->local_from()) return WallTime::min();
   const TierTable& tier = deps_.state.tier();
   const WallTime published = tier.ranges(key, Offset(end.value() - 1)).front().last_append;
-  if (now.wall - tier.version() <= 2 * deps_.backup_interval) return published;
+  if (deps_.ages.publication_age(now) <= 2 * deps_.backup_interval) return published;
   // The records are unreadable until the store returns, which only an eviction policy allows.
   return std::min(std::optional(published), evictable_until(table, key.stream, now));
 }

@@ -138,6 +138,14 @@ std::optional<WallTime> AgeTracker::appended_before(std::int64_t age_ms, const N
   return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kMillisecond);
 }
 
+Duration AgeTracker::publication_age(const Now& now) const {
+  const WallTime published = state_.tier().version();
+  const WallTime confirmed = replica_.confirmed_clock().at(now);
+  // Confirmed time misses downtime, and append times may be ahead of the wall clock for years.
+  return std::max({Duration::zero(), now.wall - published,
+                   confirmed - state_.ages().noted_at(published).value_or(confirmed)});
+}
+
 std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until, const ShardState& state,
                                          ShardHistory& history, storage::FooterSet& footers) {
   const Shard& shard = state.shards().at(key);
@@ -265,13 +273,19 @@ std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
     return std::nullopt;
   // Only a backup proves that the objects still exist. The store may have been given up since the
   // last one, so a new local retention waits for the next.
-  if (env_.now().wall - published > kHour) return std::nullopt;
+  const Now now = env_.now();
+  const Duration since = ages_.publication_age(now);
+  if (since > kHour) return std::nullopt;
   const std::int64_t age_ms = local_retention_ms(key.stream);
-  const auto old = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, env_.now());
+  const auto old = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, now);
   if (!old) return std::nullopt;
   // The records must also have had that age at the last publication. Otherwise more and more of
-  // them would become unreadable during an outage of the store.
-  const WallTime until = std::min(*old, published - age_ms * kMillisecond);
+  // them would become unreadable during an outage of the store. Either clock can show that: append
+  // times almost stand still after a wall clock was ahead.
+  const WallTime old_then =
+      std::max(published - age_ms * kMillisecond,
+               ages_.appended_before(age_ms + to_millis(since), now).value_or(WallTime::min()));
+  const WallTime until = std::min(*old, old_then);
   const auto point = find_offload(key, until, state_, history_, footers);
   if (!point) return std::nullopt;
   return DueOffload{.key = key, .point = *point, .local_retention_ms = age_ms};

@@ -57,6 +57,8 @@ class AgeTracker {
   // Returns the highest append time of the records that are at least `age_ms` old in confirmed
   // time, or nullopt if it is unknown.
   [[nodiscard]] std::optional<WallTime> appended_before(std::int64_t age_ms, const Now& now) const;
+  // Returns the time since the group last published to its tier, which is never negative.
+  [[nodiscard]] Duration publication_age(const Now& now) const;
 
  private:
   // If the count of confirmed time was interrupted since the last record, proposes an entry that

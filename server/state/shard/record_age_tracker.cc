@@ -70,6 +70,11 @@ std::optional<WallTime> RecordAgeTracker::appended_by(WallTime confirmed) const 
   return after == notes_.begin() ? std::nullopt : std::optional((after - 1)->append_time);
 }
 
+std::optional<WallTime> RecordAgeTracker::noted_at(WallTime append_time) const {
+  const auto note = std::ranges::lower_bound(notes_, append_time, {}, &AgeNote::append_time);
+  return note == notes_.end() ? std::nullopt : std::optional(note->confirmed);
+}
+
 std::optional<AgeNote> RecordAgeTracker::newest() const {
   return notes_.empty() ? std::nullopt : std::optional(notes_.back());
 }

@@ -58,6 +58,8 @@ class RecordAgeTracker {
   // Returns the highest append time S such that all records with append times up to S had been
   // appended by `confirmed`. Empty if unknown.
   [[nodiscard]] std::optional<WallTime> appended_by(WallTime confirmed) const;
+  // Returns the confirmed time of the first note that covers `append_time`, if there is one.
+  [[nodiscard]] std::optional<WallTime> noted_at(WallTime append_time) const;
   [[nodiscard]] std::optional<AgeNote> newest() const;
   // True if an outage was recorded whose length is not proven yet.
   [[nodiscard]] bool has_gap() const { return gap_.has_value(); }

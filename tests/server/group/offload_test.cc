@@ -173,6 +173,27 @@ TEST_F(OffloadTest, NewLocalRetentionDoesNotTrustAnOldPublication) {
   EXPECT_TRUE(shard().has_offloaded());
 }
 
+TEST_F(OffloadTest, RecordsAndPublicationsAgeAfterAClockWasAhead) {
+  serve();
+  set({.local_retention_ms = 30'000});
+  on_leader([](DataGroup& group) {
+    Entry entry;
+    entry.header.kind = EntryKind::kNoOp;
+    ASSERT_TRUE(group.replica().propose_at_least(group.env().now().wall + kDay, std::move(entry)));
+  });
+  append_and_publish(100);
+  append(1);
+  clients->advance(kMinute);
+  EXPECT_FALSE(shard().has_offloaded());
+  append_and_publish(100);
+  append(1);
+  EXPECT_EQ(shard().local_start, Offset(101));
+  // The backup is then overdue.
+  clients->advance(kMinute);
+  exceed_limit();
+  EXPECT_EQ(shard().local_start, Offset(101));
+}
+
 TEST_F(OffloadTest, RetentionKeepsYoungOffloadedRecords) {
   serve();
   set({.retention_ms = 90'000, .local_retention_ms = 0});
