@@ -40,6 +40,10 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
   if (deps_.router.feature_level() < kTrimTimesLevel) last_trimmed.reset();
   const bool evicts =
       cause.kind == TrimCause::Kind::kDiskLimit && deps_.router.feature_level() >= kTieringLevel;
+  // The state would ignore this trim. Success would let the caller trim the next section of a moved
+  // shard, and readers take all sections before a trimmed one for deleted.
+  if (evicts && shard->has_offloaded())
+    return fail(Errc::kInvalidArgument, "offloaded records are never evicted");
   TRY_ASSIGN(
       id, deps_.propose(encode_trim_shard(key, start, last_trimmed.value_or(WallTime()), evicts)));
   // This replaces a proposal of an earlier term, whose entry was truncated.

@@ -53,7 +53,8 @@ class Trimmer {
   explicit Trimmer(Deps deps);
 
   // Proposes to delete the records below `start` from a section that is open in this group. Fails
-  // like Deps::propose. `last_trimmed` is the append time of the last of them, if it is known.
+  // like Deps::propose, or with kInvalidArgument for an eviction of offloaded records.
+  // `last_trimmed` is the append time of the last of them, if it is known.
   [[nodiscard]] Result<LogId> trim(ShardKey key, Offset start, TrimCause cause,
                                    std::optional<WallTime> last_trimmed = std::nullopt);
   // Proposes to offload records. That deletes none, so it has no cause and is not reported.

@@ -21,6 +21,7 @@
 #include "raft/entry.h"
 #include "server/group/data/data_group.h"
 #include "server/group/host/group_files.h"
+#include "server/group/trim_cause.h"
 #include "server/replica/housekeeper.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
@@ -249,6 +250,21 @@ TEST_F(OffloadTest, DiskLimitOffloadsPublishedRecordsAndDeletesNone) {
     EXPECT_GT(shard().local_start, Offset(75));
     EXPECT_LE(shard().local_start, Offset(100));
   }
+}
+
+// The group of a newer section asks for this if recovered metadata has forgotten the tiering.
+TEST_F(OffloadTest, EvictionOfAnOffloadedSectionFails) {
+  serve();
+  set({.local_retention_ms = 0});
+  append_and_publish(10);
+  bool refused = false;
+  on_leader([&](DataGroup& group) {
+    group.trim(key, Offset(10), {.kind = TrimCause::Kind::kDiskLimit},
+               group.env().now().monotonic + kSettle,
+               [&](const auto& outcome) { refused = !outcome; });
+  });
+  clients->advance(kSettle);
+  EXPECT_TRUE(refused);
 }
 
 TEST_F(OffloadTest, OverdueBackupOffloadsOnlyEvictableRecords) {
