@@ -669,7 +669,7 @@ storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
                     ? repeated
                     : std::make_shared<TierSearch>(history_.state(), offloaded, options,
                                                    search.request.job->reads_until());
-  return std::bind_front(&TierSearch::run, search.tier, tier_.finder());
+  return std::bind_front(&TierSearch::run, search.tier, tier_.cache_lookup());
 }
 
 bool ShardReader::download_for(const SearchPtr& search) {

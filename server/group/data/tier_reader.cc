@@ -157,7 +157,7 @@ void TierReader::serve_all() {
   for (Waiter& waiter : std::exchange(waiters_, {})) serve(std::move(waiter));
 }
 
-std::function<TierObjectPtr(const TierObjectRef&)> TierReader::finder() const {
+std::function<TierObjectPtr(const TierObjectRef&)> TierReader::cache_lookup() const {
   TierCache* const cache = deps_.cache();
   return [kept = cache == nullptr ? nullptr : cache->shared_from_this(),
           now = deps_.env.now().monotonic](const TierObjectRef& object) {

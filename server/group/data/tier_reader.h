@@ -73,7 +73,7 @@ class TierReader {
   // Replies with the object. If a sidecar is missing or corrupt, its bundle stands in for it.
   void load(TierObjectRef object, TierWait wait, Reply<TierObjectPtr> reply);
   // The result returns an object if it is in memory, and otherwise null. Any thread may call it.
-  [[nodiscard]] std::function<TierObjectPtr(const TierObjectRef&)> finder() const;
+  [[nodiscard]] std::function<TierObjectPtr(const TierObjectRef&)> cache_lookup() const;
   // Starts a download if there is room for it.
   void prefetch(const TierObjectRef& object, const std::string& account) const;
 
