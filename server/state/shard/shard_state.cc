@@ -238,10 +238,26 @@ void ShardState::open(const schema::ShardCommand& command) {
     shard.producers = ProducerTable(sessions_max_);
     shard.start = shard.next = Offset(body.start());
     shard.chain = {.low = body.chain_low(), .high = body.chain_high()};
+    skip_published_offsets(at->first);
   }
   shard.retention_ms = body.retention_ms();
   shard.retention_bytes = body.retention_bytes();
   changed_shards_.insert(at->first);
+}
+
+void ShardState::skip_published_offsets(ShardKey key) {
+  Shard& shard = shards_.at(key);
+  // The gap of one offset tells a backup's readers that the hash chain does not continue.
+  if (const auto old = tier_.ranges(key, shard.next); !old.empty())
+    shard.start = shard.next = old.back().end + 1;
+  if (net::section_of(key) > 0) return;
+  const ShardKey log = net::compacted_log_of(key);
+  const auto chunks = tier_.ranges(log);
+  if (chunks.empty() || shards_.contains(log)) return;
+  const Offset at = chunks.back().end + 1;
+  shard.compaction = {.current = {.below = shard.start, .stored_at = at}};
+  shards_.emplace(log, Shard{.start = at, .next = at, .producers = ProducerTable(sessions_max_)});
+  changed_shards_.insert(log);
 }
 
 void ShardState::drop(ShardKey key) {
@@ -471,6 +487,7 @@ Result<void> ShardState::take(const schema::TakeShard& body) {
     newest_batch_ = std::max(newest_batch_.value_or(WallTime()), shard.last_append);
   note_changed(key, shard);
   shards_.insert_or_assign(key, std::move(shard));
+  skip_published_offsets(key);
   return {};
 }
 

@@ -248,6 +248,10 @@ class ShardState final : public StateMachine {
   Result<void> restore_consumers(ShardKey home, std::string_view key, std::string_view value);
   void note_age(const schema::NoteAge& body);
   void open(const schema::ShardCommand& command);
+  // Starts a new shard above the offsets that the tier lists for its key. There are some if a lost
+  // quorum of group 0 has undone the deletion of its stream. Their bundles would otherwise pass for
+  // copies of the new records, and the group could never publish again.
+  void skip_published_offsets(ShardKey key);
   void drop(ShardKey key);
   void trim(const schema::TrimShard& body);
   [[nodiscard]] Result<TierTable> published(const schema::PublishBundles& body, WallTime now) const;

@@ -15,6 +15,7 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/commands.pb.h"
+#include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -102,6 +103,24 @@ TEST_F(TierTableTest, EvenAnEmptyPublicationFencesOlderJobs) {
     EXPECT_EQ(publish(run({})), Errc{});
     EXPECT_EQ(publish(paused), Errc::kOtherHistory);
   }
+}
+
+TEST_F(TierTableTest, ReopenedShardDoesNotReusePublishedOffsets) {
+  const ShardKey section = net::stored_key(kKey, 1);
+  const ShardKey log = net::compacted_log_of(kKey);
+  auto old = run({{0, 10}, {10, 20}, {20, 30}});
+  old.mutable_sublists(1)->mutable_shards(0)->set_shard(section.shard.value());
+  old.mutable_sublists(2)->mutable_shards(0)->set_shard(log.shard.value());
+  ASSERT_EQ(publish(old), Errc{});
+  apply(encode_drop_shard(kKey));
+  apply(encode_open_shard({.key = kKey}));
+  apply(encode_take_shard(section, Shard(), wall_time(1)));
+  for (const ShardKey key : {kKey, section, log}) {
+    const Shard* const reopened = state.find(key);
+    ASSERT_NE(reopened, nullptr);
+    EXPECT_GT(reopened->start, state.tier().ranges(key).back().end);
+  }
+  EXPECT_EQ(publish(run({})), Errc{});
 }
 
 TEST_F(TierTableTest, MalformedPublicationsAreIgnored) {
