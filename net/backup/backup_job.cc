@@ -158,6 +158,8 @@ class BackupJob {
   std::map<GroupId, Source> sources_;
   std::string last_name_;
   WallTime last_order_;
+  // Whether the newest readable backup holds the tier; empty if there is none.
+  std::optional<bool> last_published_;
   // The bundles of the last backup, and until when they are locked.
   std::set<std::string> last_bundles_;
   WallTime last_locked_until_;
@@ -243,6 +245,13 @@ Result<void> BackupJob::claim_tier() {
   const auto found = confirm(sublists.back());
   if (found) return repository_.put_tier_marker();
   if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
+  // Once a loss is accepted, expiry would delete what may be the last copy of those records.
+  if (!last_published_.value_or(true)) {
+    return fail(Errc::kUnavailable,
+                "this location holds an independent backup, from which the nodes cannot read "
+                "offloaded records; copy the files from the previous backup.url. If they are lost, "
+                "run 'logd restore' from this location, or set backup.url to an empty one");
+  }
   if (!options_.accepted_losses) {
     return fail(
         Errc::kUnavailable,
@@ -333,6 +342,7 @@ Result<void> BackupJob::find_last() {
       outcome_.warnings.push_back(backup.error().message());
       continue;
     }
+    if (!last_published_.has_value()) last_published_ = backup->published();
     // A forgotten setting must not publish all records.
     if (!backup->key_id().empty() && options_.keys.empty()) {
       return fail(Errc::kInvalidArgument,

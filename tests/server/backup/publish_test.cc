@@ -298,6 +298,16 @@ TEST_F(PublishTest, IndependentCopyHasOffloadedRecords) {
   expect_verified(*other);
 }
 
+TEST_F(PublishTest, AcceptedLossCannotReplaceAnIndependentCopy) {
+  offload();
+  ASSERT_TRUE(back_up(other.get()).complete());
+  mount({other, other, other});
+  options.accepted_losses.emplace();
+  EXPECT_THAT(failure_in(*other), HasSubstr("logd restore"));
+  mount({store, store, store});
+  EXPECT_EQ(failure_in(*other), "");
+}
+
 TEST_F(PublishTest, LostObjectsAreRebuiltUnderNewNames) {
   back_up();
   const auto old = bundles();
