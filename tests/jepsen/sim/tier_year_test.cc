@@ -1,7 +1,8 @@
 // Measures the uploads and the replicated state of a tier over more than a year.
 //
-// The run is to scale. A day lasts two seconds on the node, and brings one record for each of 400
-// shards. Those of one group fill about one bundle, which stands for 64 MiB.
+// The run is to scale. A day lasts two seconds on the node, and brings one record for each shard.
+// Those of one group fill about one bundle, which stands for 64 MiB. Groups share no objects, so
+// one group stands for the eight of a cluster with 400 shards; kGroups scales the run.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -51,16 +52,15 @@ class TierYear : public testing::Test, public NodeObserver {
  protected:
   struct Stream {
     const char* name;
-    std::uint32_t shards;
     std::int64_t days;
   };
-  static constexpr std::array<Stream, 3> kStreams = {
-      {{.name = "month", .shards = 134, .days = 30},
-       {.name = "quarter", .shards = 133, .days = 90},
-       {.name = "year", .shards = 133, .days = 365}}};
+  static constexpr std::array<Stream, 3> kStreams = {{{.name = "month", .days = 30},
+                                                      {.name = "quarter", .days = 90},
+                                                      {.name = "year", .days = 365}}};
   static constexpr Duration kNodeDay = 2 * kSecond;
-  static constexpr std::uint64_t kShards = 400;
-  static constexpr std::uint32_t kGroups = 8;
+  static constexpr std::uint32_t kGroups = 1;
+  static constexpr std::uint32_t kStreamShards = 17 * kGroups;
+  static constexpr std::uint64_t kShards = kStreams.size() * kStreamShards;
   static constexpr std::size_t kValueBytes = 1000;
   // A day's records of one group, with room for their frames.
   static constexpr std::size_t kBundleBytes = kShards / kGroups * (kValueBytes + 300);
@@ -71,7 +71,7 @@ class TierYear : public testing::Test, public NodeObserver {
       net::Call call;
       wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
       request.set_name(stream.name);
-      request.set_shards(stream.shards);
+      request.set_shards(kStreamShards);
       request.set_retention_ms(to_millis(stream.days * kNodeDay));
       request.set_local_retention_ms(to_millis(7 * kNodeDay));
       call.deadline = world_.now() + 10 * kSecond;
@@ -88,7 +88,7 @@ class TierYear : public testing::Test, public NodeObserver {
     Record record;
     record.value = to_bytes(std::string(kValueBytes, 'x'));
     for (const Stream& stream : kStreams) {
-      for (std::uint32_t shard = 0; shard < stream.shards; ++shard) {
+      for (std::uint32_t shard = 0; shard < kStreamShards; ++shard) {
         record.shard = ShardNumber(shard);
         TRY(client_.append(stream.name, record,
                            [](const Result<AppendAck>& ack) { EXPECT_TRUE(ack); }));
@@ -164,10 +164,11 @@ TEST_F(TierYear, UploadsAndStateStayProportionalToTheRecords) {
       static_cast<double>(sum.retained * kGroups * net::kColumnBundleBytes) / kShards / 1e12;
   const double state_per_terabyte = static_cast<double>(sum.state_bytes) / terabytes;
   std::cout << uploads << " uploads per record, " << state_per_terabyte
-            << " bytes of state per TB\n";
+            << " bytes of state per TB, " << sum.retained / kShards << " days retained, "
+            << sum.local / kShards << " local\n";
   EXPECT_LE(uploads, 3);
   EXPECT_LT(state_per_terabyte, 1e6);
-  // The three retentions average 161.3 days. Retention may be late, but never early.
+  // The three retentions average 161.7 days. Retention may be late, but never early.
   EXPECT_THAT(sum.retained / kShards, testing::AllOf(testing::Ge(160U), testing::Le(170U)));
   EXPECT_LE(sum.local / kShards, 10U);
 }
