@@ -427,7 +427,8 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                                fetch_offloaded(request, *bundle, nullptr, std::move(reply));
                              });
   }
-  auto plan = replica_.log().read_shard(request.shard, read_options(request, bounds));
+  const storage::ShardReadOptions options = read_options(request, bounds);
+  auto plan = replica_.log().read_shard(request.shard, options);
   if (plan->in_memory()) {
     Fetched fetched = run(*plan, request, bounds.next);
     // Decompressing and compressing batches would take too long on the reactor.
@@ -436,7 +437,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
     }
     plan.reset();
   }
-  fetch_cold(request, bounds, std::move(plan), nullptr, std::move(reply));
+  fetch_cold(request, bounds, options, std::move(plan), nullptr, std::move(reply));
 }
 
 void ShardReader::fetch_offloaded(const ReadRequest& request, const TierReader::Bundle& bundle,
@@ -458,7 +459,8 @@ void ShardReader::fetch_offloaded(const ReadRequest& request, const TierReader::
   if (request.level_mask != kLevelMaskAll && (request.level_mask & part.level_mask()) == 0) {
     return finish(request, *bounds, {}, std::move(reply));
   }
-  if (object) return fetch_cold(request, *bounds, nullptr, std::move(object), std::move(reply));
+  const storage::ShardReadOptions options = read_options(request, *bounds);
+  if (object) return fetch_cold(request, *bounds, options, {}, std::move(object), std::move(reply));
   tier_.load({.kind = TierObjectKind::kBundle, .record = bundle.record}, store_wait(request),
              [this, request, bundle, reply = std::move(reply)](auto loaded) mutable {
                if (!loaded) return reply(std::unexpected(loaded.error()));
@@ -471,9 +473,9 @@ void ShardReader::fetch_offloaded(const ReadRequest& request, const TierReader::
 }
 
 void ShardReader::fetch_cold(const ReadRequest& request, const ShardBounds& bounds,
+                             storage::ShardReadOptions options,
                              std::unique_ptr<storage::ReadPlan> plan, TierObjectPtr bundle,
                              Reply<ReadOutcome> reply) {
-  storage::ShardReadOptions options = read_options(request, bounds);
   std::size_t reserved = 0;
   if (request.memory) {
     const std::size_t expected = expected_read_bytes(options);

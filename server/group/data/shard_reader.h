@@ -188,10 +188,10 @@ class ShardReader {
   void park(const ReadRequest& request, Reply<ReadOutcome> reply, net::Grant slot);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
   // Reads on Pool::kRead: from `bundle`, or from the log if that is null. `plan` is an unused plan
-  // for the whole request, or null.
+  // for `options`, or null.
   void fetch_cold(const ReadRequest& request, const ShardBounds& bounds,
-                  std::unique_ptr<storage::ReadPlan> plan, TierObjectPtr bundle,
-                  Reply<ReadOutcome> reply);
+                  storage::ShardReadOptions options, std::unique_ptr<storage::ReadPlan> plan,
+                  TierObjectPtr bundle, Reply<ReadOutcome> reply);
   // Reads from the one bundle that has `request.from`. Downloads it if `object` is null.
   void fetch_offloaded(const ReadRequest& request, const TierReader::Bundle& bundle,
                        TierObjectPtr object, Reply<ReadOutcome> reply);
