@@ -115,13 +115,15 @@ void SafetyChecks::observe_replica(SimNode& node, const server::Replica& replica
   const GroupId group = replica.group();
   const raft::Core& core = replica.core();
   if (corruption_expected_ && replica.log_corrupt()) return;
+  // The other checks would use its log, which may be closed already.
+  if (core.corrupt()) return violation(node, group, "is corrupt");
   const Index applied = replica.applied().index;
   observe_peers(node, replica, seen);
   // Most events change none of this.
   if (same_process(node, replica, seen) && seen.term == core.term() &&
       seen.commit == core.commit() && seen.applied == applied && seen.last == core.last() &&
       seen.role == core.role() && seen.written == replica.log().last() &&
-      seen.durable == core.durable() && !core.corrupt()) {
+      seen.durable == core.durable()) {
     return;
   }
   observe_state(node, replica, seen);
@@ -183,7 +185,6 @@ void SafetyChecks::observe_state(SimNode& node, const server::Replica& replica, 
   const GroupId group = replica.group();
   const raft::Core& core = replica.core();
   const Index applied = replica.applied().index;
-  if (core.corrupt()) violation(node, group, "is corrupt");
   if (applied > core.commit()) violation(node, group, "applied what is not committed");
   if (applied > core.durable()) violation(node, group, "applied what it has not flushed");
   if (same_process(node, replica, seen)) {
