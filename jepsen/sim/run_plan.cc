@@ -436,8 +436,8 @@ void draw_feature_level(std::uint64_t seed, RunPlan& plan) {
 }
 
 void draw_tier(std::uint64_t seed, bool forced, RunPlan& plan) {
-  // Tests and mutants rely on the runs of the lower seeds.
-  constexpr std::uint64_t kFirstSeed = 200;
+  // The corpus and the mutants rely on the runs of the lower seeds. `./dev soak` begins here.
+  constexpr std::uint64_t kFirstSeed = 10'000'000'000'000;
   Random random(seed, "has tier");
   plan.tier = (random.chance(1, 5) && seed >= kFirstSeed) || forced;
   // The checks of the tier assume that no committed entry is lost.
@@ -450,6 +450,16 @@ void draw_tier(std::uint64_t seed, bool forced, RunPlan& plan) {
   if (random.chance(1, 3)) plan.workload.erases = true;
   // Frequent trims would delete most records before they are offloaded.
   if (random.chance(1, 2)) plan.workload.mix.trim = 0;
+  if (!random.chance(1, 3)) return;
+  // Only the store fails in these runs. In the others, few backups finish while the clients are at
+  // work, and a faulty disk excuses a gap.
+  remove_faults(plan);
+  plan.fault_duration = 20 * kSecond;
+  // Nothing else slows the clients down, and every backup is restored.
+  plan.workload.burst_max = std::min(plan.workload.burst_max, 4U);
+  plan.workload.pause_max = std::max(plan.workload.pause_max, 200 * kMillisecond);
+  plan.upgrades = plan.workload.unreadable = false;
+  plan.node.feature_level = kMaxFeatureLevel;
 }
 
 }  // namespace
