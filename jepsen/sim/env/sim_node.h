@@ -207,6 +207,7 @@ class SimNode final : public StreamHandler {
     Duration backup_interval{};
   };
   void set_tier(Tier tier) { tier_ = std::move(tier); }
+  [[nodiscard]] World& world() { return world_; }
   // Replaces World::hosts for this node, in a world with several clusters. `hosts` must outlive it.
   using Hosts = std::map<NodeId, HostNumber>;
   void set_hosts(Hosts& hosts) { hosts_ = &hosts; }

@@ -23,6 +23,7 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_resources.h"
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -185,14 +186,19 @@ net::Identity SimServer::identify(const net::RequestContext& context) const {
 
 void SimServer::handle(const net::RequestContext& context, wire::Request request, Payload payload,
                        net::Reply reply) {
-  server::dispatch(services_,
-                   {.request = std::move(request),
-                    .payload = std::move(payload),
-                    .caller = {.address = context.peer},
-                    .memory = context.memory},
-                   [reply = std::move(reply)](server::ServiceReply service_reply) mutable {
-                     reply(std::move(service_reply.response), std::move(service_reply.payload));
-                   });
+  server::dispatch(
+      services_,
+      {.request = std::move(request),
+       .payload = std::move(payload),
+       .caller = {.address = context.peer},
+       .memory = context.memory},
+      [&world = node_.world(),
+       reply = std::move(reply)](server::ServiceReply service_reply) mutable {
+        const wire::Failure& failure = service_reply.response.failure();
+        if (failure.has_readable_offset() && static_cast<Errc>(failure.code()) == Errc::kCorrupt)
+          ++world.faults[kGapReported];
+        reply(std::move(service_reply.response), std::move(service_reply.payload));
+      });
 }
 
 void SimServer::flush(StreamNumber stream, Connection& connection) {

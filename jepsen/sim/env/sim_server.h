@@ -25,6 +25,9 @@ namespace lignum::jepsen {
 
 class SimNode;
 
+// Counts, in World::faults, the replies that allow a reader to skip corrupt records.
+inline constexpr const char* kGapReported = "gap reported";
+
 struct SimServerOptions {
   storage::NodeIdentity identity;
   // Limit on the unanswered requests of one connection.

@@ -184,7 +184,9 @@ void BackupWorkload::make_until(MonotonicTime end) {
 
 void BackupWorkload::lose_object() {
   if (tier_ != nullptr) {
-    if (tier_->disturb_objects()) intact_.clear();
+    if (!tier_->disturb_objects()) return;
+    intact_.clear();
+    lost_when_overtaken_ = overtaken_;
     return;
   }
   if (store_.objects.empty()) return;
@@ -203,6 +205,9 @@ void BackupWorkload::lose_object() {
 
 MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std::string& name) {
   using Fault = MemoryStore::Fault;
+  // A draw for the marker of a tier would change the runs of the corpus and of the mutants. That
+  // lookup fails in the runs with a tier.
+  if (name.contains("-tier-")) return Fault::kNone;
   if (!draw_chance(random_, fault_rate_)) return Fault::kNone;
   ++world_.faults["backup store failed"];
   if (call == MemoryStore::Call::kRemove && random_.chance(1, 2)) return Fault::kRefused;
@@ -296,15 +301,18 @@ void BackupWorkload::make_one() {
   store_.lists_late = random_.chance(1, 3);
   const MonotonicTime invoked = world_.now();
   if (compaction_ != nullptr) compacted_ends_ = compaction_->acknowledged();
-  overtaken_ = false;
+  overtaken_ = lost_when_overtaken_ = false;
   const auto outcome = run_job();
   store_.fault = nullptr;
   store_.lists_late = false;
   if (world_.violation() || !outcome) return;
   ++world_.faults[outcome->complete() ? "backups" : "incomplete backups"];
-  // A later job may have expired this backup. Unlike a plain backup, a tier cannot always replace a
-  // lost object, and the backup then says so.
-  if (overtaken_ || (tier_ != nullptr && tier_->was_damaged() && !outcome->complete())) return;
+  // A job that has overtaken this one may have expired its backup, and its faults may have followed
+  // this job's last check of the store.
+  const std::string file = kSimulatedCluster.text() + "/backups/" + outcome->name;
+  if (lost_when_overtaken_ || (overtaken_ && !store_.objects.contains(file))) return;
+  // Unlike a plain backup, a tier cannot always replace a lost object, and the backup then says so.
+  if (tier_ != nullptr && tier_->was_damaged() && !outcome->complete()) return;
   verify(*outcome, invoked);
 }
 

@@ -124,8 +124,10 @@ class BackupWorkload {
   MemoryStore& store_ = tier_ == nullptr ? own_store_ : tier_->store();
   // The backup location of the cluster that was restored last.
   MemoryStore restored_store_;
-  // Whether another job has run during the current one.
+  // Whether another job has run during the current one, and whether a fault has removed an object
+  // since then.
   bool overtaken_ = false;
+  bool lost_when_overtaken_ = false;
   // Faults per million store calls.
   std::uint32_t fault_rate_ = 0;
   // Counts writes by other parties, so that an object never gets the same timestamp twice.

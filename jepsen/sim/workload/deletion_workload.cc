@@ -330,12 +330,15 @@ bool DeletionWorkload::has_erased_record(Bytes file) const {
 }
 
 void DeletionWorkload::read(ShardNumber shard) {
-  if (!id_) return;
   // In a stream that is continually trimmed, mostly read records that must still exist.
   const auto& acked = acked_[shard];
   const std::uint64_t end = acked.empty() ? 0 : acked.rbegin()->first.value() + 1;
   const std::uint64_t kept = limit_ ? *limit_ / shards_ / kEntryBytesMax : end;
-  const Offset from(end - std::min(end, kept));
+  read_from(shard, Offset(end - std::min(end, kept)));
+}
+
+void DeletionWorkload::read_from(ShardNumber shard, Offset from) {
+  if (!id_) return;
   net::Call call;
   wire::ReadRequest& request = *call.request.mutable_read();
   request.set_stream(id_->value());
@@ -353,7 +356,13 @@ void DeletionWorkload::on_read(ShardNumber shard, Offset from, const net::CallRe
     if (!result.response.has_read()) return;
     const wire::ReadReply& reply = result.response.read();
     verify_bounds(shard, Offset(reply.start_offset()), Offset(reply.watermark()));
-    return verify_records(shard, from, result);
+    verify_records(shard, from, result);
+    // A reply from the tier ends with its bundle, so the later records would never be checked.
+    const Offset next(reply.next_offset());
+    if (running_ && world_.faults.contains("tier") && from < next &&
+        next < Offset(reply.watermark()))
+      read_from(shard, next);
+    return;
   }
   if (result.error->code() == Errc::kNotFound) {
     return violation("the stream is reported as missing, but was never deleted");
@@ -451,8 +460,8 @@ void DeletionWorkload::on_measured(ShardNumber shard, const net::CallResult& res
                      !status->has_unavailable() && !status->elsewhere();
   if (known) {
     sizes_.push_back({.bytes = status->bytes(),
-                      .deleted = status->start_offset() > 0,
-                      .offloaded = status->tier().offloaded_records() > 0});
+                      .offloaded_records = status->tier().offloaded_records(),
+                      .deleted = status->start_offset() > 0});
     if (sizes_.size() < shards_) return;
   }
   const std::vector<Size> sizes = std::exchange(sizes_, {});
@@ -465,8 +474,8 @@ void DeletionWorkload::on_measured(ShardNumber shard, const net::CallResult& res
     return world_.violate(Verdict::kLiveness,
                           fmt::format("{}: retention leaves more than {} bytes", name(), *limit_));
   }
-  // The sizes are those of the local records. verify_bounds() also counts the offloaded ones.
-  if (std::ranges::any_of(sizes, &Size::offloaded)) return;
+  // Offloaded records are deleted in whole sublists, so they count only toward the lower bound.
+  for (const Size& size : sizes) bytes += size.offloaded_records * kEntryBytesMax;
   // Even after replicas and leaders have moved, retention deletes no more than necessary.
   if (std::ranges::any_of(sizes, &Size::deleted) && bytes + (2 * kEntryBytesMax) <= *limit_) {
     violation(fmt::format("retention left {} bytes of {}", bytes, *limit_));

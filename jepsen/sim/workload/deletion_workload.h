@@ -93,6 +93,7 @@ class DeletionWorkload {
   void on_acked(Value value, const AppendAck& ack);
   void erase();
   void read(ShardNumber shard);
+  void read_from(ShardNumber shard, Offset from);
   void on_read(ShardNumber shard, Offset from, const net::CallResult& result);
   void measure();
   void on_measured(ShardNumber shard, const net::CallResult& result);
@@ -129,9 +130,10 @@ class DeletionWorkload {
   std::map<Value, WallTime> append_times_;
   std::set<Value> erased_;
   struct Size {
+    // Of the local records.
     std::uint64_t bytes = 0;
+    std::uint64_t offloaded_records = 0;
     bool deleted = false;
-    bool offloaded = false;
   };
   // The sizes of the shards that have been measured so far, after all faults have ended.
   std::vector<Size> sizes_;

@@ -18,7 +18,9 @@
 
 #include "jepsen/sim/env/memory_store.h"
 #include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/sim_server.h"
 #include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/log_corruption.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "net/backup/backup_crypto.h"
 #include "net/backup/backup_job.h"
@@ -107,6 +109,9 @@ void TierWorkload::end() {
 }
 
 void TierWorkload::observe(SimNode& node) {
+  // Most readers accept a failed read, or repeat it on another node.
+  if (world_.faults.contains(kGapReported) && !disk_faults_injected(world_))
+    world_.violate(Verdict::kSafety, "history: a node reports a gap, although no disk has failed");
   if (node.host() == nullptr) return;
   const auto groups = node.host()->router().hosted_groups();
   for (const auto& [group, hosted] : *groups) {
