@@ -135,7 +135,7 @@ inline constexpr std::string_view kRests = "rests: ";
 inline constexpr std::string_view kCoverage = "coverage: ";
 inline constexpr std::string_view kDeletion = "deletion: ";
 inline constexpr std::string_view kFencing = "fencing: ";
-inline constexpr std::string_view kFalseGap = "was told that # to # cannot be read";
+inline constexpr std::string_view kFalseGap = "a node reports a gap";
 inline constexpr std::string_view kErasedReturned = "returns the erased record";
 // Product CHECKs, identified by function name.
 inline constexpr std::string_view kRestoreForward = "LogView::restore";
