@@ -32,6 +32,7 @@
 #include "server/service/call.h"
 #include "server/service/quota.h"
 #include "server/service/shard_section_routing.h"
+#include "server/state/meta/stream_config.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 

@@ -53,11 +53,11 @@ class TierTableTest : public ::testing::Test {
       saved.erase(write.key);
       if (write.value) saved[write.key] = *write.value;
     }
-    using Pairs = std::vector<std::pair<std::string, std::string>>;
-    Pairs all;
+    using TierPairs = std::vector<std::pair<std::string, std::string>>;
+    TierPairs all;
     state.for_each(
         [&](std::string_view key, std::string_view value) { all.emplace_back(key, value); });
-    EXPECT_EQ(all, Pairs(saved.begin(), saved.end()));
+    EXPECT_EQ(all, TierPairs(saved.begin(), saved.end()));
     state.reset();
     for (const auto& [key, value] : saved) ASSERT_TRUE(state.restore(key, value));
   }
