@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -75,16 +76,20 @@ Errc code_of(const ServiceReply& outcome) {
 }
 
 // Converts a remote result into the reply that a local replica would have given.
-ServiceReply reply_of(net::CallResult result, GroupId group) {
+// `local_reason` is why this node's replica was unavailable, or empty. A leader that waits for the
+// backup location may not reply in time, and then only that reason names the cause.
+ServiceReply reply_of(net::CallResult result, GroupId group, const std::string& local_reason) {
   if (result.error && (!result.response.has_failure() || result.error->may_retry())) {
-    ServiceReply silent =
-        failure(Error(Errc::kUnavailable,
-                      fmt::format("group {}, which has records of this shard, does not respond: {}",
-                                  group.value(), result.error->message())));
+    std::string reason = result.error->message();
+    if (!reason.contains(local_reason))
+      reason = fmt::format("{}; from the leader: {}", local_reason, reason);
+    ServiceReply failed = failure(Error(
+        Errc::kUnavailable,
+        fmt::format("in group {}, which has records of this shard: {}", group.value(), reason)));
     // A final attempt with no time left would blame the wrong group.
-    silent.response.mutable_failure()->set_retry_ms(
+    failed.response.mutable_failure()->set_retry_ms(
         static_cast<std::uint32_t>(to_millis(2 * kRelayMargin)));
-    return silent;
+    return failed;
   }
   ServiceReply outcome{.response = std::move(result.response), .payload = {}};
   std::size_t at = 0;
@@ -140,19 +145,21 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
     // The leader reads the batches of an erasure first, and would start over after a timeout.
     const MonotonicTime by =
         request.has_erase() ? deadline_ : std::min(deadline_, router_.now().monotonic + kLocal);
-    serve_here(router_, section.group, request, context_, by,
-               [self = shared_from_this(), request, is_enough = std::move(is_enough),
-                then = std::move(then)](ServiceReply local) mutable {
-                 const bool good =
-                     local.response.has_failure()
-                         ? code_of(local) == Errc::kTrimmed || code_of(local) == Errc::kOverloaded
-                         : is_enough(local.response);
-                 if (good) return then(std::move(local));
-                 self->relay(std::move(request), std::move(then));
-               });
+    serve_here(
+        router_, section.group, request, context_, by,
+        [self = shared_from_this(), request, is_enough = std::move(is_enough),
+         then = std::move(then)](ServiceReply local) mutable {
+          const bool good = local.response.has_failure() ? code_of(local) == Errc::kTrimmed ||
+                                                               code_of(local) == Errc::kOverloaded
+                                                         : is_enough(local.response);
+          if (good) return then(std::move(local));
+          const bool is_unavailable = code_of(local) == Errc::kUnavailable;
+          self->relay(std::move(request), is_unavailable ? local.response.failure().message() : "",
+                      std::move(then));
+        });
   }
 
-  void relay(wire::Request request, Then then) {
+  void relay(wire::Request request, std::string local_reason, Then then) {
     const GroupId group(request.group());
     if (request.has_read()) request.mutable_read()->set_linearizable(true);
     if (request.has_offsets()) request.mutable_offsets()->set_linearizable(true);
@@ -164,8 +171,9 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
       call.request.set_account(context_.search->account().name);
       call.cancelled = context_.search->cancelled();
     }
-    call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
-      then(reply_of(std::move(result), group));
+    call.done = [self = shared_from_this(), group, local_reason = std::move(local_reason),
+                 then = std::move(then)](net::CallResult result) {
+      then(reply_of(std::move(result), group, local_reason));
     };
     const Duration left = deadline_ - kRelayMargin - router_.now().monotonic;
     const Duration limit = call.request.has_erase() ? left : std::min(left, kRelay);

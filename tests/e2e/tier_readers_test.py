@@ -37,6 +37,24 @@ class Outage(OffloadedCase):
         self.assertIn(b"cannot read offloaded records", failure.exception.read())
 
 
+class MovedShard(OffloadedCase):
+    def test_error_names_the_store(self):
+        def group():
+            return self.logctl_json("streams", "describe", "app")[0]["shards"][0]["group"]
+
+        target = 3 - group()
+        self.logctl("shards", "move", "app/0", "--to", str(target))
+        self.wait_until(lambda: group() == target, "the shard has moved")
+        self.node.stop()
+        (self.directory / "backups").rename(self.directory / "unmounted")
+        self.node.restart()
+        with self.assertRaises(urllib.error.HTTPError) as failure:
+            self.node.request("/v1/streams/app/records?query=kept%7Cstats+count()")
+        message = failure.exception.read().decode()
+        self.assertRegex(message, "records of this shard: .*cannot read offloaded records")
+        self.assertNotIn("does not respond", message)
+
+
 class Erasure(OffloadedCase):
     def test_each_request_needs_few_downloads(self):
         self.logctl("erase", "app", "--text", "secret", "--yes")
