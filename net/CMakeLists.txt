@@ -103,6 +103,7 @@ lignum_library(lignum_client
     client/routing_cache.cc
     client/tail/blocking_tail.cc
     client/tail/tail_cursor.cc
+    client/tail/tail_progress.cc
     client/tail/tail_group_reads.cc
     client/tail/tail_merge.cc
     client/tail/tail_reader.cc

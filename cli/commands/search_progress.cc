@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -13,7 +12,7 @@
 
 #include "cli/config/session.h"
 #include "net/client/client.h"
-#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_progress.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -21,14 +20,6 @@
 #include "storage/text/units.h"
 
 namespace lignum::cli {
-
-namespace {
-
-net::TailPositions positions_of(const Tail& tail) {
-  return net::parse_cursor(tail.cursor()).value_or(net::TailPositions());
-}
-
-}  // namespace
 
 SearchProgress::SearchProgress(Session& session, Line line)
     : session_(session), is_shown_(line == Line::kShown && session.terminal.status_is_tty()) {}
@@ -39,7 +30,7 @@ void SearchProgress::watch_opening(TailOptions& options) {
 
 void SearchProgress::begin(const Tail& tail, const TailOptions& where,
                            std::optional<WallTime> until) {
-  if (is_shown_) begins_ = positions_of(tail);
+  if (is_shown_) begins_ = tail.cursor();
   if (begins_.empty()) return;
   at_end_ = TailOptions{.streams = where.streams, .shard = where.shard, .skip_deleted = true};
   if (until) at_end_->start = {.kind = TailStart::Kind::kTime, .time = *until};
@@ -107,19 +98,9 @@ Result<void> SearchProgress::while_opening() {
 // The cursor of a count cannot resume it, but it also advances with the nodes' replies.
 std::optional<std::uint64_t> SearchProgress::percent_of(const Tail& tail) {
   if (auto options = std::exchange(at_end_, std::nullopt)) {
-    if (const auto last = session_.client.tail(*std::move(options))) ends_ = positions_of(**last);
+    if (const auto last = session_.client.tail(*std::move(options))) ends_ = (*last)->cursor();
   }
-  std::uint64_t searched = 0;
-  std::uint64_t total = 0;
-  for (const auto& [shard, position] : positions_of(tail)) {
-    const auto first = begins_.find(shard);
-    const auto end = ends_.find(shard);
-    if (first == begins_.end() || end == ends_.end()) continue;
-    const auto from = std::min(first->second.offset, end->second.offset);
-    searched += std::clamp(position.offset, from, end->second.offset) - from;
-    total += end->second.offset - from;
-  }
-  return total == 0 ? std::nullopt : std::optional(100 * searched / total);
+  return net::percent_searched(begins_, tail.cursor(), ends_);
 }
 
 void SearchProgress::show() {

@@ -7,10 +7,10 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "cli/config/session.h"
 #include "net/client/client.h"
-#include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 
@@ -57,8 +57,8 @@ class SearchProgress {
   Clock::time_point due_at_ = started_at_ + std::chrono::seconds(1);
   // Opens a tail at the end of the search. Short searches save that request.
   std::optional<TailOptions> at_end_;
-  net::TailPositions begins_;
-  net::TailPositions ends_;
+  std::string begins_;
+  std::string ends_;
   std::optional<std::uint64_t> percent_;
   std::uint64_t matches_ = 0;
   // Shared with the client's thread, which may report after the tail has been destroyed.

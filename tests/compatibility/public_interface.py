@@ -15,7 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 # docs/http.md marks these as unstable: they exist for the web UI.
 UNSTABLE = {"http-route GET /v1/streams/*/hint", "http-route GET /ui/*/*"}
-UNSTABLE_PARAMETERS = {"derived", "names", "only", "resources"}
+UNSTABLE_PARAMETERS = {"derived", "names", "only", "progress", "resources"}
 # The values of other labels are the names or numbers of objects.
 ENUMERATED_LABELS = {"pool", "protocol", "reason"}
 JSON_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number", float: "number"}

@@ -112,7 +112,10 @@ if(TARGET logd AND TARGET logctl)
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     add_test(NAME tier_s3 COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/tier_s3_test.py
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(backup_s3 tier_s3 PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
+    add_test(NAME tier_console COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/tier_console_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(backup_s3 tier_console tier_s3 PROPERTIES
+      LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
   endif()
 
   if(PYTHON3)

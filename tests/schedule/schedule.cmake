@@ -30,7 +30,7 @@ set_tests_properties(
   TierYear.UploadsAndStateStayProportionalToTheRecords
   Simulator.WipedNodeRejoinsAsNewMemberWithoutDataLoss SingleRun.ShrinksCrash
   Verify.ReportsCorruptStateDatabase alerts_Permissions alerts_missed_records audit_Floods
-  audit_Outages audit_coverage backup_s3 tier_s3
+  audit_Outages audit_coverage backup_s3 tier_console tier_s3
   client_install compaction disk_limit_load elasticsearch.PythonClient elasticsearch.Rsyslog
   elasticsearch.JavaClient elasticsearch.NodeClients ingest_rules.Cluster ingest_rules.Retries
   syslog.Senders
@@ -63,7 +63,7 @@ set_tests_properties(
   Live.ClusterSurvivesEachKindOfFault Live.FeaturesWorkDuringFaults
   SingleRun.ShrinksCrash backup_s3 compaction demo disk_limit_load http_console
   http_console_features http_page http_reference http_search_limits operations_Membership peers
-  scale sso_Programs tier_s3 units upgrade
+  scale sso_Programs tier_console tier_s3 units upgrade
   PROPERTIES COST 60)
 
 # Its 400 backups run code that most presets compile without optimization.

@@ -157,6 +157,16 @@ bool ReverseTail::is_at_start() const {
   return everything_read_ || (end_ && *end_ <= range_.since);
 }
 
+Result<Tail::Item> ReverseTail::read_window(std::chrono::milliseconds wait) {
+  if (!window_) {
+    has_paused_ = pauses_ && !has_paused_;
+    if (has_paused_) return Idle{};
+    bytes_ = 0;
+    TRY(open_window());
+  }
+  return window_->next(wait);
+}
+
 Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
   while (!stopped_) {
     if (!window_ && !records_.empty()) {
@@ -168,12 +178,8 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
       TRY_ASSIGN(item, extend_range(wait));
       if (!std::holds_alternative<End>(item)) return item;
     }
-    if (!window_) {
-      if (is_at_start()) break;
-      bytes_ = 0;
-      TRY(open_window());
-    }
-    TRY_ASSIGN(item, window_->next(wait));
+    if (!window_ && is_at_start()) break;
+    TRY_ASSIGN(item, read_window(wait));
     TRY_ASSIGN(result, consume(std::move(item)));
     if (result) return *std::move(result);
   }

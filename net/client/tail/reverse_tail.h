@@ -62,10 +62,16 @@ class ReverseTail final : public Tail {
   // A reverse tail cannot be resumed.
   [[nodiscard]] std::string cursor() const override { return {}; }
   void stop() override { stopped_ = true; }
+  // The append time from which on all records of the range have been searched, once it is known.
+  [[nodiscard]] std::optional<WallTime> searched_back_to() const { return end_; }
+  // Makes next() return Idle before it opens a window, which may wait for the backup location.
+  void pause_before_windows() { pauses_ = true; }
 
  private:
   // Opens the next window backwards or, at first, a tail of the newest record.
   [[nodiscard]] Result<void> open_window();
+  // Returns the next item of the window, which it opens if necessary.
+  [[nodiscard]] Result<Item> read_window(std::chrono::milliseconds wait);
   // After the last window of a start by event time: looks for a matching record that was appended
   // even earlier, and extends the range to it. Returns End when that is decided.
   [[nodiscard]] Result<Item> extend_range(std::chrono::milliseconds wait);
@@ -109,6 +115,8 @@ class ReverseTail final : public Tail {
   std::set<std::tuple<StreamId, ShardNumber, Offset>> gaps_;
   bool everything_read_ = false;
   bool stopped_ = false;
+  bool pauses_ = false;
+  bool has_paused_ = false;
 };
 
 }  // namespace lignum

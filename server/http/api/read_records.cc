@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -23,8 +24,10 @@
 #include "net/client/consumer_cursor.h"
 #include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/read_plan.h"
+#include "net/client/tail/reverse_tail.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_progress.h"
 #include "net/ingest/record_json.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -346,6 +349,9 @@ void RecordSender::send_warning(const std::string& message) {
 void RecordSender::rest(const Tail::Idle& idle) {
   flush(tail_.short_cursor());
   send_warnings();
+  if (options_.progress) {
+    if (const std::string line = options_.progress(); !line.empty()) exchange_.write(line);
+  }
   if (idle.stalled.has_value() != stalled_) {
     stalled_ = idle.stalled.has_value();
     json::object reason;
@@ -492,9 +498,76 @@ std::string summary_line(const PipelineReader& reader, json::array hints) {
   return fmt::format("{{\"summary\":{}}}\n", json::serialize(summary));
 }
 
+// Produces the lines of `progress=true`: one per second, and one per window of a reverse read.
+class ProgressLines {
+ public:
+  ProgressLines(const HandlerContext& backend, const RecordSelection& selection,
+                const ReadSource& source)
+      : backend_(backend),
+        at_end_(TailOptions{
+            .streams = source.tail.streams, .shard = selection.shard, .skip_deleted = true}) {
+    if (const auto until = selection.until ? selection.until : selection.event_until)
+      at_end_->start = {.kind = TailStart::Kind::kTime, .time = *until};
+  }
+
+  // Call it before `tail` is read. The result refers to `tail` and to this object.
+  std::function<std::string()> watch(Tail& tail) {
+    reverse_ = dynamic_cast<ReverseTail*>(&tail);
+    if (reverse_ != nullptr) reverse_->pause_before_windows();
+    begin_ = tail.cursor();
+    return [this, &tail] {
+      const auto now = std::chrono::steady_clock::now();
+      const auto back_to = reverse_ != nullptr ? reverse_->searched_back_to() : std::nullopt;
+      if (now < due_at_ && back_to == back_to_) return std::string();
+      back_to_ = back_to;
+      due_at_ = now + kSecond;
+      return fmt::format("{{\"progress\":{}}}\n", json::serialize(progress_of(tail)));
+    };
+  }
+
+ private:
+  json::object progress_of(const Tail& tail) {
+    // The memory of one shard in three cursors, as text and parsed.
+    constexpr std::size_t kShardBytes = 384;
+    json::object out;
+    if (back_to_) out["back_to_ms"] = to_millis(back_to_->time_since_epoch());
+    const auto shards = static_cast<std::size_t>(std::ranges::count(begin_, '='));
+    if (shards == 0 || !backend_.memory.scratch(shards * kShardBytes)) return out;
+    // The end is looked up only now, so that a fast search sends no further requests.
+    if (auto options = std::exchange(at_end_, std::nullopt)) {
+      if (const auto last = backend_.client.tail(*std::move(options))) end_ = (*last)->cursor();
+    }
+    if (const auto percent = net::percent_searched(begin_, tail.cursor(), end_))
+      out["percent"] = *percent;
+    return out;
+  }
+
+  const HandlerContext& backend_;
+  std::optional<TailOptions> at_end_;
+  ReverseTail* reverse_ = nullptr;
+  std::optional<WallTime> back_to_;
+  std::string begin_;
+  std::string end_;
+  std::chrono::steady_clock::time_point due_at_ = std::chrono::steady_clock::now() + kSecond;
+};
+
+// Reads the parameter `progress`. Returns null without it.
+Result<std::unique_ptr<ProgressLines>> parse_progress(const HandlerContext& backend,
+                                                      const Request& request,
+                                                      const RecordSelection& selection,
+                                                      const ReadSource& source, bool events) {
+  TRY_ASSIGN(wanted, request.flag("progress"));
+  if (!wanted) return nullptr;
+  if (events || selection.follow) {
+    return fail(Errc::kInvalidArgument,
+                "progress cannot be combined with follow or server-sent events");
+  }
+  return std::make_unique<ProgressLines>(backend, selection, source);
+}
+
 HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
-                        RecordSelection selection, ReadSource source,
-                        RecordSender::Options options) {
+                        RecordSelection selection, ReadSource source, RecordSender::Options options,
+                        ProgressLines* progress) {
   TRY_ASSIGN(zone, parse_zone(exchange.request()));
   TRY_ASSIGN(summary, exchange.request().flag("summary"));
   query::Pipeline pipeline = *selection.pipeline;
@@ -506,6 +579,7 @@ HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
   source.zone = zone;
   source.needs_all_records = summary;
   TRY_ASSIGN(records, open_records(backend.client, selection, std::move(source)));
+  if (progress != nullptr) options.progress = progress->watch(*records);
   PipelineReader reader(std::move(records), std::move(pipeline), std::move(zone), backend.memory,
                         backend.client.watchdog());
   TRY(reader.collect(backend.client, matched));
@@ -525,7 +599,7 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "range_by", "last", "limit", "reverse",
                                 "order", "follow", "shard", "from", "cursor", "after", "group",
-                                "tz", "summary", "derived"}));
+                                "tz", "summary", "derived", "progress"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   TRY(resume_from_group(backend, request));
@@ -551,17 +625,20 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   source.report = [&warnings](std::string_view message, bool is_loss) {
     if (is_loss) warnings.emplace_back(message);
   };
-  const RecordSender::Options options{.events = events,
-                                      .cursor = cursor && !events,
-                                      .full_cursor = request.parameter("group").has_value(),
-                                      .derived = derived,
-                                      .limit = limit,
-                                      .memory = &backend.memory,
-                                      .warnings = &warnings};
+  TRY_ASSIGN(progress, parse_progress(backend, request, selection, source, events));
+  RecordSender::Options options{.events = events,
+                                .cursor = cursor && !events,
+                                .full_cursor = request.parameter("group").has_value(),
+                                .derived = derived,
+                                .limit = limit,
+                                .memory = &backend.memory,
+                                .warnings = &warnings};
   if (selection.pipeline) {
-    return send_rows(backend, exchange, std::move(selection), std::move(source), options);
+    return send_rows(backend, exchange, std::move(selection), std::move(source), options,
+                     progress.get());
   }
   TRY_ASSIGN(tail, open_records(backend.client, selection, std::move(source)));
+  if (progress) options.progress = progress->watch(*tail);
   RecordSender(exchange, *tail, options).run();
   return std::nullopt;
 }

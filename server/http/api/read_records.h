@@ -68,6 +68,9 @@ class RecordSender {
     std::function<std::string()> summary = nullptr;
     // Optional: the streams that a pattern has lost. The sender removes those that it has sent.
     std::vector<std::string>* warnings = nullptr;
+    // Optional, and for the line format only. Called while the tail is idle, and returns a line to
+    // send, or an empty string.
+    std::function<std::string()> progress = nullptr;
   };
 
   // `exchange` and `tail` must outlive this object.

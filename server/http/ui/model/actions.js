@@ -11,8 +11,8 @@ import {derivedPairs, positionOf} from './records.js';
 import {invalidateResults} from './results.js';
 import {choose, following, pause, resume} from './rows.js';
 import {
-  addressOf, changed, filterTerms, hasResult, isLive, live, readAddress, setDenied, state,
-  withTerms,
+  addressOf, changed, filterTerms, hasResult, isLive, isStopped, live, readAddress, setDenied,
+  state, withTerms,
 } from './state.js';
 import {rememberStreams} from './streams.js';
 
@@ -103,6 +103,7 @@ export function useOrder(order) {
 
 export function toggleLive() {
   if (!isLive()) go(live);
+  else if (isStopped) show();
   else if (following) pause();
   else resume();
 }

@@ -8,7 +8,7 @@ import {
 } from '../lib/time.js';
 import {groupOf, timeOf, valuesOf} from './records.js';
 import {rejectQuery} from './rows.js';
-import {changed, isLive, recordQuery, state} from './state.js';
+import {changed, isLive, kStopped, recordQuery, state} from './state.js';
 
 // A bar maps keys to counts. A key is a group of levels; or the value of a field, null for records
 // without the field, or kOthers.
@@ -75,6 +75,14 @@ export function invalidateCounts() {
   chart.request?.abort();
   Object.assign(chart, {isBusy: true, hasRange: false, center: null});
   chart.note = '';
+  changed('counts');
+}
+
+export function stopCounts() {
+  if (!chart.isBusy) return;
+  chart.request?.abort();
+  Object.assign(chart, {bars: new Map(), isBusy: false, isComplete: false});
+  chart.note = `Not counted: ${kStopped}`;
   changed('counts');
 }
 

@@ -10,7 +10,7 @@ import {canCountBy, canFilterBy} from './query.js';
 import {kBinary, kPathFields, kPosition, partsOf, timeOf, valuesOf} from './records.js';
 import {isStale, kPage, loadedRecords, reach, rows} from './rows.js';
 import {
-  changed, denied, hasSeveralStreams, isLive, queryError, recordQuery, state,
+  changed, denied, hasSeveralStreams, isLive, kStopped, queryError, recordQuery, state,
 } from './state.js';
 
 export const kFieldsMax = 300; // field names listed
@@ -213,6 +213,16 @@ async function readFacet(name) {
   }
   if (request.signal.aborted) return;
   Object.assign(facet, outcome, {request: null, isOld: false, at, ms: now() - at});
+  changed('fields');
+}
+
+// The user can still request the values of another field.
+export function stopFacets() {
+  for (const facet of facets.values()) {
+    if (!facet.request) continue;
+    facet.request.abort();
+    Object.assign(facet, {request: null, result: null, error: kStopped, isOld: false});
+  }
   changed('fields');
 }
 

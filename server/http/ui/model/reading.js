@@ -5,18 +5,18 @@ import {refreshCluster} from '../lib/cluster.js';
 import {showToast} from '../lib/dom.js';
 import {second} from '../lib/format.js';
 import {isoTime, now} from '../lib/time.js';
-import {chart, countLive, invalidateCounts, readCounts} from './counts.js';
-import {invalidateValues, sampleFields} from './fields.js';
+import {chart, countLive, invalidateCounts, readCounts, stopCounts} from './counts.js';
+import {invalidateValues, sampleFields, stopFacets} from './fields.js';
 import {parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
-import {invalidateResults} from './results.js';
+import {invalidateResults, results} from './results.js';
 import {
   appendRows, choose, clearRows, following, invalidateRows, isFull, isStale, kPage, kRowsMax,
   kRowsReadMax, note, prependRows, reach, receive, rejectQuery, rows, waiting,
 } from './rows.js';
 import {recordRecentQuery} from './searches.js';
 import {
-  changed, filterTerms, hasResult, isByEventTime, isLive, recordQuery, setDenied, setQueryError,
-  state,
+  changed, filterTerms, hasResult, isByEventTime, isLive, isStopped, recordQuery, setDenied,
+  setQueryError, setStopped, state,
 } from './state.js';
 import {isTierChosen} from './streams.js';
 import {findWords} from './words.js';
@@ -42,12 +42,33 @@ export function stopReading() {
   source = null;
 }
 
+// The periodic refresh of a result does not count.
+export const isSearching = () =>
+  [reach.top, reach.bottom].includes('busy') ||
+  (chart.hasRange && chart.isBusy) ||
+  [...results.values()].some(({request, table}) => request && !table);
+
+// Cancels all requests, and keeps what has arrived.
+export function stopSearch() {
+  setStopped(true);
+  stopReading();
+  stopCounts();
+  stopFacets();
+  for (const result of results.values()) {
+    result.request?.abort();
+    result.request = null;
+  }
+  for (const side of ['top', 'bottom']) if (reach[side] === 'busy') reach[side] = '';
+  changed('rows');
+}
+
 // Loads what `state` describes.
 export function show() {
   stopReading();
   current = new AbortController();
   lastId = '';
-  Object.assign(reach, {top: '', bottom: '', cursor: null, since: null, error: ''});
+  Object.assign(reach, {top: '', bottom: '', cursor: null, since: null, error: '', progress: null});
+  setStopped(false);
   setQueryError('');
   hint = '';
   findWords(filterTerms());
@@ -186,10 +207,16 @@ async function reading(side, read) {
   }
   if (signal.aborted) return;
   reach[side] = result;
+  reach.progress = null;
   if (isStale) clearRows();
   sampleFields();
   changed('rows');
 }
+
+const readPage = (parameters, signal, take) =>
+  readRecords(state.streams, parameters, signal, take, progress => {
+    if (!signal.aborted) reach.progress = progress;
+  });
 
 // Returns a server timestamp plus one microsecond, formatted as a request parameter.
 function justAfter(time) {
@@ -199,7 +226,7 @@ function justAfter(time) {
 }
 
 export async function readOlder() {
-  if (reach.top || state.since || isFull(following ? kRowsMax : kRowsReadMax)) return;
+  if (isStopped || reach.top || state.since || isFull(following ? kRowsMax : kRowsReadMax)) return;
   const present = () => (isStale ? [] : rows.filter(row => row.record));
   const oldest = present()[0]?.record;
   const parameters = {query: recordQuery(), reverse: 'true', limit: kPage};
@@ -222,7 +249,7 @@ export async function readOlder() {
       Object.assign(parameters, {since: isoTime(since), range_by: 'append-time'});
     }
     let found = 0;
-    await readRecords(state.streams, parameters, signal, read => {
+    await readPage(parameters, signal, read => {
       found += read.length;
       // The tail may have shown some of them already.
       const shown = [...present(), ...waiting].filter(row => row.record);
@@ -236,7 +263,7 @@ export async function readOlder() {
 }
 
 export async function readNewer() {
-  if (reach.bottom || isLive()) return;
+  if (isStopped || reach.bottom || isLive()) return;
   if (isFull(kRowsReadMax)) {
     reach.bottom = 'full';
     return changed('rows');
@@ -249,7 +276,7 @@ export async function readNewer() {
   else parameters.since = isoTime(state.since);
   await reading('bottom', async signal => {
     let found = 0;
-    const cursor = await readRecords(state.streams, parameters, signal, read => {
+    const cursor = await readPage(parameters, signal, read => {
       found += read.length;
       // A cursor does not encode `since`.
       const matching = read.filter(({record}) => !state.since || timeOf(record) >= state.since);
@@ -276,7 +303,7 @@ async function readLater() {
   };
   await reading('bottom', async signal => {
     let found = 0;
-    await readRecords(state.streams, parameters, signal, read => {
+    await readPage(parameters, signal, read => {
       found += read.length;
       const later = read.filter(({record}) => !known.has(positionOf(record)));
       if (later.length && !signal.aborted) appendRows(later, kRowsReadMax);
@@ -328,7 +355,7 @@ export function followIfVisible() {
     }, kHiddenMs);
     return;
   }
-  if (!source && isLive()) show();
+  if (!source && isLive() && !isStopped) show();
 }
 
 // Asks the server why the query has no results, for example because of an unknown field.

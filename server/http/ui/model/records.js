@@ -24,8 +24,10 @@ export const gapText = ({stream, shard, from, to, reason}) =>
   (reason === 'trimmed' ? 'were deleted' : 'cannot be read');
 
 // Reads records and passes their rows to `take` as they arrive. Returns the cursor to resume from.
-export async function readRecords(names, parameters, signal, take) {
-  const response = await get(pathOf(names, 'records', {derived: true, ...parameters}), signal);
+// The optional `onProgress` is told how far a slow search has come.
+export async function readRecords(names, parameters, signal, take, onProgress) {
+  parameters = {derived: true, progress: Boolean(onProgress), ...parameters};
+  const response = await get(pathOf(names, 'records', parameters), signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   let cursor = null;
@@ -33,9 +35,10 @@ export async function readRecords(names, parameters, signal, take) {
     const {value, done} = await reader.read();
     const lines = (rest + (value || '')).split('\n');
     rest = done ? '' : lines.pop();
-    const isNotice = line => /^\{"(gap|warning)":/.test(line);
-    for (const {gap, warning} of lines.filter(isNotice).map(parse)) {
-      showToast(gap ? gapText(gap) : warning.message);
+    const isNotice = line => /^\{"(gap|warning|progress)":/.test(line);
+    for (const {gap, warning, progress} of lines.filter(isNotice).map(parse)) {
+      if (progress) onProgress(progress);
+      else showToast(gap ? gapText(gap) : warning.message);
     }
     const found = rowsOf(lines.filter(line => !isNotice(line)));
     if (found.at(-1)?.record.cursor) cursor = found.pop().record.cursor;

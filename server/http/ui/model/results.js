@@ -9,7 +9,7 @@ import {asRecord, gapText, parse} from './records.js';
 import {kCharactersMax, rejectQuery} from './rows.js';
 import {recordRecentQuery} from './searches.js';
 import {
-  activeTab, changed, denied, isByEventTime, queryError, recordQuery, state,
+  activeTab, changed, denied, isByEventTime, isStopped, queryError, recordQuery, state,
 } from './state.js';
 import {newProblemsFirst} from './trends.js';
 
@@ -113,7 +113,7 @@ async function readResult(tab) {
 // 15 s or 30 times the duration of the last run, whichever is longer.
 export function refreshResult(isMoving) {
   const tab = activeTab();
-  if (tab === 'records' || !chart.hasRange || queryError || denied) return;
+  if (tab === 'records' || !chart.hasRange || queryError || denied || isStopped) return;
   const result = results.get(tab);
   const isDue = () => isMoving && now() - result.at > Math.max(15 * second, 30 * result.ms);
   if (!result || (!result.request && isDue())) readResult(tab);

@@ -24,7 +24,8 @@ export let isDetailOpen = false; // whether all of the selected record is shown
 
 // The paging state of each end of the list: '' (more may exist), 'busy', 'end' or 'full'.
 // 'range': only the time range was searched. `error` says why the last page could not be read.
-export const reach = {top: '', bottom: '', cursor: null, since: null, error: ''};
+// `progress` is the server's latest report on the page that is being read.
+export const reach = {top: '', bottom: '', cursor: null, since: null, error: '', progress: null};
 
 export function clearRows() {
   isStale = false;

@@ -114,6 +114,13 @@ export function timeText() {
 export let queryError = ''; // why the server has rejected the query
 export let denied = ''; // the permission error, if any
 export let isSideShown = true;
+export let isStopped = false; // the user has stopped the search, so nothing more is loaded
+export const kStopped = 'the search was stopped';
+
+export function setStopped(is) {
+  isStopped = is;
+  changed('status');
+}
 
 export function setQueryError(text) {
   queryError = text;

@@ -10,7 +10,7 @@ import {parseRange} from '../model/ranges.js';
 import {arrived, isConnected} from '../model/reading.js';
 import {following, resume} from '../model/rows.js';
 import {
-  denied, isByEventTime, isLive, live, queryError, spans, state, timeText, watch,
+  denied, isByEventTime, isLive, isStopped, live, queryError, spans, state, timeText, watch,
 } from '../model/state.js';
 import {isAllStreams, kAllLogs, sharedStreams} from '../model/streams.js';
 import {copyLink} from './parts.js';
@@ -54,6 +54,7 @@ function showLive() {
   const states = {
     past: ['', 'Back to live', 'Follow new records (l)'],
     refused: ['', 'Stopped', 'Invalid filter'],
+    stopped: ['warn', 'Stopped', 'Search again (space)'],
     denied: ['bad', 'No permission', 'The user may not read these streams'],
     lost: ['bad', 'Connecting', ''],
     live: ['good', 'Live', 'Pause (space)'],
@@ -61,6 +62,7 @@ function showLive() {
   };
   let kind = following ? 'live' : 'paused';
   if (!isLive()) kind = 'past';
+  else if (isStopped) kind = 'stopped';
   else if (queryError) kind = 'refused';
   else if (denied) kind = 'denied';
   else if (!isConnected) kind = 'lost';

@@ -14,7 +14,9 @@ import {
   choose, following, isDetailOpen, isStale, pause, reach, resume, rows, selected, takeWaiting,
   unseen, waiting,
 } from '../model/rows.js';
-import {denied, hasSeveralStreams, isLive, queryError, state, watch} from '../model/state.js';
+import {
+  denied, hasSeveralStreams, isLive, isStopped, queryError, state, watch,
+} from '../model/state.js';
 import {chosenStreams, isTopic, selectionNote} from '../model/streams.js';
 import {spansOf, words} from '../model/words.js';
 
@@ -245,16 +247,17 @@ function showListStatus() {
   const isConnecting = source && !source.isOpen && !denied;
   const isBusy = top === 'busy' || bottom === 'busy' || isConnecting;
   $('nothing').hidden = !isEmpty;
-  $('nothing-button').hidden = isBusy || !state.query || Boolean(failure);
+  $('nothing-button').hidden = isBusy || !state.query || Boolean(failure) || isStopped;
   let text = 'There are no records. New ones appear here.';
   if (denied) text = denied;
   else if (isBusy) text = 'Searching …';
+  else if (isStopped) text = 'Nothing was found before the search was stopped.';
   else if (failure) text = failure;
   else if (!isLive() || top === 'range') text = 'No matching records in this time range.';
   else if (state.query) text = 'No record matches the filter yet. New ones appear here.';
   $('nothing-text').textContent = text;
   $('nothing-streams').textContent = isEmpty && !denied ? selectionNote() : '';
-  if (isEmpty && !isBusy && !failure && state.query) askForHint();
+  if (isEmpty && !isBusy && !failure && !isStopped && state.query) askForHint();
 }
 
 function showSelection() {

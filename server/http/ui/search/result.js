@@ -13,7 +13,8 @@ import {groupOf, partsOf, timeOf, valuesOf} from '../model/records.js';
 import {kResultPage, refreshResult, results, trendStep} from '../model/results.js';
 import {choose, isDetailOpen} from '../model/rows.js';
 import {
-  activeTab, denied, filterTerms, hasResult, isLive, queryError, state, timeText, watch,
+  activeTab, denied, filterTerms, hasResult, isLive, isStopped, kStopped, queryError, state,
+  timeText, watch,
 } from '../model/state.js';
 import {chosenStreams, selectionNote, streams} from '../model/streams.js';
 import {newPatterns, trendOf} from '../model/trends.js';
@@ -233,6 +234,7 @@ function showTable({table, shown}) {
 function resultStatus({table, error}) {
   if (queryError) return '';
   if (denied || error) return denied || `No result: ${error}`;
+  if (!table && isStopped) return `No result: ${kStopped}`;
   const isMissing = streams && !chosenStreams().length && !state.streams.startsWith('__');
   if (!table) return isMissing ? 'No stream matches' : 'Running …';
   const rows = plural(table.rows.length, activeTab() === 'patterns' ? 'pattern' : 'row');
@@ -251,7 +253,8 @@ function showResult() {
   if (tab === 'records') return;
   const result = results.get(tab) || {};
   const {table} = result;
-  $('result').setAttribute('aria-busy', !table && !result.error && !queryError && !denied);
+  const hasEnded = table || result.error || queryError || denied || isStopped;
+  $('result').setAttribute('aria-busy', !hasEnded);
   $('result-status').textContent = resultStatus(result);
   const note = table && !table.records && selectionNote();
   $('result-notes').replaceChildren(

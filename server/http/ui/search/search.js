@@ -8,7 +8,7 @@ import {chart, setChartRange} from '../model/counts.js';
 import {followIfVisible, stopReading} from '../model/reading.js';
 import {choose, isDetailOpen, pause, resume, selected} from '../model/rows.js';
 import {
-  activeTab, addressOf, changed, isLive, live, readAddress, showSide, state,
+  activeTab, addressOf, changed, isLive, isStopped, live, readAddress, showSide, state,
 } from '../model/state.js';
 import {initialStreams, watchStreams} from '../model/streams.js';
 import {closeDetail} from './detail.js';
@@ -21,6 +21,7 @@ import './fields.js';
 import './filter.js';
 import './first_record.js';
 import './plot.js';
+import './progress.js';
 import './queries.js';
 import './result.js';
 import './sidebar.js';
@@ -55,7 +56,7 @@ const keys = {
       else list.scrollTop = list.scrollHeight;
     },
   ],
-  'l': ['back to live', () => (isLive() ? resume() : go(live))],
+  'l': ['back to live', () => (isLive() && !isStopped ? resume() : go(live))],
   '[': ['earlier time range', () => $('earlier').click()],
   ']': ['later time range', () => $('later').click()],
   '-': ['zoom out', () => $('zoom-out').click()],

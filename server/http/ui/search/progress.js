@@ -1,0 +1,30 @@
+// The progress of a slow search, and the button that stops it.
+
+import {$} from '../lib/dom.js';
+import {second} from '../lib/format.js';
+import {clock} from '../lib/time.js';
+import {isSearching, show, stopSearch} from '../model/reading.js';
+import {reach} from '../model/rows.js';
+import {isStopped, watch} from '../model/state.js';
+
+let startedAt = null;
+
+function progressText() {
+  const {percent, back_to_ms: time} = reach.progress || {};
+  if (time) return `searched back to ${clock(time, {date: true, seconds: true})}`;
+  return percent === undefined ? '' : `${percent}% searched`;
+}
+
+function showProgress() {
+  startedAt = isSearching() ? (startedAt ?? performance.now()) : null;
+  const seconds = startedAt === null ? 0 : Math.floor((performance.now() - startedAt) / second);
+  const status = isStopped ? 'Stopped: the result is partial' : `Searching for ${seconds} s`;
+  $('progress').hidden = !isStopped && !seconds;
+  $('progress').classList.toggle('stopped', isStopped);
+  $('progress-text').textContent = [status, progressText()].filter(Boolean).join(' · ');
+  $('progress-button').textContent = isStopped ? 'Search again' : 'Stop';
+}
+
+$('progress-button').onclick = () => (isStopped ? show() : stopSearch());
+watch(['search'], () => (startedAt = null));
+watch(['search', 'status', 'rows', 'counts', 'results', 'tick'], showProgress);
