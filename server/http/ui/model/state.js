@@ -150,6 +150,7 @@ const kParts = [
   'columns',
   'results',
   'streams',
+  'created', // the stream that the page waits for
   'rates',
   'searches', // the saved ones
   'side',

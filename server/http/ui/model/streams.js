@@ -6,7 +6,6 @@ import {second} from '../lib/format.js';
 import {updateRates} from '../lib/rates.js';
 import {may, me} from '../lib/session.js';
 import {localSetting} from '../lib/storage.js';
-import {show} from './reading.js';
 import {rows, waiting} from './rows.js';
 import {changed, isLive, state} from './state.js';
 
@@ -128,7 +127,8 @@ async function readNames(signal) {
   tiered = (reply.tiered || []).map(index => streams[index]);
   Object.assign(listing, {epoch: reply.epoch, at: performance.now()});
   // The stream that the page waits for was created.
-  if (wasMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length) show();
+  if (wasMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length)
+    changed('created');
   changed('streams');
 }
 

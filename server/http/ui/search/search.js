@@ -5,10 +5,10 @@ import {$, make, narrow} from '../lib/dom.js';
 import {second} from '../lib/format.js';
 import {chooseTab, go, showAddress, toggleLive} from '../model/actions.js';
 import {chart, setChartRange} from '../model/counts.js';
-import {followIfVisible, stopReading} from '../model/reading.js';
+import {followIfVisible, show, stopReading} from '../model/reading.js';
 import {choose, isDetailOpen, pause, resume, selected} from '../model/rows.js';
 import {
-  activeTab, addressOf, changed, isLive, isStopped, live, readAddress, showSide, state,
+  activeTab, addressOf, changed, isLive, isStopped, live, readAddress, showSide, state, watch,
 } from '../model/state.js';
 import {initialStreams, watchStreams} from '../model/streams.js';
 import {closeDetail} from './detail.js';
@@ -102,6 +102,8 @@ function refreshEverySecond(signal) {
   }, second);
   signal.addEventListener('abort', () => clearInterval(timer));
 }
+
+watch(['created'], show);
 
 export async function mount(element, signal) {
   readAddress();
