@@ -63,7 +63,7 @@ class Publishing(secrets_test.Case):
         recover = [secrets_test.PROGRAMS / "logd", "recover-group", "--data", survivor.data]
         report = self.directory / "report"
         report.write_bytes(subprocess.check_output(recover))
-        subprocess.check_output([*recover, "--survivors", report])
+        self.assertIn(b"including offloaded records", subprocess.check_output([*recover, "--survivors", report]))
         self.node = survivor
         self.assertTrue(survivor.start())
         survivor.logctl("append", "app", stdin="kept\n")

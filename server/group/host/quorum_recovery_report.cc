@@ -194,9 +194,12 @@ std::string print_plan(GroupId group, const raft::RecoveryPlan& plan,
         "  entries {} to {} of node {} are kept, although they may not have been committed\n",
         plan.proven.value() + 1, seed_last.value(), plan.seed.node.value());
   }
-  text += plan.may_lose_acknowledged
-              ? "  ACKNOWLEDGED RECORDS MAY BE LOST: a majority was possible without a survivor\n"
-              : "  no acknowledged records are lost: every majority included a survivor\n";
+  text +=
+      plan.may_lose_acknowledged
+          ? "  ACKNOWLEDGED RECORDS MAY BE LOST: a majority was possible without a survivor\n"
+            "  backups may hold them, including offloaded records, but only until backup.retention "
+            "ends; to keep them, set it to 'forever' before you start a node\n"
+          : "  no acknowledged records are lost: every majority included a survivor\n";
   return text + fmt::format("  node {} appends entry {}/{}: voters {}\n", plan.seed.node.value(),
                             plan.entry.term.value(), plan.entry.index.value(),
                             nodes(plan.membership.voters));
