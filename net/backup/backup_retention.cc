@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -33,12 +34,13 @@ class Expiry {
       : repository_(repository),
         newest_(std::move(newest)),
         now_(backup_start_time(backup)),
-        published_(backup.published()) {}
+        newest_record_(backup) {}
 
   // Only objects in `data` are deleted.
   Result<Expired> run(Duration keep, const storage::StoredObjects& data) {
     TRY_ASSIGN(open, repository_.objects(Part::kOpen));
     TRY(repository_.check_open_versions(open));
+    TRY(check_single_history(newest_record_));
     TRY(remove_backups_before(now_ - keep));
     for (const auto& [name, object] : data) {
       if (!is_recent(object)) unneeded_.insert(name);
@@ -72,6 +74,33 @@ class Expiry {
     return false;
   }
 
+  // Fails if this backup and one from an earlier call are recent, and from different histories.
+  //
+  // A publication extends the current tier version, and sets one that is later than its cutoff. In
+  // one history the periods from version to cutoff therefore never overlap, even if jobs run
+  // concurrently or clocks are wrong. A rollback looks like a clone that has stopped.
+  Result<void> check_single_history(const schema::BackupRecord& backup) {
+    if (!backup.published() || backup_start_time(backup) + storage::kUnfinishedExpiry <= now_)
+      return {};
+    for (const schema::GroupBackup& group : backup.groups()) {
+      if (!group.has_list() || !group.missing().empty()) continue;
+      const auto list = repository_.list(group);
+      if (!list && !is_corruption(list.error())) return std::unexpected(list.error());
+      if (!list) continue;
+      auto& periods = versions_by_cutoff_[group.group()];
+      const auto next = periods.upper_bound(list->tier_version_us());
+      if (next != periods.end() && next->second < backup.cutoff_us()) {
+        return fail(
+            Errc::kOtherHistory,
+            "another cluster with this identity writes to this location, or this one was "
+            "rolled back; stop any clone of the data directories. Expiry resumes three days "
+            "after the other's last backup");
+      }
+      periods.emplace(backup.cutoff_us(), list->tier_version_us());
+    }
+    return {};
+  }
+
   Result<void> remove_backups_before(WallTime limit) {
     // This follows the listing of data/, so without a marker that has no object of a tier.
     TRY_ASSIGN(has_tier, repository_.has_tier_marker());
@@ -85,8 +114,9 @@ class Expiry {
       if ((backup ? backup_start_time(*backup) : object.written) < limit) old.push_back(name);
       // The marker may have been lost.
       if (backup && backup->published()) has_tier = true;
+      if (backup) TRY(check_single_history(*backup));
     }
-    if (has_tier && !published_) {
+    if (has_tier && !newest_record_.published()) {
       return fail(Errc::kUnavailable,
                   "the location holds offloaded records, and this backup does not list them; the "
                   "next scheduled backup deletes the old ones");
@@ -194,7 +224,9 @@ class Expiry {
   BackupRepository& repository_;
   const std::string newest_;
   const WallTime now_;
-  const bool published_;
+  const schema::BackupRecord newest_record_;
+  // The periods that check_single_history() has seen for each group, in microseconds.
+  std::map<std::uint32_t, std::map<std::int64_t, std::int64_t>> versions_by_cutoff_;
   std::set<std::string> unneeded_;
   // The hashes of the lists and sublists whose objects are kept.
   std::set<std::string> lists_read_;

@@ -1,6 +1,7 @@
 #include "net/backup/runner.h"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <future>
@@ -20,11 +21,42 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/io/sleep.h"
 #include "storage/object/object_store.h"
 #include "storage/text/units.h"
 
 namespace lignum::net {
+
+namespace {
+
+ClientOptions with_election_timeout(ClientOptions options) {
+  // Long enough for a leader election, which takes seconds.
+  constexpr std::chrono::milliseconds kWaitLimit{30'000};
+  options.request_timeout = std::max(options.request_timeout, kWaitLimit);
+  return options;
+}
+
+ClusterReader live_cluster_reader(AsioClient& client, const std::atomic<bool>& stop) {
+  static constexpr std::chrono::milliseconds kPollEvery{100};
+  return ClusterReader([&client, &stop](wire::Request request) {
+    // A publication for thousands of shards exceeds the size limit of a header.
+    Payload payload;
+    if (request.read_group().has_publish()) {
+      payload = Payload::copy_of(std::as_bytes(std::span(request.read_group().publish())));
+      request.mutable_read_group()->set_publish("");
+    }
+    auto reply = client.send_request_async(std::move(request), std::nullopt, Retry::kIdempotent,
+                                           std::move(payload));
+    while (!stop) {
+      if (reply.wait_for(kPollEvery) == std::future_status::ready) return reply.get();
+    }
+    return CallResult{
+        .error = Error(Errc::kCancelled, "interrupted"), .response = {}, .payload = {}};
+  });
+}
+
+}  // namespace
 
 void ProgressMeter::update(std::uint64_t bytes, double part) {
   const auto now = std::chrono::steady_clock::now();
@@ -44,28 +76,9 @@ void ProgressMeter::update(std::uint64_t bytes, double part) {
 
 Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::ObjectStore& store) {
   using namespace std::chrono;
-  // Long enough for a leader election, which takes seconds.
-  constexpr milliseconds kWaitLimit{30'000};
-  constexpr milliseconds kPollEvery{100};
-  ClientOptions options = backup.cluster;
-  options.request_timeout = std::max(options.request_timeout, kWaitLimit);
-  AsioClient client(std::move(options));
+  AsioClient client(with_election_timeout(backup.cluster));
   TRY(client.start());
-  ClusterReader cluster([&](wire::Request request) {
-    // A publication for thousands of shards exceeds the size limit of a header.
-    Payload payload;
-    if (request.read_group().has_publish()) {
-      payload = Payload::copy_of(std::as_bytes(std::span(request.read_group().publish())));
-      request.mutable_read_group()->set_publish("");
-    }
-    auto reply = client.send_request_async(std::move(request), std::nullopt, Retry::kIdempotent,
-                                           std::move(payload));
-    while (!backup.stop) {
-      if (reply.wait_for(kPollEvery) == std::future_status::ready) return reply.get();
-    }
-    return CallResult{
-        .error = Error(Errc::kCancelled, "interrupted"), .response = {}, .payload = {}};
-  });
+  ClusterReader cluster = live_cluster_reader(client, backup.stop);
   std::uint64_t paid = 0;
   auto last = steady_clock::now();
   const auto progress = [&](const BackupProgress& copied) -> Result<void> {
@@ -86,6 +99,21 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
                       .keys = backup.keys,
                       .scheduled = backup.scheduled,
                       .accepted_losses = backup.accepted_losses});
+}
+
+Result<Duration> read_publication_age(const ClientOptions& options, const std::atomic<bool>& stop) {
+  AsioClient client(with_election_timeout(options));
+  TRY(client.start());
+  ClusterReader cluster = live_cluster_reader(client, stop);
+  TRY_ASSIGN(info, cluster.cluster());
+  Duration oldest = Duration::zero();
+  for (const GroupId group : info.groups) {
+    TRY_ASSIGN(tier, cluster.tier(group));
+    TRY_ASSIGN(times, cluster.times(group));
+    // A version far in the future comes from a wrong clock, and must not count as recent.
+    oldest = std::max(oldest, std::chrono::abs(times.now - wall_time(tier.tier_version_us())));
+  }
+  return oldest;
 }
 
 std::string describe(const Expired& expired) {

@@ -17,6 +17,7 @@
 #include "net/backup/backup_retention.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::net {
@@ -66,6 +67,11 @@ struct BackupRunOptions {
 // Connects to the cluster, and calls make_backup(). Blocks.
 [[nodiscard]] Result<BackupResult> run_live_backup(const BackupRunOptions& backup,
                                                    storage::ObjectStore& store);
+
+// Returns the longest time for which a group has had no backup published to its tier. Connects to
+// the cluster, and blocks. Fails if a group cannot be read, or with kCancelled once `stop` is true.
+[[nodiscard]] Result<Duration> read_publication_age(const ClientOptions& options,
+                                                    const std::atomic<bool>& stop);
 
 // Summarizes the deleted backups and bytes for the operator. Empty if nothing was deleted.
 [[nodiscard]] std::string describe(const Expired& expired);

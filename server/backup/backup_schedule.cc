@@ -81,6 +81,9 @@ class BackupSchedule::Worker {
   Result<Duration> turn(const Node& node) EXCLUDES(mutex_);
   Result<Duration> check_backups(storage::ObjectStore& store, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
+  // True if the store holds a tier, and this cluster has not published to it for an interval. The
+  // store cannot tell that, because its backups may come from a clone of the data directories.
+  Result<bool> is_publication_due(storage::ObjectStore& store, const Node& node);
   Result<void> back_up(storage::ObjectStore& store, const Node& node, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
   void expire(net::BackupRepository repository, const net::BackupResult& newest) EXCLUDES(mutex_);
@@ -93,6 +96,7 @@ class BackupSchedule::Worker {
   std::atomic<bool> interrupted_ = false;
   // Accessed only by the worker thread.
   Clock::time_point next_expiry_;
+  Clock::time_point next_publication_;
 
   mutable Mutex mutex_;
   ConditionVariable changed_;
@@ -170,14 +174,32 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
     is_needed = is_needed || ages_.newest;
     if (!is_needed) age_from_ = Clock::now();
   }
-  if (due > Duration::zero() || !node.leads || !is_needed) return due;
+  if (!node.leads || !is_needed) return due;
+  if (due > Duration::zero()) {
+    TRY_ASSIGN(must_publish, is_publication_due(*store, node));
+    if (!must_publish) return due;
+  }
   const auto made = back_up(*store, node, keys);
   {
     const MutexLock lock(mutex_);
     progress_.clear();
   }
   TRY(made);
+  // This also follows an incomplete backup, or a group that cannot publish would cause a loop.
+  next_publication_ = Clock::now() + options_.backup_interval;
   return check_backups(*store, keys);
+}
+
+Result<bool> BackupSchedule::Worker::is_publication_due(storage::ObjectStore& store,
+                                                        const Node& node) {
+  if (Clock::now() < next_publication_) return false;
+  TRY_ASSIGN(has_tier, net::BackupRepository(store, cluster_).has_tier_marker());
+  if (!has_tier) return false;
+  const auto age = net::read_publication_age(node.client, interrupted_);
+  // If one group is unavailable, the others still need their backup.
+  if (!age) return !interrupted_;
+  next_publication_ = Clock::now() + options_.backup_interval - *age;
+  return *age >= options_.backup_interval;
 }
 
 Result<Duration> BackupSchedule::Worker::check_backups(storage::ObjectStore& store,
@@ -237,7 +259,9 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository,
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
   // Even with keep = forever, interrupted backups leave orphan objects.
-  const Duration keep = options_.backup_retention.value_or(std::chrono::days(36500));
+  Duration keep = options_.backup_retention.value_or(std::chrono::days(36500));
+  // If this is a clone, the original needs their last common backup until it has made its next one.
+  if (newest.backup.published()) keep = std::max<Duration>(keep, 2 * options_.backup_interval);
   const auto expired = net::expire_backups(repository, newest.name, keep, newest.listed_before);
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min(keep, 30 * kDay) / kExpiriesPerKeep;

@@ -189,7 +189,7 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_CURRENT_SOURCE_DIR}/audit_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(audit_${test} PROPERTIES LABELS e2e TIMEOUT 300)
     endforeach()
-    foreach(test apply audit_coverage forwarding outbound_tls tier_publish)
+    foreach(test apply audit_coverage forwarding outbound_tls tier_clone tier_publish)
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)

@@ -1,0 +1,65 @@
+"""A cluster and a clone of its data directory share one backup location.
+
+Usage: tier_clone_test.py PROGRAMS [TEST...]
+"""
+
+import json
+import os
+import pathlib
+import shutil
+import sys
+import unittest
+
+import secrets_test
+from secrets_test import wait_for
+
+WARNING = "another cluster with this identity"
+
+
+class Clone(secrets_test.Case):
+    def setUp(self):
+        super().setUp()
+        self.store = self.directory / "store"
+        self.store.mkdir()
+        self.original = self.start("original", "--backup-url", self.store)
+        self.original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
+        wait_for(lambda: " stored in " in self.original.log(), self.original.log)
+        self.assertNotIn(WARNING, self.back_up(self.original, "--retention", "1d"))
+        self.original.stop()
+        shutil.copytree(self.original.data, self.directory / "clone")
+        self.clone = self.start("clone", "--backup-url", self.store)
+
+    def back_up(self, node, *flags):
+        done = node.run("backups", "create", self.store, *flags)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stderr
+
+    def offload_while_backing_up(self, node):
+        def is_offloaded():
+            self.back_up(node)
+            shard = json.loads(self.original.logctl("streams", "describe", "app", "-o", "json"))["shards"][0]
+            return shard.get("tier", {}).get("offloaded_records") == 1
+
+        self.assertTrue(self.original.start())
+        self.original.logctl("append", "app", stdin="only here\n")
+        wait_for(is_offloaded, self.original.log)
+
+    def test_backups_of_the_clone_do_not_postpone_those_of_the_original(self):
+        self.original.flags += ("--backup-interval", "3s")
+        self.back_up(self.clone)
+        self.offload_while_backing_up(self.clone)
+
+    def test_clone_does_not_expire_the_records_of_the_original(self):
+        self.offload_while_backing_up(self.original)
+        # Expiry spares new objects in any case.
+        for path in self.store.glob("*/data/*"):
+            os.utime(path, (1, 1))
+        messages = [self.back_up(self.clone, "--retention", "1ms") for _ in range(3)]
+        self.assertEqual(self.original.logctl("read", "app", "-o", "raw"), "only here\n")
+        for message in messages:
+            self.assertIn(WARNING, message)
+
+
+if __name__ == "__main__":
+    secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
+    unittest.main()
