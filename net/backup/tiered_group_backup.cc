@@ -54,6 +54,23 @@ std::uint64_t flag_lost_range(std::vector<schema::BundleRecord>& bundles,
   return lost + wanted.end() - std::min(wanted.first(), wanted.end());
 }
 
+// Returns an empty range at the end of each shard that continues after its range in `last`.
+schema::BundleRecord ends_beyond(const std::map<ShardKey, schema::BundleShard>& last,
+                                 const schema::GroupState& state) {
+  schema::BundleRecord ends;
+  for (const schema::ShardEnd& shard : state.shards()) {
+    const auto found = last.find(key_of(shard));
+    if (found != last.end() && found->second.end() >= shard.next()) continue;
+    schema::BundleShard& range = *ends.add_shards();
+    range.set_stream(shard.stream());
+    range.set_shard(shard.shard());
+    range.set_first(shard.next());
+    range.set_end(shard.next());
+    range.set_last_append_us(shard.last_append_us());
+  }
+  return ends;
+}
+
 bool has_no_ranges(const schema::BundleRecord& bundle) { return bundle.shards().empty(); }
 
 }  // namespace
@@ -80,6 +97,16 @@ Result<void> TieredGroupBackup::extend(const schema::BundleList& last,
     if (is_live(sublist)) TRY(revise_sublist(sublist));
   }
   TRY_ASSIGN(revised, revise(newest));
+  // No later range reveals a gap at the end of a shard, and a sealed section never gets one.
+  schema::BundleRecord ends = ends_beyond(last_ranges_, now);
+  TRY(report_gaps(ends));
+  const WallTime packed_until =
+      open_.bundles.empty() ? end_of(list_) : wall_time(open_.bundles.back().until_us());
+  for (const schema::BundleShard& range : ends.shards()) {
+    if (range.lost() == 0 || packed_until >= moment) continue;
+    if (revised.empty()) revised.push_back(empty_bundle(packed_until, moment));
+    flag_lost_range(revised, range);
+  }
   TRY(pack(revised));
   TRY(close_sublist());
   if (end_of(list_) < moment) append(empty_bundle(end_of(list_), moment));

@@ -388,6 +388,21 @@ TEST_F(PublishTest, IndependentCopyKeepsWhatOnlyTheTierHasLost) {
   EXPECT_TRUE(back_up(other.get()).complete());
 }
 
+TEST_F(PublishTest, LossAtTheEndOfAShardCanBeAccepted) {
+  offload();
+  store->erase(path_of(bundles().back().object()));
+  options.accepted_losses = back_up().losses;
+  ASSERT_EQ(missing_after_backup(), "");
+  options.accepted_losses.reset();
+  const net::BackupResult first = back_up(other.get());
+  EXPECT_EQ(first.losses.size(), 1U);
+  options.accepted_losses = first.losses;
+  EXPECT_TRUE(back_up(other.get()).complete());
+  options.accepted_losses.reset();
+  EXPECT_TRUE(back_up(other.get()).complete());
+  expect_verified(*other);
+}
+
 TEST_F(PublishTest, MissingKeyIsNoLoss) {
   for (const char digit : {'a', 'b'}) {
     options.keys = {net::BackupKey::parse("lgnbackup_" + std::string(64, digit)).value()};
