@@ -722,7 +722,14 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
   auto copied = copy_matching(group, source);
   if (ended_) return std::unexpected(*ended_);
   if (!copied) return last_of(group, source, copied.error());
-  if (!source.damage.summary.empty()) copied->missing = source.damage.summary;
+  if (!source.damage.summary.empty()) {
+    // Unlike a damaged object, a gap has advanced the start of its shard in this backup's state.
+    const bool has_gap = !copied->missing.empty() && !copied->overtaken;
+    copied->missing = source.damage.summary;
+    if (has_gap)
+      copied->missing +=
+          "; a restore of this backup also omits the earlier records of those shards";
+  }
   outcome_.losses.merge(source.damage.losses);
   if (publishes()) TRY(publish(source, *copied));
   // A backup must not have a cutoff time at which the deleted stream or records still existed.

@@ -396,6 +396,7 @@ TEST_F(PublishTest, LossAtTheEndOfAShardCanBeAccepted) {
   options.accepted_losses.reset();
   const net::BackupResult first = back_up(other.get());
   EXPECT_EQ(first.losses.size(), 1U);
+  EXPECT_THAT(net::missing_in(first.backup), HasSubstr("omits the earlier records"));
   options.accepted_losses = first.losses;
   EXPECT_TRUE(back_up(other.get()).complete());
   options.accepted_losses.reset();
