@@ -305,6 +305,7 @@ Result<RaftGroupBackup::Bundles> TieredGroupBackup::repair(schema::BundleRecord 
     if (from < std::min(Offset(range.end()), local_starts_[key_of(range)]))
       *lost.add_shards() = range;
   }
+  Bundles rest;
   // The nodes also read old versions of an object, and may have it in their cache.
   for (const bool with_offloaded : {false, true}) {
     if (!with_offloaded && !has_no_ranges(lost)) continue;
@@ -312,16 +313,21 @@ Result<RaftGroupBackup::Bundles> TieredGroupBackup::repair(schema::BundleRecord 
     if (!bundles && with_offloaded && !store_failed_ && bundles.error().code() == Errc::kCorrupt)
       break;
     TRY(bundles);
-    lost = flag_lost(*bundles, old);
-    if (has_no_ranges(lost)) return bundles;
+    schema::BundleRecord lacking = flag_lost(*bundles, old);
+    if (has_no_ranges(lacking)) return bundles;
+    // A loss at the end of a range cannot be flagged, so these bundles cannot replace `old`.
+    if (with_offloaded && !has_all(*bundles, {old})) break;
+    lost = std::move(lacking);
+    rest = *std::move(bundles);
   }
-  if (tier_.on_loss(lost, why)) {
-    TRY_ASSIGN(bundles, copy_period(old, false));
-    flag_lost(bundles, old);
-    return bundles;
+  if (!tier_.on_loss(lost, why)) {
+    old.set_damaged(true);
+    return Bundles{old};
   }
-  old.set_damaged(true);
-  return Bundles{old};
+  if (!rest.empty()) return rest;
+  TRY_ASSIGN(bundles, copy_period(old, false));
+  flag_lost(bundles, old);
+  return bundles;
 }
 
 Result<RaftGroupBackup::Bundles> TieredGroupBackup::copy_period(const schema::BundleRecord& old,

@@ -404,6 +404,22 @@ TEST_F(PublishTest, LossAtTheEndOfAShardCanBeAccepted) {
   expect_verified(*other);
 }
 
+TEST_F(PublishTest, AcceptedLossSparesOffloadedRecordsThatNodesStillRead) {
+  offload();
+  net::BackupRepository copy(*other, directory);
+  const auto first_sublist = [&] {
+    const auto list = copy.list(back_up(other.get()).backup.groups(1)).value();
+    return schema::BundleRecord(list.bundles(0));
+  };
+  for (const auto& object : net::objects_of(first_sublist())) other->erase(path_of(object));
+  store->erase(path_of(bundles()[1].object()));
+  mount({store, store, store});
+  options.accepted_losses = back_up().losses;
+  ASSERT_EQ(missing_after_backup(), "");
+  options.accepted_losses = back_up(other.get()).losses;
+  EXPECT_EQ(first_sublist().shards(0).lost(), 2U);
+}
+
 TEST_F(PublishTest, MissingKeyIsNoLoss) {
   for (const char digit : {'a', 'b'}) {
     options.keys = {net::BackupKey::parse("lgnbackup_" + std::string(64, digit)).value()};
