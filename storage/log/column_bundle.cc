@@ -230,7 +230,7 @@ Result<Payload> write_sidecar(const Payload& bundle, WallTime tier_version) {
 
 Result<SegmentPtr> open_column_bundle(GroupId group, const Payload& object, std::string name,
                                       std::shared_ptr<columns::ColumnCache> cache) {
-  const auto opened = columns::ColumnReader::open(bundle_file_of(object), std::move(cache));
+  const auto opened = columns::ColumnReader::open(bundle_file_of(object));
   if (!opened && opened.error().code() == Errc::kUnsupported) {
     return fail(Errc::kUnsupported,
                 "the bundle was written by a newer version of Lignum; upgrade to read it");
@@ -249,7 +249,7 @@ Result<SegmentPtr> open_column_bundle(GroupId group, const Payload& object, std:
     }
   }
   SegmentPtr segment = layout.seal(std::move(name), *opened);
-  segment->set_compressed(reader.stored_bytes(), nullptr);
+  segment->set_compressed(reader.stored_bytes(), std::move(cache));
   return segment;
 }
 

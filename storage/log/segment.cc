@@ -26,6 +26,7 @@
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/read_only_file.h"
 #include "storage/format/frame_codec.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
@@ -48,6 +49,21 @@ std::unexpected<Error> corruption(const Segment& segment, std::uint64_t position
   return fail(Errc::kCorrupt,
               fmt::format("{}: byte {}: the entry fails its checksum", segment.path(), position));
 }
+
+// The file of another reader.
+class StoredFileView final : public columns::ReadOnlyFile {
+ public:
+  explicit StoredFileView(std::shared_ptr<const columns::ColumnReader> owner)
+      : owner_(std::move(owner)) {}
+
+  Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
+    return owner_->file().read_at(position, out);
+  }
+  Result<std::uint64_t> size() const override { return owner_->file().size(); }
+
+ private:
+  const std::shared_ptr<const columns::ColumnReader> owner_;
+};
 
 }  // namespace
 
@@ -192,13 +208,20 @@ void Segment::release() {
 
 Result<std::shared_ptr<const File>> Segment::open() const {
   std::shared_ptr<columns::ColumnCache> cache;
+  std::shared_ptr<const File> held;
   {
     const MutexLock lock(mutex_);
-    // A shared ColumnFile would serialize the readers, and keep their batches in memory.
-    if (directory_ == nullptr) return std::make_shared<columns::ColumnFile>(columns_of(*file_));
-    if (file_ != nullptr) return file_;
     cache = cache_;
+    held = file_;
   }
+  // A bundle is opened anew like a file. What its readers decode can be a thousand times its size,
+  // so only the column cache may keep that.
+  if (directory_ == nullptr) {
+    auto stored = std::make_unique<StoredFileView>(columns_of(*held));
+    TRY_ASSIGN(reader, columns::ColumnReader::open(std::move(stored), std::move(cache)));
+    return std::make_shared<columns::ColumnFile>(std::move(reader));
+  }
+  if (held != nullptr) return held;
   auto opened = open_segment(*directory_, segment_file_name(id_), std::move(cache));
   if (opened) return std::shared_ptr<const File>(std::move(*opened));
   if (opened.error().code() != Errc::kNotFound) return std::unexpected(opened.error());

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string>
 #include <utility>
@@ -25,6 +26,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
@@ -198,6 +200,18 @@ TEST_F(TierObjects, SidecarHasEverythingButTheRecords) {
   EXPECT_TRUE(reader->head().runs.back().searchable && reader->head().blocks.front().has_keys);
   EXPECT_TRUE(reader->counts());
   EXPECT_EQ(storage::read_column_bundle(*segment).error().code(), storage::kNotInSidecar);
+}
+
+TEST_F(TierObjects, OnlyTheColumnCacheKeepsWhatReadersDecode) {
+  const Payload bytes(repository_.get_data(next_bundle().sidecar()).value());
+  for (const std::size_t room : {0U, 1U << 20U}) {
+    const auto cache = std::make_shared<columns::ColumnCache>(room);
+    const auto segment = storage::open_column_bundle(kTierGroup, bytes, "sidecar", cache).value();
+    const auto reader = [&] { return storage::columns_of(*segment->open().value()); };
+    const std::size_t before = reader()->memory_bytes();
+    ASSERT_TRUE(reader()->counts().has_value());
+    EXPECT_EQ(reader()->memory_bytes() > before, room > 0);
+  }
 }
 
 TEST_F(TierObjects, EveryObjectContainsTheTierVersion) {
