@@ -544,9 +544,11 @@ void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply
   if (options_.tail.on_trimmed && start.kind == TailStart::Kind::kTime &&
       bounds.at == bounds.start && bounds.start != Offset(0)) {
     const bool is_stored = reply.last_trimmed_us() != 0;
-    const WallTime newest = is_stored
-                                ? wall_time(reply.last_trimmed_us())
-                                : bounds.at_time.value_or(wall_time(reply.watermark_after_us()));
+    // After a trim among offloaded records, the stored time is only an upper bound.
+    const WallTime newest =
+        is_stored
+            ? std::min(wall_time(reply.last_trimmed_us()), bounds.at_time.value_or(WallTime::max()))
+            : bounds.at_time.value_or(wall_time(reply.watermark_after_us()));
     if (newest >= start.time) {
       options_.tail.on_trimmed(shards_[shard].stream(), newest,
                                is_stored || bounds.start == bounds.watermark);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -37,6 +38,13 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
   CHECK(shard != nullptr);
   const Offset from = shard->start;
   if (start == shard->next) last_trimmed = shard->last_append;
+  // A trim does not wait for the store. Without an upper bound instead of the exact time, alerts
+  // would not notice that they lack records.
+  if (!last_trimmed && start < shard->local_start) {
+    const auto ranges = deps_.state.tier().ranges(key, start);
+    last_trimmed = std::min(shard->last_offloaded,
+                            ranges.empty() ? WallTime::max() : ranges.front().last_append);
+  }
   if (deps_.router.feature_level() < kTrimTimesLevel) last_trimmed.reset();
   const bool evicts =
       cause.kind == TrimCause::Kind::kDiskLimit && deps_.router.feature_level() >= kTieringLevel;

@@ -342,6 +342,16 @@ TEST_F(TierSearchTest, QueuedSearchDoesNotKeepOthersOutOfTheCache) {
   EXPECT_EQ(code_of(reply), Errc{});
 }
 
+TEST_F(TierSearchTest, TrimOfOffloadedRecordsLeavesATimeForAlerts) {
+  tier->offload(kOffloaded);
+  wire::Request request;
+  request.mutable_trim()->set_stream(stream.value());
+  request.mutable_trim()->set_before_offset(6);
+  ASSERT_EQ(code_of(call(request)), Errc{});
+  // This is the shard's last batch in the first sublist.
+  EXPECT_EQ(tier->group().state().find(tier->key)->last_trimmed, tier->time_of(10));
+}
+
 TEST_F(TierSearchTest, ErasureDuringADownloadApplies) {
   tier->offload(kOffloaded);
   node->world.slow(Pool::kStore, kSecond);
