@@ -309,7 +309,11 @@ net::StreamSettings with_defaults(net::StreamSettings settings, const net::Strea
   if (takes_default_tiering(settings)) settings.local_retention_ms = defaults.local_retention_ms;
   // The command says "never" by omitting the field.
   if (settings.evict_after_ms.value_or(-1) < 0) settings.evict_after_ms.reset();
-  if (settings.local_retention_ms == -1) settings.local_retention_ms.reset();
+  // Beside remote.storage.enable, "forever" is the leader's approval (apply_stream_command()).
+  if (settings.local_retention_ms == -1 &&
+      !requested_config(settings, kRemoteStorageEnable).contains("true")) {
+    settings.local_retention_ms.reset();
+  }
   return settings;
 }
 
