@@ -214,7 +214,7 @@ Result<std::shared_ptr<const File>> Segment::open() const {
     cache = cache_;
     held = file_;
   }
-  // A bundle is opened anew like a file. What its readers decode can be a thousand times its size,
+  // A bundle is reopened like a file. What its readers decode can be a thousand times its size,
   // so only the column cache may keep that.
   if (directory_ == nullptr) {
     auto stored = std::make_unique<StoredFileView>(columns_of(*held));

@@ -103,6 +103,7 @@ struct Shard {
   // Set from the first BeginCompaction on. `start` and `erased` then no longer change.
   std::optional<CompactionState> compaction{};
   // Append time of the last record that a trim has deleted from this section; 0 if it is unknown.
+  // After a trim among offloaded records, it is only an upper bound.
   WallTime last_trimmed{};
   // The records from `start` up to this offset, if any, are offloaded: only the tier has them. A
   // batch begins here, and the one before has the append time `last_offloaded`.
