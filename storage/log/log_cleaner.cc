@@ -307,6 +307,19 @@ class CleanJob final : public FlushJob {
 
 void LogCleaner::set_shard_start(ShardKey shard, Offset start, Index at) {
   CHECK(start_updates_.empty() || start_updates_.back().at <= at);
+  // A dropped shard has been opened again, so its new records must not count as dead.
+  if (const auto old = starts_.find(shard);
+      old != starts_.end() && old->second == kDroppedShardStart && start != kDroppedShardStart) {
+    starts_.erase(old);
+    snapshot_starts_.erase(shard);
+    std::erase_if(start_updates_, [shard](const StartUpdate& each) { return each.shard == shard; });
+    if (purge_starts_.contains(shard)) {
+      purge_starts_[shard] = start;
+      purge_starts_at_ = at;
+    }
+    if (erased_.contains(shard) && erased_.at(shard).end_offset() > start) erased_.erase(shard);
+  }
+  if (start == Offset()) return;
   Offset& known = starts_[shard];
   if (known >= start) return;
   known = start;

@@ -778,6 +778,12 @@ void DataGroup::on_applied(const Entry& entry) {
     router_.appended().bytes += entry.payload.size();
     load_.add(entry);
   }
+  if (entry.header.kind == EntryKind::kBatch) {
+    // Until its first batch, the log takes a reopened shard for dropped.
+    const Shard* const shard = state_->find(entry.header.shard);
+    if (shard != nullptr && shard->start == entry.header.base_offset)
+      replica_.log().set_shard_start(entry.header.shard, shard->start, replica_.applied().index);
+  }
   std::optional<ShardKey> changed;
   if (has_new_records) changed = entry.header.shard;
   if (entry.header.kind == EntryKind::kCommand) {
@@ -826,6 +832,11 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
 
 Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSettings>& wanted) {
   std::optional<LogId> last;
+  const auto is_stored = [this](ShardKey key) {
+    storage::FooterSet none;
+    return reader_.history().find_time(key, WallTime(), none).has_value();
+  };
+  bool postponed = false;
   for (const ShardSettings& settings : wanted) {
     const Shard* shard = state_->find(settings.key);
     if (shard != nullptr && shard->retention_ms == settings.retention_ms &&
@@ -834,6 +845,11 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
     }
     if (shard == nullptr && state_->shards().size() >= ShardState::kShardsMax) {
       return fail(Errc::kOverloaded, "the group has reached its shard limit");
+    }
+    // A lost quorum of group 0 can undo a deletion. The log must not have an offset twice.
+    if (shard == nullptr && is_stored(settings.key)) {
+      postponed = true;
+      continue;
     }
     // New retention settings for an open shard may free space on a full disk.
     const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kFreesSpace;
@@ -850,6 +866,7 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
     TRY_ASSIGN(id, propose_command(std::move(command), use, settings.after + Duration(1)));
     last = id;
   }
+  if (postponed) return fail(Errc::kUnavailable, "a deleted shard has yet to be purged; retry");
   return last;
 }
 
@@ -948,8 +965,8 @@ void DataGroup::forget_below_start(ShardKey key) {
   const Shard* shard = state_->find(key);
   if (shard == nullptr) sizes_.forget(key);
   if (shard != nullptr && shard->compaction) forget_below_start(net::compacted_log_of(key));
-  if (shard != nullptr && shard->local_from() == Offset(0)) return;
   replica_.log().set_shard_start(key, first_needed(shard), replica_.applied().index);
+  if (shard != nullptr && shard->local_from() == Offset(0)) return;
   maintenance_.on_deleted();
 }
 

@@ -104,6 +104,33 @@ TEST_F(SpaceTest, ReclaimsDeletedStreamAfterRestart) {
   EXPECT_LE(bytes(), 3 * kSmallSegment);
 }
 
+// The metadata lists streams whose shards were dropped, as after a lost quorum of group 0.
+TEST_F(SpaceTest, ReopensOnlyPurgedShardAndKeepsItsNewRecords) {
+  start();
+  const auto unpurged = create("unpurged");
+  const auto stream = create("app");
+  ASSERT_TRUE(
+      node->call(append_request(unpurged, 0), make_batch(1, {}, "x"))->response.has_append());
+  const ShardKey old{.stream = StreamId(unpurged), .shard = ShardNumber(0)};
+  const ShardKey key{.stream = StreamId(stream), .shard = ShardNumber(0)};
+  const auto on_group = [this](const auto& visit) {
+    EXPECT_TRUE(node->host().router().on_group(GroupId(1), visit));
+    node->world.run();
+  };
+  on_group([&](DataGroup& group) {
+    net::RoutingTable without_streams;
+    without_streams.set_next_stream(StreamId(stream + 1));
+    group.reconcile({}, without_streams, MonotonicTime::max(), [](const auto& /*done*/) {});
+  });
+  on_group([&](DataGroup& group) {
+    group.open_shards({{.key = old}, {.key = key}}, MonotonicTime::max(),
+                      [](const auto& /*done*/) {});
+  });
+  on_group([&](const DataGroup& group) { EXPECT_FALSE(group.shard_status(old).has_value()); });
+  fill(stream);
+  on_group([](const DataGroup& group) { EXPECT_GE(group.status().usage.live_bytes, 64U * 8000); });
+}
+
 // Dropping a shard may be what frees the space.
 TEST_F(SpaceTest, DropsShardEvenIfOpeningOthersLacksSpace) {
   start();
