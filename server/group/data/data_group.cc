@@ -836,7 +836,6 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
     storage::FooterSet none;
     return reader_.history().find_time(key, WallTime(), none).has_value();
   };
-  bool postponed = false;
   for (const ShardSettings& settings : wanted) {
     const Shard* shard = state_->find(settings.key);
     if (shard != nullptr && shard->retention_ms == settings.retention_ms &&
@@ -846,11 +845,8 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
     if (shard == nullptr && state_->shards().size() >= ShardState::kShardsMax) {
       return fail(Errc::kOverloaded, "the group has reached its shard limit");
     }
-    // A lost quorum of group 0 can undo a deletion. The log must not have an offset twice.
-    if (shard == nullptr && is_stored(settings.key)) {
-      postponed = true;
-      continue;
-    }
+    // The log must not have an offset twice. An error would fail the deletions of other streams.
+    if (shard == nullptr && settings.may_reuse_offsets && is_stored(settings.key)) continue;
     // New retention settings for an open shard may free space on a full disk.
     const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kFreesSpace;
     Payload command = encode_open_shard(settings);
@@ -866,7 +862,6 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
     TRY_ASSIGN(id, propose_command(std::move(command), use, settings.after + Duration(1)));
     last = id;
   }
-  if (postponed) return fail(Errc::kUnavailable, "a deleted shard has yet to be purged; retry");
   return last;
 }
 

@@ -63,6 +63,8 @@ struct ShardSettings {
   std::int64_t retention_bytes = -1;  // -1: unlimited; of the whole stream
   // Only for a section other than the first: its records are appended after this time.
   WallTime after{};
+  // The group may have dropped this shard with records at `start` or above. Not replicated.
+  bool may_reuse_offsets = false;
 };
 
 // What shard 0 of a stream that has grown tells its readers (invariant F5).
