@@ -157,7 +157,9 @@ export function patternOf(term) {
     term.match(/^-?(?:\(-?level:\S+ )?(?:_line:)?~"\(\?-i\)\^.*?\\s\*(.*)"\)?$/) || [];
   if (regex === undefined) return null;
   // The expression ends with the end of the line, or with the status in an access log.
-  const [, words, end, status] = regex.match(/^(.*?)(\\s\*\$|(?:\[\?\\s\])?\.\*\\x22 \*(\S+) )?$/);
+  const [, words, end, status] = regex.match(
+    /^(.*?)(\\s\*\$|(?:\[\?\\s\]|\\x22\?)\(\?:\S+\)\*\\x22 \*(\S+) )?$/,
+  );
   const decode = (all, hex, sign) =>
     hex ? String.fromCharCode(parseInt(hex, 16)) : (sign ?? (all === '\\s+' ? ' ' : '<*>'));
   const text = words.replace(/\\S\*(?:\\d\\S\*)?|\\s\+|\\x(\w\w)|\\(\W)/g, decode);
