@@ -356,6 +356,10 @@ void warn_if_incomplete(const net::BackupRepository& repository, const schema::B
                                   repository.cluster());
 }
 
+std::string cluster_label(const net::BackupRepository& repository, bool replaced) {
+  return repository.cluster() + (replaced ? " (replaced)" : "");
+}
+
 Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing& listing) {
   TRY_ASSIGN(files, repository.objects(net::BackupRepository::Part::kBackups));
   if (files.empty()) return list_bare_tier(repository, listing);
@@ -381,10 +385,10 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
     const std::chrono::seconds time = speed->time_for(*backup);
     if (name == files.rbegin()->first) warn_if_incomplete(repository, *backup, listing);
     const bool replaced = is_replaced(listing, *backup);
-    listing.table.add(
-        {rfc3339(wall_time(backup->cutoff_us()), zone), grouped(backup->streams()),
-         grouped(backup->records()), human_bytes(backup->bytes()), "~" + human_duration(time),
-         repository.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
+    listing.table.add({rfc3339(wall_time(backup->cutoff_us()), zone), grouped(backup->streams()),
+                       grouped(backup->records()), human_bytes(backup->bytes()),
+                       "~" + human_duration(time), cluster_label(repository, replaced),
+                       backup_state(file, *backup)});
     json::object line = to_json(name, *backup);
     line["restore_estimate_ms"] = std::chrono::milliseconds(time).count();
     line["authenticated"] = !repository.keys().empty();

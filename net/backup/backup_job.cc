@@ -145,6 +145,8 @@ class BackupJob {
   [[nodiscard]] Result<void> lock_objects(Duration period);
   // Advances the closed time of all groups to the cutoff, then copies the cluster metadata.
   [[nodiscard]] Result<void> copy_metadata();
+  // Records the other keys that the needed objects use, and warns about them.
+  void note_other_keys();
   // Writes the backup's own file.
   [[nodiscard]] Result<void> finish();
 
@@ -219,13 +221,16 @@ Result<void> BackupJob::locate_tier() {
   return marked || options_.scheduled ? probed_ : Result<void>();
 }
 
+bool has_offloaded_part(const schema::ShardEnd& shard) {
+  return shard.local_start() > shard.start();
+}
+
 Result<void> BackupJob::claim_tier() {
   bool has_offloaded = false;
   std::vector<schema::ObjectName> sublists;
   for (const auto& [group, source] : sources_) {
     if (!source.now) continue;
-    for (const schema::ShardEnd& shard : source.now->shards())
-      has_offloaded = has_offloaded || shard.local_start() > shard.start();
+    has_offloaded = has_offloaded || std::ranges::any_of(source.now->shards(), has_offloaded_part);
     for (const schema::BundleRecord& sublist : source.tier.bundles())
       std::ranges::move(objects_of(sublist), std::back_inserter(sublists));
   }
@@ -422,16 +427,19 @@ void BackupJob::copy_in_full(GroupId group, const Error& why) {
                   publishes() ? "continues from its tier" : "is copied in full", why.message()));
 }
 
+void add_names_if_intact(const schema::BundleRecord& bundle, std::set<std::string>& names) {
+  if (bundle.damaged()) return;
+  for (const schema::ObjectName& object : objects_of(bundle))
+    names.insert(BackupRepository::name_of(object));
+}
+
 RaftGroupBackup::Last BackupJob::known_of(GroupId group, const Source& source) {
   RaftGroupBackup::Last known;
   if (source.last) {
     if (auto list = repository_.list(*source.last)) {
       known = {.list = *std::move(list), .state = source.last_state};
-      for (const schema::BundleRecord& bundle : known.list.bundles()) {
-        if (bundle.damaged()) continue;
-        for (const schema::ObjectName& object : objects_of(bundle))
-          last_bundles_.insert(BackupRepository::name_of(object));
-      }
+      for (const schema::BundleRecord& bundle : known.list.bundles())
+        add_names_if_intact(bundle, last_bundles_);
     } else {
       copy_in_full(group, list.error());
     }
@@ -827,6 +835,18 @@ Result<void> BackupJob::copy_metadata() {
   return {};
 }
 
+void BackupJob::note_other_keys() {
+  std::set<std::string> key_ids;
+  for (const auto& [name, object] : needed_) key_ids.insert(object.key_id());
+  for (const std::string& id : key_ids) {
+    if (id == outcome_.backup.key_id()) continue;
+    if (!id.empty()) outcome_.backup.add_other_key_ids(id);
+    outcome_.warnings.push_back(
+        fmt::format("older records {}, until later backups have rewritten them",
+                    id.empty() ? "remain unencrypted" : "still need backup key " + id));
+  }
+}
+
 Result<void> BackupJob::finish() {
   TRY_ASSIGN(info, cluster_.cluster());
   if (info.id != info_.id) return fail(Errc::kNotFound, "a restored cluster has replaced this one");
@@ -838,15 +858,7 @@ Result<void> BackupJob::finish() {
       if (object.bytes() > 0) needed_.emplace(BackupRepository::name_of(object), object);
     }
   }
-  std::set<std::string> key_ids;
-  for (const auto& [name, object] : needed_) key_ids.insert(object.key_id());
-  for (const std::string& id : key_ids) {
-    if (id == outcome_.backup.key_id()) continue;
-    if (!id.empty()) outcome_.backup.add_other_key_ids(id);
-    outcome_.warnings.push_back(
-        fmt::format("older records {}, until later backups have rewritten them",
-                    id.empty() ? "remain unencrypted" : "still need backup key " + id));
-  }
+  note_other_keys();
   if (publishes()) {
     // This is still the listing of locate_tier().
     outcome_.listed_before = std::exchange(data_, {});

@@ -273,10 +273,10 @@ Result<void> ClusterReader::probe(const schema::BundleRecord& sublist) {
     question.add_asked(reply.node());
     if (reply.error().empty()) {
       if (2 * ++found > reply.nodes()) return {};
-    } else {
-      failure = Error(Errc::kUnavailable, fmt::format("node {}: {}", reply.node(), reply.error()));
-      if (2 * ++failed >= reply.nodes()) return std::unexpected(*failure);
+      continue;
     }
+    failure = Error(Errc::kUnavailable, fmt::format("node {}: {}", reply.node(), reply.error()));
+    if (2 * ++failed >= reply.nodes()) return std::unexpected(*failure);
   }
 }
 

@@ -30,6 +30,7 @@
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"

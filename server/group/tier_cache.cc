@@ -151,17 +151,24 @@ bool TierCache::probe(Env& env, BundleRecordPtr sublist, WorkDone done) {
   return true;
 }
 
+namespace {
+
+// The memory of the unused objects that are still loading or within their grace period.
+std::size_t fresh_unused_bytes(const auto& slots, MonotonicTime now) {
+  std::size_t bytes = 0;
+  for (const TierCache::Ticket& slot : slots) {
+    const bool is_fresh = !slot->loaded || now < slot->touched + TierCache::kGrace;
+    if (!slot->used && is_fresh) bytes += slot->memory.units();
+  }
+  return bytes;
+}
+
+}  // namespace
+
 bool TierCache::reserve(Slot& slot, MonotonicTime now) {
   const std::size_t bytes = slot.bytes + slot.scratch_bytes;
   // Prefetching leaves half of the cache to the objects that readers are in the middle of.
-  if (!slot.demanded) {
-    std::size_t unused = bytes;
-    for (const Ticket& other : slots_) {
-      const bool is_fresh = !other->loaded || now < other->touched + kGrace;
-      if (!other->used && is_fresh) unused += other->memory.units();
-    }
-    if (unused > bytes_max_ / 2) return false;
-  }
+  if (!slot.demanded && bytes + fresh_unused_bytes(slots_, now) > bytes_max_ / 2) return false;
   const auto is_evictable = [&](const Ticket& other) {
     if (other.use_count() > 1 || !other->loaded || !*other->loaded) return false;
     return other->used || now >= other->touched + kGrace || (slot.demanded && !other->demanded);

@@ -43,9 +43,10 @@ class ManualTier {
         id_(node.host().router().table()->group_of(key).value_or(GroupId())),
         keys_(layout.keys) {
     for (std::uint32_t i = 0; i < layout.shards; ++i) {
-      group().read({.shard = {stream, ShardNumber(i)}, .bytes_max = 1 << 20}, [this](auto read) {
-        for (Entry& batch : read.value().batches) batches.push_back(std::move(batch));
-      });
+      group().read({.shard = {.stream = stream, .shard = ShardNumber(i)}, .bytes_max = 1 << 20},
+                   [this](auto read) {
+                     for (Entry& batch : read.value().batches) batches.push_back(std::move(batch));
+                   });
     }
     node.world.run();
     std::ranges::sort(batches, {}, [](const Entry& batch) { return batch.header.append_time; });

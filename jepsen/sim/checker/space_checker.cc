@@ -62,6 +62,15 @@ LogFileSizes measure_logs(const SimDisk& disk) {
   return sizes;
 }
 
+// Counts the records at the offsets [from, end) that were appended at or before `time`.
+std::uint64_t count_appended_by(const auto& records, Offset from, Offset end, WallTime time) {
+  std::uint64_t count = 0;
+  for (const auto& [offset, record] : records) {
+    if (offset >= from && offset < end && record.append_time <= time) ++count;
+  }
+  return count;
+}
+
 }  // namespace
 
 void SpaceChecker::on_policy_requested(StreamId id, const Policy& policy) {
@@ -188,10 +197,8 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
       // The records of a tiered stream are offloaded instead, and only once they are published.
       const Offset end =
           streams_[key.stream].tiered ? hosted->data()->state().offloadable_until(key) : shard.next;
-      for (const auto& [offset, record] : appended_[net::shard_of(key)]) {
-        if (offset >= shard.local_from() && offset < end && record.append_time <= *horizon)
-          bytes += streams_[key.stream].record_bytes;
-      }
+      bytes += streams_[key.stream].record_bytes *
+               count_appended_by(appended_[net::shard_of(key)], shard.local_from(), end, *horizon);
     }
   }
   return bytes;

@@ -64,13 +64,24 @@ std::optional<storage::ReadError::Offsets> first_missing(const std::vector<Entry
   return std::nullopt;
 }
 
-// Returns an error that says which offsets of the shard cannot be read, and why.
-Error describe(const storage::ReadError& error, ShardKey shard) {
-  if (!error.offsets) return error.error;
-  return {error.error.code(),
-          fmt::format("offsets {} to {} of shard {}/{} cannot be read: {}",
-                      error.offsets->from.value(), error.offsets->to.value() - 1,
-                      shard.stream.value(), shard.shard.value(), error.error.message())};
+// Returns a refusal that says which offsets of the shard cannot be read, and why.
+Refusal unreadable_offsets(const storage::ReadError& error, ShardKey shard) {
+  if (!error.offsets) return {.error = error.error};
+  const auto [from, to] = *error.offsets;
+  const auto text =
+      fmt::format("offsets {} to {} of shard {}/{} cannot be read: {}", from.value(),
+                  to.value() - 1, shard.stream.value(), shard.shard.value(), error.error.message());
+  return {.error = Error(error.error.code(), text), .readable_from = to};
+}
+
+bool is_trimmed_since(const ShardBounds& planned, const std::optional<ShardBounds>& now) {
+  return !now || now->start != planned.start || now->dirty_from() != planned.dirty_from() ||
+         now->local_start != planned.local_start;
+}
+
+// As in continues(), a trimmed record is not compared.
+std::optional<WallTime> time_to_compare(const SearchRequest::Part& part, Offset start) {
+  return part.shard.from > start ? part.after : std::nullopt;
 }
 
 std::unexpected<Refusal> other_history(const ShardBounds& bounds) {
@@ -657,8 +668,7 @@ storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
       postponed.push_back(index);
       continue;
     }
-    // As in continues(), a trimmed record is not compared.
-    const auto after = shard.from > bounds->start ? parts[index].after : std::nullopt;
+    const auto after = time_to_compare(parts[index], bounds->start);
     if (!is_local) offloaded.push_back({.shard = shard, .after = after});
     search.shards.push_back(shard);
     search.parts.push_back(index);
@@ -790,9 +800,7 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
   }
   // The replica may have applied the trim and become the leader since the read was planned.
   const auto was_trimmed = [&] {
-    const auto now = replica_.halted() ? planned : bounds_of_(request.shard);
-    return !now || now->start != planned.start || now->dirty_from() != planned.dirty_from() ||
-           now->local_start != planned.local_start;
+    return !replica_.halted() && is_trimmed_since(planned, bounds_of_(request.shard));
   };
   if (fetched.error && fetched.error->missing &&
       (replica_.may_lack_trimmed_records() || was_trimmed())) {
@@ -801,21 +809,13 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
         refuse(Errc::kUnavailable, "the records are temporarily unavailable on this node; retry"));
   }
   if (fetched.error) {
-    Error error = describe(*fetched.error, request.shard);
+    Refusal refusal = unreadable_offsets(*fetched.error, request.shard);
     // The group keeps serving intact records, but refuses appends until the operator intervenes.
-    if (error.code() == Errc::kCorrupt) replica_.halt_unreadable(error);
-    if (!fetched.entries) {
-      Refusal refusal{.error = std::move(error)};
-      if (fetched.error->offsets) refusal.readable_from = fetched.error->offsets->to;
-      reply(std::unexpected(std::move(refusal)));
-      return;
-    }
+    if (refusal.error.code() == Errc::kCorrupt) replica_.halt_unreadable(refusal.error);
+    if (!fetched.entries) return reply(std::unexpected(std::move(refusal)));
   }
   const auto bounds = bounds_of_(request.shard);
-  if (!bounds) {
-    reply(refuse(Errc::kUnavailable, "the shard was dropped"));
-    return;
-  }
+  if (!bounds) return reply(refuse(Errc::kUnavailable, "the shard was dropped"));
   if (auto charged = charge(request, fetched); !charged) return reply(refuse(charged.error()));
   // A plan returns at least one entry if any matches. An empty result means that the level mask
   // excluded everything up to the watermark at planning time.
@@ -950,8 +950,8 @@ std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
   if (requested_closed_time_ && next_close_at_ <= now.monotonic) try_advance_closed_time(now);
   std::optional<MonotonicTime> next = pacer_.on_timer(now.monotonic);
   if (const auto poll = tier_.on_timer(now.monotonic)) next = std::min(next.value_or(*poll), *poll);
-  if (parked_count_ > 0) next = next ? std::min(*next, earliest_deadline_) : earliest_deadline_;
-  if (requested_closed_time_) next = next ? std::min(*next, next_close_at_) : next_close_at_;
+  if (parked_count_ > 0) next = std::min(next.value_or(earliest_deadline_), earliest_deadline_);
+  if (requested_closed_time_) next = std::min(next.value_or(next_close_at_), next_close_at_);
   return next;
 }
 

@@ -129,6 +129,25 @@ Result<GroupBatches> page_of_bundle(const storage::Segment& bundle, WallTime aft
   return page;
 }
 
+// Replies with the retained batches of one page of `bundle`, which is read on Pool::kRead.
+void serve_from_bundle(DataGroup& group, TierObjectPtr bundle, const GroupBatchesRequest& request,
+                       Reply<GroupBatches> reply) {
+  group.env().run<Result<GroupBatches>>(
+      Pool::kRead,
+      [bundle = std::move(bundle), request] {
+        return page_of_bundle(*bundle->segment, request.after, request.until);
+      },
+      [&group, alive = group.alive(),
+       reply = std::move(reply)](Result<Result<GroupBatches>> page) mutable {
+        if (!page || !*page) return reply(refuse(page ? page->error() : page.error()));
+        if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
+        std::erase_if((*page)->batches, [&group](const Entry& batch) {
+          return !group.group_reader().is_retained(batch.header);
+        });
+        reply(**std::move(page));
+      });
+}
+
 // Serves the request from the first of `records` that has retained batches after its start. They
 // are the group's sublists, or the bundles of one.
 void read_published(DataGroup& group, std::span<const BundleRecordPtr> records,
@@ -161,20 +180,7 @@ void read_published(DataGroup& group, std::span<const BundleRecordPtr> records,
           const auto bundles = std::exchange(*object, nullptr)->bundles;
           return read_published(group, bundles, request, std::move(reply));
         }
-        group.env().run<Result<GroupBatches>>(
-            Pool::kRead,
-            [bundle = *std::move(object), request] {
-              return page_of_bundle(*bundle->segment, request.after, request.until);
-            },
-            [&group, alive = group.alive(),
-             reply = std::move(reply)](Result<Result<GroupBatches>> page) mutable {
-              if (!page || !*page) return reply(refuse(page ? page->error() : page.error()));
-              if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
-              std::erase_if((*page)->batches, [&group](const Entry& batch) {
-                return !group.group_reader().is_retained(batch.header);
-              });
-              reply(**std::move(page));
-            });
+        serve_from_bundle(group, *std::move(object), request, std::move(reply));
       });
 }
 

@@ -20,7 +20,6 @@
 #include "storage/format/segment_index.h"
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
-#include "storage/log/segment.h"
 
 namespace lignum::server {
 

@@ -159,6 +159,14 @@ std::unexpected<Refusal> unsettled(const Refusal& refusal, std::string_view stre
                 fmt::format("stream '{}' was {} yet: {}", stream, state, why.describe()));
 }
 
+// Replies with the changed stream once its shards are settled.
+Reply<Done> reply_with_changed(const net::StreamRoute& stream, Reply<net::StreamRoute> reply) {
+  return [stream, reply = std::move(reply)](const std::expected<Done, Refusal>& settled) mutable {
+    if (settled) return reply(stream);
+    reply(unsettled(settled.error(), stream.name, "changed, but not all its shards are updated"));
+  };
+}
+
 // Combines the replies of several groups.
 struct Gathered {
   std::size_t open = 0;
@@ -588,14 +596,7 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
         const MetaOutcome& became = state_->last_outcome();
         const net::StreamRoute stream = *state_->table()->find(std::get<StreamChanged>(became).id);
         if (!stream.planned_shards.empty()) reconcile_soon();
-        settle_shards(stream, deadline,
-                      [stream, reply = std::move(reply)](
-                          const std::expected<Done, Refusal>& settled) mutable {
-                        if (!settled)
-                          return reply(unsettled(settled.error(), stream.name,
-                                                 "changed, but not all its shards are updated"));
-                        reply(stream);
-                      });
+        settle_shards(stream, deadline, reply_with_changed(stream, std::move(reply)));
       },
       use);
 }

@@ -322,8 +322,9 @@ std::vector<SettingText> describe_settings(const net::StreamSettings& settings,
   std::vector<SettingText> texts;
   const auto add = [&](std::string_view name, const auto& value, auto old_value, auto print) {
     if (!value) return;
+    const auto& new_value = *value;
     texts.push_back({.name = name,
-                     .value = print(*value),
+                     .value = print(new_value),
                      .old_value = old == nullptr ? "" : print(old_value)});
   };
   const net::StreamRoute none;

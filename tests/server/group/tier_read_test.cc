@@ -8,7 +8,6 @@
 #include <cstdint>
 #include <expected>
 #include <memory>
-#include <optional>
 #include <utility>
 #include <vector>
 
@@ -233,7 +232,7 @@ TEST_F(TierReadTest, UserOverAQuotaGetsOnlyCachedObjects) {
   limited[1].search_cpu = 1;
   for (User& user : limited) {
     user.name = "eve";
-    const auto users = std::make_shared<const AccessTable>(AccessTable{{user.name, user}});
+    auto users = std::make_shared<const AccessTable>(AccessTable{{user.name, user}});
     tier->new_cache(1 << 20, {.users = [users] { return users; },
                               .thread_cpu_time =
                                   [used = Duration::zero()]() mutable { return used += kSecond; }});

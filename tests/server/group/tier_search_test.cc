@@ -106,7 +106,8 @@ class TierSearchTest : public NodeTest {
       shard.set_stream(stream.value());
       shard.set_shard(i);
       shard.set_from_offset(from[i]);
-      shard.set_below_offset(tier->group().state().find({stream, ShardNumber(i)})->next.value());
+      shard.set_below_offset(
+          tier->group().state().find({.stream = stream, .shard = ShardNumber(i)})->next.value());
     }
     return request;
   }
