@@ -204,6 +204,7 @@ Result<void> BlockWriter::write_rows() {
 
 Result<void> BlockWriter::write_chunks() {
   BlockKeys keys(extractor_, dictionary_.dictionary(), header_.shapes, written_.keys);
+  const std::uint64_t begin = region_.size();
   listed_codes_.resize(values_.size());
   for (std::size_t column = 0; column < values_.size(); ++column) {
     if (values_[column].empty()) continue;
@@ -213,6 +214,14 @@ Result<void> BlockWriter::write_chunks() {
     listed_codes_[column] = std::move(chunk.listed_codes);
   }
   values_.clear();
+  // Even Base64 compresses better than this, so the records are encrypted or compressed. Looking
+  // for words in all their Unicode forms would take most of the time that a bundle costs.
+  constexpr std::uint64_t kSmallBytes = std::uint64_t{64} << 10;
+  if (region_.size() - begin > std::max<std::uint64_t>(kSmallBytes, bytes_ / 8 * 7)) {
+    written_.keys = {};
+    written_.has_keys = false;
+    return {};
+  }
   return add_keys_of_records(keys.incomplete_rows(shapes_));
 }
 

@@ -51,6 +51,8 @@ struct WrittenBlock {
   // One for each run.
   std::vector<RunCounts> counts;
   RecordKeys keys;
+  // If false, `keys` is empty, and every search must read the block.
+  bool has_keys = true;
 };
 
 // Holds all its batches in memory until finish(). Not thread-safe.

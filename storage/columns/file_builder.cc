@@ -120,7 +120,8 @@ Result<void> FileBuilder::finish_block() {
   for (Run& run : written.runs) run.block = static_cast<std::uint32_t>(head_.blocks.size());
   head_.runs.insert(head_.runs.end(), written.runs.begin(), written.runs.end());
   for (RunCounts& counts : written.counts) counts_.push_back(std::move(counts));
-  const bool has_keys = filter_.add_block(written.keys.keys) && options_.extractor.extract;
+  const bool has_keys =
+      filter_.add_block(written.keys.keys) && written.has_keys && options_.extractor.extract;
   head_.blocks.push_back(
       {.header = written.header, .has_keys = has_keys, .omitted_keys = written.keys.omitted});
   return {};

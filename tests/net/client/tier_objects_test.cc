@@ -173,6 +173,23 @@ TEST_F(TierObjects, OddBatchLeavesItsBundleSearchable) {
   EXPECT_TRUE(storage::columns_of(*segment->open().value())->head().runs.back().searchable);
 }
 
+// The filter lacks the words of such a block, so it must not claim to have them.
+TEST_F(TierObjects, RandomBytesAreSearchedWithoutTheBloomFilter) {
+  std::vector<std::uint64_t> words(16'000);
+  std::uint64_t noise = 1;
+  for (std::uint64_t& word : words) word = noise = noise * 6364136223846793005U + (noise >> 32U);
+  BatchBuilder builder;
+  ASSERT_TRUE(builder.add({.value = std::as_bytes(std::span(words))}));
+  const std::vector<Entry> all = {batch_of(builder.build({}, Codec::kNone).value())};
+  const Bundles bundles = put(all);
+  expect_batches(bundles, all);
+  const Payload bytes(repository_.get_data(bundles.front().object()).value());
+  const auto segment = storage::open_column_bundle(kTierGroup, bytes, "bundle").value();
+  const auto reader = storage::columns_of(*segment->open().value());
+  EXPECT_TRUE(reader->head().runs.front().searchable);
+  EXPECT_FALSE(reader->head().blocks.front().has_keys);
+}
+
 TEST_F(TierObjects, OnlyHeavilyCompressedBatchIsNotConverted) {
   std::vector<Entry> all;
   for (const std::size_t size : {500'000U, 500U}) {
