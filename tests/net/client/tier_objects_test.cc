@@ -27,6 +27,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/column_cache.h"
+#include "storage/columns/column_reader.h"  // IWYU pragma: keep
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
