@@ -379,7 +379,8 @@ class Upgrade(unittest.TestCase):
         if self.old_level > 1:
             self.skipTest("NOT APPLICABLE: the old version supports tiers")
         store, directory = (pathlib.Path(tempfile.mkdtemp(dir=self.directory)) for _ in range(2))
-        with Cluster(self.new, directory, ["--groups", "1", "--backup-url", store]) as tiered:
+        # Not logd_next, whose invented feature level no backup supports.
+        with Cluster(self.arguments.new.resolve(), directory, ["--groups", "1", "--backup-url", store]) as tiered:
             tiered.start(1)
             tiered.logctl("streams", "create", "app", "--local-retention", "0s")
             tiered.logctl("append", "app", stdin="x\n")
