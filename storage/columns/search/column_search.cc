@@ -156,7 +156,10 @@ Result<bool> make_counted_rows(const ColumnReader& reader, BlockValues& values,
   const RunCounts& counts = all_counts[static_cast<std::size_t>(&run - reader.head().runs.data())];
   if (counts.shapes.empty()) return false;
   CountedRecords records(values, *dictionary, model, rows);
-  return wanted.field ? records.add_values(counts, *wanted.field) : records.add_levels(counts);
+  if (!wanted.field) return records.add_levels(counts);
+  // The rows borrow the name, and outlive `wanted`.
+  TRY_ASSIGN(name, rows.arena().copy(*wanted.field));
+  return records.add_values(counts, name);
 }
 
 }  // namespace
