@@ -67,7 +67,7 @@ struct RestorePlan {
   std::uint64_t bytes = 0;
   // The records that stay offloaded. If there are any, the whole tier is copied.
   std::uint64_t offloaded_records = 0;
-  // Of the batches in that copy.
+  // The size of the batches in that copy.
   std::uint64_t tier_bytes = 0;
 };
 

@@ -31,9 +31,9 @@ struct TierObjectRef {
 
 // A verified and decoded object. Any thread may read it.
 struct TierObject {
-  // Of a sublist, oldest first.
+  // The bundles that a sublist names, oldest first.
   std::vector<BundleRecordPtr> bundles{};
-  // Of a bundle or a sidecar, as returned by storage::open_column_bundle().
+  // The opened bundle or sidecar, as returned by storage::open_column_bundle().
   std::shared_ptr<storage::Segment> segment{};
 };
 

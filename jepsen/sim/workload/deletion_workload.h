@@ -130,7 +130,7 @@ class DeletionWorkload {
   std::map<Value, WallTime> append_times_;
   std::set<Value> erased_;
   struct Size {
-    // Of the local records.
+    // The size of the local records.
     std::uint64_t bytes = 0;
     std::uint64_t offloaded_records = 0;
     bool deleted = false;

@@ -38,7 +38,7 @@ using SublistPtr = std::shared_ptr<const schema::BundleRecord>;
 struct TierRange {
   Offset first;
   Offset end;
-  // Of the batches, including trimmed ones before `first`.
+  // The size of the batches, including trimmed ones before `first`.
   std::uint64_t bytes = 0;
   // Append time of the record before `end`, or if that is unknown, the end of the sublist's period.
   WallTime last_append{};
