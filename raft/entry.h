@@ -1,7 +1,7 @@
 #pragma once
 
 // One entry of a group's Raft log: a fixed-size header and a payload. One Raft group stores many
-// shards (Kafka's partitions), so the batches of different shards are interleaved in its log.
+// shards, so the batches of different shards are interleaved in its log.
 //
 // The header is identical on all replicas: it is replicated and included in the group's hash chain,
 // a running hash over all entries that is used to compare logs. The payload of a kBatch entry is a

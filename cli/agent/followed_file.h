@@ -2,8 +2,7 @@
 
 // Reads one growing log file for `logctl follow`, the log shipping agent, and splits it into lines
 // and records. FileSet owns one FollowedFile per open file. A position is a byte offset in the
-// file, a run is one execution of the agent, and the stream is the named log (Kafka's topic) to
-// which the agent appends the records.
+// file, and a run is one execution of the agent.
 
 #include <array>
 #include <chrono>

@@ -1,7 +1,7 @@
 #pragma once
 
-// The set of log files that `logctl follow` reads and ships to a stream (Kafka's topic). The
-// agent's main loop calls look() to scan for files and read() to turn their new lines into records.
+// The set of log files that `logctl follow` reads and ships to a stream. The agent's main loop
+// calls look() to scan for files and read() to turn their new lines into records.
 //
 // A position is a byte offset in a file. A trace (FileTrace) is a fingerprint of a file's content,
 // which also identifies copies. A TrackedFile is the state that is stored for a file between runs

@@ -1,8 +1,8 @@
 #pragma once
 
 // Generates the load of `logctl bench append` and `bench read` on a real cluster: creates streams,
-// appends and reads, and verifies acknowledged records. A group is a Raft group that stores shards;
-// the benchmark spreads its streams over several groups to use them in parallel.
+// appends and reads, and verifies acknowledged records. The benchmark spreads its streams over
+// several groups to use them in parallel.
 
 #include <atomic>
 #include <compare>

@@ -60,8 +60,7 @@ struct Workload {
   std::size_t record_bytes = 100;
   // Number of records in flight, over all groups.
   std::size_t in_flight = 64;
-  // The number of Raft groups that the appends are spread over, with one stream (Kafka's topic) in
-  // each.
+  // The number of Raft groups that the appends are spread over, with one stream in each.
   std::size_t groups = 1;
   std::chrono::milliseconds duration{3000};
   // The unmeasured time before the measurement starts.

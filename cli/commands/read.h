@@ -4,8 +4,7 @@
 // and `consumers seek` share the flags.
 //
 // A record has an event time, which its producer assigns, and an append time, at which the leader
-// accepted it. A cursor is a line of text that stores a reader's position, so that a later run can
-// resume. A gap is a range of requested records that no longer exist.
+// accepted it.
 
 #include <optional>
 #include <string>

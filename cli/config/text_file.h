@@ -1,8 +1,7 @@
 #pragma once
 
 // Reads and atomically replaces the small files of logctl, such as its configuration file and
-// cursor files. A cursor is a line of text that stores a reader's position, so that a later run can
-// resume there.
+// cursor files.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,9 +1,8 @@
 #pragma once
 
 // The history of a test run: everything that its clients and replicas observed, which is the input
-// of the linearizability checker. A shard is Kafka's partition. A tail is a reader that follows a
-// shard, a trim deletes the oldest records of a shard, and the append time of a record is when the
-// leader accepted it.
+// of the linearizability checker. A tail is a reader that follows a shard, a trim deletes the
+// oldest records of a shard, and the append time of a record is when the leader accepted it.
 //
 // A harness (the simulator, or a test with real processes) fills a History during the run and adds
 // the final log of every replica at the end. check_history() (linearizability_checker.h) then

@@ -1,10 +1,9 @@
 #pragma once
 
 // The part of the history checker (linearizability_checker.h) that compares what readers saw, and
-// what trims deleted, with the final log: the records of a shard at the end of a test run. A trim
-// deletes the oldest records of a shard. A tail is a reader that follows a shard, possibly with a
-// filter, and reports a gap for trimmed records. A record's append time is when the leader accepted
-// it.
+// what trims deleted, with the final log: the records of a shard at the end of a test run. A tail
+// is a reader that follows a shard, possibly with a filter, and reports a gap for trimmed records.
+// A record's append time is when the leader accepted it.
 
 #include "jepsen/check/final_log.h"
 #include "jepsen/check/history.h"

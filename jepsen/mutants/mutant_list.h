@@ -7,24 +7,20 @@
 //
 // Terms in the descriptions:
 //
-// Logs. A group is a Raft group, and "the core" is its Raft algorithm. A group's log is a series of
-// segment files, which the manifest lists. A frame is an entry on disk, and a hole is a range of
-// entries that were removed to free space. A checkpoint (in LevelDB) and a snapshot file each hold
-// a group's state at one index.
+// Logs. "The core" is the Raft algorithm of a group. A group's log is a series of segment files,
+// which the manifest lists. A hole is a range of entries that were removed to free space. A
+// checkpoint (in LevelDB) and a snapshot file each hold a group's state at one index.
 //
-// Shards. A shard is Kafka's partition. A trim deletes its oldest records. The leader admits a
-// batch after checking it for duplicates and limits. A section is the contiguous offset range of a
-// shard that one group stores; a move seals the section, and another group takes (opens) the next
-// one.
+// Shards. A trim deletes its oldest records. The leader admits a batch after checking it for
+// duplicates and limits. A move seals the section of a shard, and another group takes (opens) the
+// next one.
 //
 // Reads. A record's append time is when the leader accepted it. A group closes a time by applying
 // an entry with that append time; all later entries have later times. A tail is a reader that
-// follows shards, and a merged tail orders them by append time. A cursor is a tail's saved
-// position. A gap is a range of requested records that no longer exist. A parked read waits for new
+// follows shards, and a merged tail orders them by append time. A parked read waits for new
 // records.
 //
-// Nodes and backups. An incarnation is an ID that distinguishes a recreated replica or data
-// directory from its predecessor. A bundle is a backup object that holds batches of one group.
+// Nodes and backups.
 
 #include <algorithm>
 #include <array>

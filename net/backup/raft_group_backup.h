@@ -1,11 +1,11 @@
 #pragma once
 
 // Copies one Raft group into a backup for make_backup(), and verifies that each of its shards
-// (Kafka's partitions) continues the previous backup. The store is the object store that holds the
-// backups. The records are stored in bundles: objects that hold the group's compressed batches for
-// one range of append times, the times at which the leader accepted them. A backup contains the
-// records appended up to its cutoff time. A group's state (schema::GroupState) holds the contents
-// of its state machine and, for each shard, the offset range and a running hash.
+// continues the previous backup. The store is the object store that holds the backups. The records
+// are stored in bundles: objects that hold the group's compressed batches for one range of append
+// times, the times at which the leader accepted them. A backup contains the records appended up to
+// its cutoff time. A group's state (schema::GroupState) holds the contents of its state machine
+// and, for each shard, the offset range and a running hash.
 
 #include <cstddef>
 #include <cstdint>
@@ -32,7 +32,7 @@ namespace lignum::net {
 [[nodiscard]] WallTime end_of(const schema::BundleList& list);
 
 // Tracks the hash chains of a group's shards from the previous backup to the cutoff time of the new
-// one. A hash chain is a running hash over all batches of a shard.
+// one.
 //
 //     last backup          state read before the cutoff           cutoff
 //     offset and chain --- batches --- offset and chain --- batches --- ends()

@@ -197,8 +197,7 @@ class BackupRepository {
   const BackupKeys keys_;
 };
 
-// The last contiguous offset range [first, end) of a shard (Kafka's partition) that a bundle list
-// covers.
+// The last contiguous offset range [first, end) of a shard that a bundle list covers.
 struct ShardCoverage {
   Offset first;
   Offset end;

@@ -26,10 +26,9 @@ namespace lignum::net {
 // no cluster metadata.
 [[nodiscard]] Result<void> check_record(const schema::BackupRecord& backup);
 
-// Computes a group's shard hash chains from its bundles. A hash chain is a running hash over all
-// batches of a shard. For each bundle, the caller calls before(), after() and pass(). For shards
-// backed up from offset 0 and without erased records, this proves that the backup has the same
-// records as the cluster had.
+// Computes a group's shard hash chains from its bundles. For each bundle, the caller calls
+// before(), after() and pass(). For shards backed up from offset 0 and without erased records, this
+// proves that the backup has the same records as the cluster had.
 class ShardChains {
  public:
   // The hash of a shard's records below the offset `next`.

@@ -15,8 +15,7 @@
 // arrived). The library retries until ClientOptions::append_deadline and never duplicates a record.
 //
 // A stream is a named log and a shard is one of its ordered parts, like Kafka's topic and
-// partition. A data group is a Raft group that stores shards; the metadata group stores the cluster
-// metadata. A record's event time is set by its producer, and its append time by the leader that
+// partition. A record's event time is set by its producer, and its append time by the leader that
 // accepts it. A tail is a reader of one or more streams (see Tail). A user is a named account in
 // the cluster, with permissions and quotas.
 //
@@ -462,10 +461,8 @@ class Client {
   // Fills in start, next, bytes and last_append (or `unavailable`) for every shard of `streams`,
   // which must come from list_streams(). Sends one request per 1,024 shards of a group.
   virtual void measure_streams(std::span<StreamDescription> streams) = 0;
-  // Describes what a single node stores of a stream. A section is the contiguous offset range of a
-  // shard that one Raft group stores; moving the shard starts a new section. Each section is listed
-  // as a separate shard, under the internal shard number with which its group stores it
-  // (net/routing/shard_moves.h).
+  // Describes what a single node stores of a stream. Each section is listed as a separate shard,
+  // under the internal shard number with which its group stores it (net/routing/shard_moves.h).
   virtual Result<StreamDescription> describe_sections(std::string_view name) = 0;
   // Deletes the records below `before` and returns the first retained offset. If `before` is beyond
   // the end of the shard, deletes nothing and fails with kOffsetOutOfRange.

@@ -2,8 +2,7 @@
 
 // Request routing, retries and connection management for the client, free of I/O. An endpoint is
 // the address of a node to which the client may send any request: one from Options::endpoints, or
-// one learned from the cluster. The routing cache tells which node leads each shard (Kafka's
-// partition).
+// one learned from the cluster. The routing cache tells which node leads each shard.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,11 +1,9 @@
 #pragma once
 
 // The messages that nodes exchange, as plain values; net/peer/peer_codec.h encodes them. Every
-// message but NodeGossip belongs to one Raft group. Data groups store the shards (Kafka's
-// partitions) of streams (topics), and the *metadata leader* leads the group that stores the
-// cluster metadata. A ReplicaId is a node ID and an incarnation, which distinguishes a recreated
-// data directory from its predecessor. An append time is the time at which a leader accepted a
-// record.
+// message but NodeGossip belongs to one Raft group. Data groups store the shards of streams, and
+// the *metadata leader* leads the group that stores the cluster metadata. A ReplicaId is a node ID
+// and an incarnation, which distinguishes a recreated data directory from its predecessor.
 
 #include <cstddef>
 #include <cstdint>

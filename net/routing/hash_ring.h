@@ -1,8 +1,8 @@
 #pragma once
 
-// The two hashes of routing: from a record's key to a shard (Kafka's partition), and from a shard
-// to the Raft group that stores it. Producers use the first; the metadata group, which stores the
-// cluster metadata, uses the second to place new shards.
+// The two hashes of routing: from a record's key to a shard, and from a shard to the Raft group
+// that stores it. Producers use the first; the metadata group, which stores the cluster metadata,
+// uses the second to place new shards.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,12 +1,11 @@
 #pragma once
 
-// The immutable table that says where to send a request. It lists all streams (Kafka's topics) by
-// name and id, the Raft group that stores each shard (partition), the replicas of each group, and
-// the nodes.
+// The immutable table that says where to send a request. It lists all streams by name and id, the
+// Raft group that stores each shard, the replicas of each group, and the nodes.
 //
-// The state machine of the metadata group, the Raft group that stores the cluster metadata, creates
-// a new table whenever that metadata changes. All threads share it as shared_ptr<const
-// RoutingTable>. epoch(), the version of the table, rises with every change.
+// The state machine of the metadata group creates a new table whenever that metadata changes. All
+// threads share it as shared_ptr<const RoutingTable>. epoch(), the version of the table, rises with
+// every change.
 //
 // The streams are spread over kParts small maps (parts), once by id and once by name. A new table
 // shares unchanged parts with the old one and copies only those that a change affects. So the cost

@@ -1,9 +1,8 @@
 #pragma once
 
 // The value types with which the routing table describes shards that move between Raft groups
-// (docs/design/0022-moves.md). A section is the contiguous offset range of a shard that one group
-// stores. A move copies no records: it seals the newest section and starts a new one in the target
-// group.
+// (docs/design/0022-moves.md). A move copies no records: it seals the newest section and starts a
+// new one in the target group.
 //
 //     section 0, group 3      section 1, group 9      section 2, group 3
 //     offsets 0 to 499        500 to 1799             from 1800; accepts appends

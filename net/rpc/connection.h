@@ -1,9 +1,8 @@
 #pragma once
 
 // A TCP connection that moves bytes between a socket and its Session, the object that implements
-// the protocol (net/wire/session.h). A connection stays on one reactor, a thread with an event
-// loop. It shares that thread with other connections by working in short turns
-// (fair_cpu_scheduler.h).
+// the protocol (net/wire/session.h). A connection stays on one reactor. It shares that thread with
+// other connections by working in short turns (fair_cpu_scheduler.h).
 
 #include <atomic>
 #include <boost/asio/buffer.hpp>

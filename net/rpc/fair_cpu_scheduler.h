@@ -1,8 +1,8 @@
 #pragma once
 
-// Shares the CPU time of one reactor (event loop thread) fairly among the accounts whose
-// connections it serves. An account is a user's name, or a client's IP address in a cluster without
-// users. A turn is one uninterrupted period in which a Connection handles its input.
+// Shares the CPU time of one reactor fairly among the accounts whose connections it serves. An
+// account is a user's name, or a client's IP address in a cluster without users. A turn is one
+// uninterrupted period in which a Connection handles its input.
 //
 // A small request can cost milliseconds, and one user can have thousands of connections. So each
 // account may work for one quantum, over all its connections, and must then wait until the reactor

@@ -1,8 +1,8 @@
 #pragma once
 
 // Accepts TCP connections for a server, enforces the connection limits, and distributes the
-// connections over the reactors (the node's event loop threads). Each connection gets a Session,
-// the object that implements its protocol.
+// connections over the reactors. Each connection gets a Session, the object that implements its
+// protocol.
 
 #include <chrono>
 #include <cstddef>

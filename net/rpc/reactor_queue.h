@@ -1,6 +1,6 @@
 #pragma once
 
-// The queue of the tasks that are posted to one reactor (event loop thread).
+// The queue of the tasks that are posted to one reactor.
 //
 // A request passes through a chain of short tasks: from its connection to its group, to the
 // replica's output, and on to other connections. With asio::post(), each link of that chain costs

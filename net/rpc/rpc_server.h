@@ -1,8 +1,7 @@
 #pragma once
 
 // The TCP server for Lignum's native protocol. Other nodes and Kafka clients can use the same port.
-// Each connection gets a session, the object that implements its protocol, and runs on one reactor
-// (event loop thread).
+// Each connection gets a session, the object that implements its protocol, and runs on one reactor.
 
 #include <chrono>
 #include <cstddef>

@@ -3,9 +3,9 @@
 // The server's end of a connection that uses Lignum's own (native) client protocol: RpcSession
 // passes requests to a handler and collects the replies, which may come from any thread.
 //
-// A connection runs on one reactor (event loop thread). Its first message is the hello, which
-// carries the client's name and credentials. Each request holds a grant, a reservation in the
-// node's memory pool (resource_budget.h).
+// A connection runs on one reactor. Its first message is the hello, which carries the client's name
+// and credentials. Each request holds a grant, a reservation in the node's memory pool
+// (resource_budget.h).
 
 #include <atomic>
 #include <cstddef>

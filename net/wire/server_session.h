@@ -5,9 +5,8 @@
 // It serves one client connection, without the socket: it consumes bytes and the time, and produces
 // requests and bytes. The handshake is the client's first request, the hello, and its reply.
 //
-// Owned by an RpcSession, which has the socket, and called only on the connection's reactor (event
-// loop thread). It never blocks, reads no clock and owns no socket, so tests and the simulator run
-// the same class.
+// Owned by an RpcSession, which has the socket, and called only on the connection's reactor. It
+// never blocks, reads no clock and owns no socket, so tests and the simulator run the same class.
 //
 // Memory: until a login, messages are limited by kUnauthenticatedBytesMax, and the read buffer
 // starts at MessageLimits::before_handshake(). Each request holds a grant: a reservation in the

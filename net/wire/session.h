@@ -5,9 +5,8 @@
 // session reads no clock and never blocks, so the simulator runs the same sessions as a node.
 //
 // A SessionFactory creates a session for each connection. The connection owns the session and calls
-// it only on its reactor (event loop thread), in a loop: read if wants_read(), commit(), advance(),
-// write output(). A session that reaches a limit stops reading, and TCP applies backpressure to the
-// peer.
+// it only on its reactor, in a loop: read if wants_read(), commit(), advance(), write output(). A
+// session that reaches a limit stops reading, and TCP applies backpressure to the peer.
 
 #include <atomic>
 #include <cstddef>

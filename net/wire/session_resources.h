@@ -42,8 +42,8 @@ struct Identity {
   // The reactor_account() of the nodes' internal clients, which carry the requests of many users.
   static constexpr std::string_view kInternalAccount = "(internal)";
 
-  // Returns the account that is charged for the client's CPU time on its reactor (event loop
-  // thread). Clients that have yet to log in share one account.
+  // Returns the account that is charged for the client's CPU time on its reactor. Clients that have
+  // yet to log in share one account.
   [[nodiscard]] std::string_view reactor_account() const {
     if (kind == Kind::kInternal) return kInternalAccount;
     return kind == Kind::kUnauthenticated ? "(unauthenticated)" : std::string_view(name);

@@ -5,8 +5,8 @@
 // An id is constructed explicitly from a number and read with value(). An `Id` is opaque; a
 // `Position` also has a successor and a distance. Different types do not convert into each other:
 // an Offset (position of a record in a shard) is never computed from an Index (position of an entry
-// in a group's Raft log). A group is a Raft group. A stream is a named log and a shard one of its
-// ordered parts, like Kafka's topic and partition.
+// in a group's Raft log). A stream is a named log and a shard one of its ordered parts, like
+// Kafka's topic and partition.
 
 #include <array>
 #include <compare>
@@ -67,9 +67,9 @@ using GroupId = Id<struct GroupIdTag, std::uint32_t>;
 using GroupIncarnation = Id<struct GroupIncarnationTag, std::uint64_t>;
 // Chosen when a node's data directory is created, so that a node with a wiped disk is a new member.
 using NodeIncarnation = Id<struct NodeIncarnationTag, std::uint64_t>;
-// Identifies a stream (Kafka's topic). Never reused, not even after a stream is deleted.
+// Identifies a stream. Never reused, not even after a stream is deleted.
 using StreamId = Id<struct StreamIdTag, std::uint64_t>;
-// The number of a shard (Kafka's partition) within its stream.
+// The number of a shard within its stream.
 using ShardNumber = Id<struct ShardNumberTag, std::uint32_t>;
 // Identifies a segment, one file of a group's log.
 using SegmentId = Id<struct SegmentIdTag, std::uint64_t>;

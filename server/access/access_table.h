@@ -2,9 +2,9 @@
 
 // Users and their permissions. check_access() makes the decision for all protocols.
 //
-// The metadata group (the Raft group that stores the cluster metadata) stores the users. Its state
-// machine publishes the users as an immutable table, so a check takes no lock, needs less than a
-// microsecond, and uses the newest rules that this node knows.
+// The metadata group stores the users. Its state machine publishes the users as an immutable table,
+// so a check takes no lock, needs less than a microsecond, and uses the newest rules that this node
+// knows.
 //
 // A user logs in with a key, a random secret of which only the hash is stored. The cluster token is
 // the secret that the nodes share; it grants full access. A caller (caller.h) is the sender of a

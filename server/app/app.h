@@ -1,7 +1,7 @@
 #pragma once
 
 // The top-level object of logd, the server process. It owns every component of a node, including
-// the reactors (event-loop threads) and the Raft groups that run on them.
+// the reactors and the Raft groups that run on them.
 
 #include <chrono>
 #include <cstdint>

@@ -28,7 +28,7 @@ namespace lignum::server {
 
 // Serves the native and Kafka protocols, and owns the objects that they share with HTTP.
 //
-// Owned by App. Must outlive the reactors (the event-loop threads).
+// Owned by App. Must outlive the reactors.
 class FrontEnds {
  public:
   struct Deps {

@@ -5,7 +5,6 @@
 //
 // The state store is the LevelDB database with the checkpoints of all Raft groups on the node. The
 // `identity` file holds the ids of the cluster and the node, and the directory's feature level.
-// The token is the cluster's shared secret. A hello is the first message on a connection.
 
 #include <cstdint>
 #include <functional>
@@ -59,8 +58,8 @@ class NodeStorage {
 
   [[nodiscard]] storage::Directory& root() { return *root_; }
   [[nodiscard]] storage::StateStore& state_store();
-  // Deletes the database and creates an empty one. Must be called before any reactor (event-loop
-  // thread) uses the store.
+  // Deletes the database and creates an empty one. Must be called before any reactor uses the
+  // store.
   Result<void> reset_state_store();
 
  private:

@@ -21,7 +21,7 @@
 namespace lignum::server {
 
 // Owned by the AuditLog. The public methods are thread-safe; the work is done on the metadata
-// group's reactor (event-loop thread).
+// group's reactor.
 class AuditCopier {
  public:
   struct Options {

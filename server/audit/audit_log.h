@@ -11,8 +11,7 @@
 //   afterwards       Any other change that has succeeded commits its event before the reply.
 //   best effort      Logins, queries, refusals and failures are sent once a second.
 //
-// The token is the cluster's shared secret. Its holders are never refused for the audit log's sake,
-// so that they can repair the cluster.
+// Its holders are never refused for the audit log's sake, so that they can repair the cluster.
 
 #include <atomic>
 #include <cstddef>

@@ -1,8 +1,7 @@
 #pragma once
 
 // The environment in which a replica of a Raft group runs: clocks, tasks, thread pools, a timer and
-// the network. A reactor is an event-loop thread. Each replica runs on one reactor and hands
-// blocking work to the thread pools.
+// the network. Each replica runs on one reactor and hands blocking work to the thread pools.
 
 #include <cstdint>
 #include <expected>

@@ -20,8 +20,8 @@ namespace lignum::server {
 //
 // The state is an ordered set of key-value pairs. A checkpoint (LevelDB) writes only the pairs that
 // changed since the previous checkpoint, so the stored pairs plus take_changes() must always be the
-// whole state. Called only on the replica's reactor (event-loop thread). Must not read a clock, the
-// routing table or anything else that is not in the log.
+// whole state. Called only on the replica's reactor. Must not read a clock, the routing table or
+// anything else that is not in the log.
 class StateMachine {
  public:
   virtual ~StateMachine() = default;

@@ -1,7 +1,7 @@
 #pragma once
 
-// Limits and validation for the names and settings of streams (Kafka's topics), used wherever a
-// request names, creates or changes a stream. A shard is Kafka's partition.
+// Limits and validation for the names and settings of streams, used wherever a request names,
+// creates or changes a stream.
 
 #include <cstddef>
 #include <cstdint>

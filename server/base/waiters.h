@@ -1,9 +1,9 @@
 #pragma once
 
 // Queues of requests that wait for an entry to be applied, for a read index, or for a metadata
-// change. Each queue is used on one reactor (event-loop thread), that of its Raft group. A waiter
-// is a callback with a deadline. The queues have no timers: the owner calls expire() when
-// earliest_deadline() is reached. To end a waiter is to call its callback and remove it.
+// change. Each queue is used on one reactor, that of its Raft group. A waiter is a callback with a
+// deadline. The queues have no timers: the owner calls expire() when earliest_deadline() is
+// reached. To end a waiter is to call its callback and remove it.
 
 #include <atomic>
 #include <cstddef>
@@ -134,9 +134,9 @@ class ReadWaiters {
 
 // Clients that wait for newer cluster metadata: the long poll behind `logctl cluster watch`.
 //
-// Owned by the metadata group (the Raft group that stores the cluster metadata), called on its
-// reactor. Each waiter ends exactly once: when the metadata epoch (the version of the cluster
-// metadata) is above the one that the client knows, at its deadline, or when the group stops.
+// Owned by the metadata group, called on its reactor. Each waiter ends exactly once: when the
+// metadata epoch (the version of the cluster metadata) is above the one that the client knows, at
+// its deadline, or when the group stops.
 class EpochWaiters {
  public:
   // The limit for one account. All accounts share twice as many places by the rule of net::Budget.

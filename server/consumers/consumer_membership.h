@@ -45,8 +45,7 @@ enum class CoordinatorError : std::uint8_t {
 
 template <class T>
 using CoordinatorResult = std::expected<T, CoordinatorError>;
-// Called exactly once, on the Raft group's reactor (event-loop thread). Must not reenter the object
-// that calls it.
+// Called exactly once, on the Raft group's reactor. Must not reenter the object that calls it.
 template <class T>
 using CoordinatorCallback = std::move_only_function<void(CoordinatorResult<T>)>;
 

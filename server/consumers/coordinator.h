@@ -73,10 +73,9 @@ struct ConsumerLimits {
 
 // Serves the consumer groups in the shards of one data group, while this replica leads it.
 //
-// Owned by the data group; called on its reactor (event-loop thread). Offsets, and the members
-// after each rebalance, are replicated through the Raft log (consumer_table.h). Sessions and
-// rebalances in progress are kept in memory. A new leader resumes with the stored members, so an
-// election causes no rebalance.
+// Owned by the data group; called on its reactor. Offsets, and the members after each rebalance,
+// are replicated through the Raft log (consumer_table.h). Sessions and rebalances in progress are
+// kept in memory. A new leader resumes with the stored members, so an election causes no rebalance.
 //
 // The members of a consumer group all use either Kafka's classic protocol or its consumer protocol
 // (KIP-848). A join with the other one fails with kOtherProtocol until they have left.

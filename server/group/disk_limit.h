@@ -4,11 +4,10 @@
 // evicted, that is, deleted to stay within it (docs/design/0040-disk-limit.md).
 //
 // Only the logs of the node's data groups count toward the limit, so the files of other programs
-// never cause an eviction. A data group is a Raft group that stores shards of many streams. A
-// group's horizon is the append time up to which its records are to be evicted. The cleaner frees
-// the disk space of deleted records some time after their deletion. Only live bytes
-// (storage::SpaceAccounts) cause an eviction (invariant E5). If compression falls behind, appends
-// are paced instead.
+// never cause an eviction. A group's horizon is the append time up to which its records are to be
+// evicted. The cleaner frees the disk space of deleted records some time after their deletion. Only
+// live bytes (storage::SpaceAccounts) cause an eviction (invariant E5). If compression falls
+// behind, appends are paced instead.
 //
 // The overhead is the part of the live bytes that eviction cannot free and that is no user's
 // history: the segments for new records, and the internal streams. It counts toward the limit only

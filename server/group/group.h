@@ -1,8 +1,7 @@
 #pragma once
 
 // The base class of the two kinds of Raft group: data groups, which store records, and the metadata
-// group, which stores the cluster metadata. A Group object is this node's member of one group. A
-// reactor is an event-loop thread; each group runs on one.
+// group, which stores the cluster metadata. A Group object is this node's member of one group.
 
 #include <atomic>
 #include <cstdint>

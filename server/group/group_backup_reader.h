@@ -54,7 +54,7 @@ struct GroupBatches {
 //
 // Append times are strictly increasing within a group (invariant F1), so a time range identifies
 // the same batches on every replica, regardless of log cleaning. Owned by a group; called on its
-// reactor (event-loop thread). Disk reads run on the read pool.
+// reactor. Disk reads run on the read pool.
 class GroupBackupReader {
  public:
   // Limits of one reply. Each batch takes up to 70 bytes of the message's header.

@@ -2,8 +2,7 @@
 
 // Drives a Raft group's membership and leadership towards the placement in the cluster metadata.
 // The placement lists the nodes that should hold the group's replicas; a RoutingTable is an
-// immutable copy of that metadata. Each group runs these classes on its reactor (event-loop
-// thread).
+// immutable copy of that metadata. Each group runs these classes on its reactor.
 
 #include <cstdint>
 #include <functional>
@@ -44,8 +43,8 @@ struct DesiredMembers {
     std::span<const raft::PeerStatus> peers, Index last, std::uint64_t lag_max);
 
 // Returns the members that the cluster metadata assigns to `group`, except those whose address is
-// not known yet. Every node has a replica of the metadata group (the group that stores the cluster
-// metadata); those that should not vote are learners. The lists are empty if `table` is null.
+// not known yet. Every node has a replica of the metadata group; those that should not vote are
+// learners. The lists are empty if `table` is null.
 [[nodiscard]] DesiredMembers desired_members(const net::RoutingTable* table, GroupId group);
 
 // Returns `wanted`, with existing members substituted for other replicas on the same nodes.

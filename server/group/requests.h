@@ -2,12 +2,9 @@
 
 // The request and reply types that the services (the request handlers) exchange with a Raft group.
 //
-// A shard is Kafka's partition. A section is the contiguous offset range of a shard that one group
-// stores; moving the shard seals its section and starts a new one. A group's closed time is the
-// append time (the leader's timestamp) of its last applied entry; all later entries have later
-// times. A shard's hash chain is a running hash over its batches, used to compare logs. A data
-// group is a group that stores shards. A trim deletes the oldest records of a shard. A reactor is
-// an event-loop thread; each group runs on one.
+// A group's closed time is the append time (the leader's timestamp) of its last applied entry; all
+// later entries have later times. A shard's hash chain is a running hash over its batches, used to
+// compare logs.
 
 #include <algorithm>
 #include <atomic>

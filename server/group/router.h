@@ -3,10 +3,8 @@
 // Routes requests to the Raft groups on this node, and publishes the cluster metadata to all
 // threads.
 //
-// Data groups store the shards of streams (Kafka's partitions and topics), and the metadata group
-// stores the cluster metadata. The group host owns all groups of the node, each in a HostedGroup. A
-// reactor is an event-loop thread; each group runs on one. A section is the contiguous offset range
-// of a shard that one group stores; moving the shard seals its section and starts a new one.
+// Data groups store the shards of streams, and the metadata group stores the cluster metadata. The
+// group host owns all groups of the node, each in a HostedGroup.
 
 #include <atomic>
 #include <cstddef>

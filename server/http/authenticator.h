@@ -2,8 +2,7 @@
 
 // Authentication and authorization of HTTP requests, used by HttpService before a request's body is
 // read and by the handlers (docs/design/0017-access.md). The access rules (users, keys and
-// permissions) are replicated by the metadata group, the Raft group that stores the cluster
-// metadata, so this node's copy may be stale.
+// permissions) are replicated by the metadata group, so this node's copy may be stale.
 
 #include <chrono>
 #include <cstddef>

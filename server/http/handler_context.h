@@ -3,8 +3,7 @@
 // State and services shared by all HTTP request handlers. Each handler receives a HandlerContext,
 // through which it reaches the cluster and the node's caches. The internal clients are instances of
 // the client library (net/client/client.h) that run inside the node. A Caller holds the address and
-// credentials of a request's sender, and a user is the account that the sender has logged in to. A
-// stream is a named log and a shard one of its parts, like Kafka's topic and partition.
+// credentials of a request's sender, and a user is the account that the sender has logged in to.
 
 #include <atomic>
 #include <boost/unordered/unordered_flat_map.hpp>

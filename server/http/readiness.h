@@ -7,11 +7,10 @@
 // of the pool that runs HTTP handlers). If a reactor or the main thread hangs, the state goes stale
 // and the probe fails.
 //
-// A group is one of the cluster's Raft groups, and a reactor is an event loop thread that runs
-// groups. Only the metadata group and the groups that this node hosts are checked. A group is
-// healthy if this node knows a leader for it, and the local replica reports neither corruption nor
-// an error that keeps its log from growing. After a start, the node must also catch up with the
-// cluster once (server/service/catch_up_monitor.h).
+// Only the metadata group and the groups that this node hosts are checked. A group is healthy if
+// this node knows a leader for it, and the local replica reports neither corruption nor an error
+// that keeps its log from growing. After a start, the node must also catch up with the cluster once
+// (server/service/catch_up_monitor.h).
 
 #include <chrono>
 #include <cstdint>

@@ -3,8 +3,8 @@
 // The HTTP routing table and the declarations of all handlers.
 //
 // A handler receives a HandlerContext, which is its access to the cluster, and an Exchange, which
-// is the request and its connection. A stream is a named log, like a Kafka topic. A live tail is a
-// read that stays open and delivers new records.
+// is the request and its connection. A live tail is a read that stays open and delivers new
+// records.
 
 #include <optional>
 #include <span>

@@ -3,7 +3,7 @@
 // The Kafka front end's interface to its node, and the state shared by all connections.
 //
 // The front end translates Kafka requests into requests of Lignum's own (native) protocol. A group
-// here is a Raft group, not a consumer group, and a reactor is an event loop thread.
+// here is a Raft group, not a consumer group.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
 
 // How the handlers of Kafka's consumer group APIs call a consumer group's coordinator
-// (server/consumers/coordinator.h), which runs on another reactor (event loop thread).
+// (server/consumers/coordinator.h), which runs on another reactor.
 
 #include <expected>
 #include <functional>

@@ -3,14 +3,12 @@
 // An Exchange is one Kafka request from decoding to reply. The connection's session (KafkaSession)
 // creates it, and the handler for the request type (handlers.h) does its work through it.
 //
-// Everything here runs on the connection's reactor (event loop thread). Work that runs elsewhere
-// posts its result back to the reactor, so a handler needs no lock. A handler never accesses a
-// socket or a clock directly.
+// Everything here runs on the connection's reactor. Work that runs elsewhere posts its result back
+// to the reactor, so a handler needs no lock. A handler never accesses a socket or a clock
+// directly.
 //
 // Handlers translate Kafka requests into requests of Lignum's own (native) protocol, in which a
-// topic is a stream and a partition is a shard. A section is the contiguous offset range of a shard
-// that one Raft group stores; moving the shard starts a new section. The metadata group is the Raft
-// group that stores the streams and users.
+// topic is a stream and a partition is a shard.
 
 #include <atomic>
 #include <cstddef>

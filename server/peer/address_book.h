@@ -2,8 +2,7 @@
 
 // The addresses of the other nodes: AddressTable, and the file that persists it across restarts.
 //
-// PeerTransport uses both to decide where to dial a node. The metadata group is the Raft group that
-// stores the cluster metadata, and a hello is the first message on a connection.
+// PeerTransport uses both to decide where to dial a node.
 
 #include <cstdint>
 #include <map>

@@ -7,7 +7,7 @@
 // distinguishes them. The accepting node replies as it would to a client, or refuses.
 //
 // A hello is the first message on a connection and identifies the sender. PeerTransport creates the
-// sessions, and each runs on a reactor (an event loop thread).
+// sessions, and each runs on a reactor.
 
 #include <atomic>
 #include <cstddef>

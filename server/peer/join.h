@@ -6,9 +6,7 @@
 // stopped and retries, the cluster assigns it the same node id. It creates its data directory from
 // the reply. Its groups then wait until their leaders add them. Called at startup from one thread.
 //
-// An incarnation is a random ID that distinguishes a data directory from any earlier one of the
-// same node. The token is the cluster's shared secret. A member is a node that already belongs to
-// the cluster.
+// A member is a node that already belongs to the cluster.
 
 #include <chrono>
 #include <cstdint>

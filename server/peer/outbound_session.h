@@ -3,8 +3,7 @@
 // The sending end of a peer connection, independent of the socket, and its message queue.
 //
 // A peer connection carries Raft messages from this node to one other node. It begins with a hello,
-// the message that identifies the sender. PeerLink (peer_link.h) dials it and runs it on a reactor,
-// an event loop thread.
+// the message that identifies the sender. PeerLink (peer_link.h) dials it and runs it on a reactor.
 
 #include <array>
 #include <cstddef>

@@ -3,10 +3,9 @@
 // Outbound peer connections: PeerLink manages one, and Peers holds them all.
 //
 // PeerTransport, the node's component for all traffic with other nodes, sends every message through
-// them. A reactor is an event loop thread that runs some of the node's Raft groups. A hello is the
-// first message on a connection. To greet a node is to connect to it and send it gossip: the
-// addresses that this node knows, and a clock reading. The token is the cluster's shared secret,
-// from which the TLS keys are derived.
+// them. To greet a node is to connect to it and send it gossip: the addresses that this node knows,
+// and a clock reading. The token is the cluster's shared secret, from which the TLS keys are
+// derived.
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>

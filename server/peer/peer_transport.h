@@ -2,10 +2,8 @@
 
 // The peer transport of a node: all connections to and from the other nodes of the cluster.
 //
-// A group is a Raft group, and a reactor is an event loop thread that runs some of the groups. A
-// hello is the first message on a connection. Gossip is the periodic message in which nodes
-// exchange addresses and clock readings. The token is the cluster's shared secret, from which the
-// nodes derive their TLS keys.
+// Gossip is the periodic message in which nodes exchange addresses and clock readings. The token is
+// the cluster's shared secret, from which the nodes derive their TLS keys.
 
 #include <atomic>
 #include <boost/asio/io_context.hpp>

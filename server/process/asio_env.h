@@ -3,7 +3,7 @@
 // The production Env, with the thread pools and clocks that it uses.
 //
 // Env is the interface through which a replica of a Raft group reaches clocks, timers, threads and
-// the network, so that simulations can replace them. A reactor is an event loop thread.
+// the network, so that simulations can replace them.
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>

@@ -3,10 +3,10 @@
 // The resource limits of the process (memory, file descriptors and threads) and how they are
 // divided.
 //
-// A group is a Raft group. Data groups store the records and the state of Kafka consumer groups.
-// The state database is the node's LevelDB database. Callers are the external clients of the
-// server, and internal clients are the node's own front ends, such as HTTP, which send requests for
-// those callers. The server creates one Resources object at startup.
+// Data groups store the records and the state of Kafka consumer groups. The state database is the
+// node's LevelDB database. Callers are the external clients of the server, and internal clients are
+// the node's own front ends, such as HTTP, which send requests for those callers. The server
+// creates one Resources object at startup.
 
 #include <cstddef>
 #include <cstdint>
@@ -89,7 +89,7 @@ struct MemoryPlan {
   std::size_t column_cache = 0;
   // The size of the record cache of each group.
   std::size_t cache = 0;
-  // The limit for the stored offsets and members of consumer groups in one shard (partition).
+  // The limit for the stored offsets and members of consumer groups in one shard.
   std::size_t consumer_shard = 0;
   // The limit for the live members of consumer groups in one data group.
   std::size_t consumer_members = 0;

@@ -2,8 +2,7 @@
 
 // Thread pools for blocking work, and serial queues on top of them.
 //
-// They keep disk I/O and long computations off the reactors, the event loop threads that run the
-// Raft groups.
+// They keep disk I/O and long computations off the reactors.
 
 #include <cstddef>
 #include <cstdint>

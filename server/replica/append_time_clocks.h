@@ -1,6 +1,6 @@
 #pragma once
 
-// The two clocks of a Raft group, which each replica keeps on its reactor (its event loop thread).
+// The two clocks of a Raft group, which each replica keeps on its reactor.
 //
 // The append time of an entry is the wall clock time at which the leader accepted it. The closed
 // time of a group is the append time of its last applied entry; all later entries have later times.

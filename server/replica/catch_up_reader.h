@@ -3,8 +3,7 @@
 // The entries that a leader sends to followers: from memory, or read from the log by CatchUpReader.
 //
 // The core is the Raft state machine, which performs no I/O and asks its replica for these entries.
-// The reactor is the event loop thread that runs the replica. An entry is staged once it has been
-// handed to the log, even if it is not flushed yet.
+// An entry is staged once it has been handed to the log, even if it is not flushed yet.
 
 #include <cstddef>
 #include <deque>

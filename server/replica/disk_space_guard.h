@@ -2,12 +2,11 @@
 
 // Back pressure on a replica (one node's member of a Raft group) whose log cannot grow.
 //
-// The log grows by segment files, which are prepared (preallocated) in the background. A checkpoint
-// is a synced write of the replica's state to LevelDB, and its backlog is the log applied since the
-// last one. An entry is staged once it has been handed to the log. The core is the Raft algorithm
-// (raft::Core), and the reactor is the event loop thread that runs the replica. The reserve is a
-// small area at the end of every segment, kept for entries that must fit on a full disk, such as a
-// trim (a deletion of old records).
+// The log grows by segment files, which are prepared (preallocated) in the background. The
+// checkpoint backlog is the log applied since the last checkpoint. An entry is staged once it has
+// been handed to the log. The core is the Raft algorithm (raft::Core). The reserve is a small area
+// at the end of every segment, kept for entries that must fit on a full disk, such as a trim (a
+// deletion of old records).
 
 #include <cstddef>
 #include <cstdint>

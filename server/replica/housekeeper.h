@@ -3,8 +3,7 @@
 // Background maintenance of a Replica, one node's member of a Raft group: checkpoints and log
 // cleaning.
 //
-// A checkpoint is a synced write of the changes in a group's state to the state store (LevelDB). A
-// snapshot file holds a group's whole state at one index, so that the state can be rebuilt if the
+// A snapshot file holds a group's whole state at one index, so that the state can be rebuilt if the
 // store is lost. Cleaning frees the log segments that neither readers nor such a rebuild need any
 // more. A snapshot is what a leader sends to a lagging follower: a snapshot file and the retained
 // log. Invariants such as D1 are listed in docs/invariants.md.
@@ -36,11 +35,10 @@ inline constexpr std::size_t kLogEntryOverheadBytes = 192;
 
 // Schedules the checkpoints of a replica's state and the cleaning of its log.
 //
-// Part of a replica; called on its reactor (event-loop thread). A checkpoint starts once
-// kCheckpointLogBytes of log have been applied since the last one. The log after the last durable
-// checkpoint must be replayed at the next start and cannot be cleaned, and its state changes stay
-// in memory. This backlog is therefore bounded (invariant D1): at kCheckpointBacklogMax, new
-// entries must wait (backlogged()).
+// Part of a replica; called on its reactor. A checkpoint starts once kCheckpointLogBytes of log
+// have been applied since the last one. The log after the last durable checkpoint must be replayed
+// at the next start and cannot be cleaned, and its state changes stay in memory. This backlog is
+// therefore bounded (invariant D1): at kCheckpointBacklogMax, new entries must wait (backlogged()).
 //
 // A routine checkpoint includes a snapshot file in two cases. Either the log has segments to free,
 // which requires two snapshot files that are newer than those segments (invariant D2), or

@@ -27,7 +27,7 @@ namespace lignum::server {
 // core (raft::Core, the replica's Raft implementation); safety does not depend on it. A hand-over
 // is a leadership transfer.
 //
-// Part of a replica; called on its reactor (event-loop thread).
+// Part of a replica; called on its reactor.
 class Leadership {
  public:
   // How long a replica that is shutting down may spend on handing leadership over: enough for two

@@ -5,9 +5,8 @@
 // truncations and snapshots. A Replica passes them to its LogWriter.
 //
 // To stage an operation is to add it to the log in memory. A flush writes and syncs all staged
-// operations on a worker thread. The hash chain is a running hash over a group's entries, by which
-// replicas compare their logs. To restore is to install a snapshot from the leader, which replaces
-// the log. An entry's append time is when the leader accepted it.
+// operations on a worker thread. To restore is to install a snapshot from the leader, which
+// replaces the log. An entry's append time is when the leader accepted it.
 
 #include <atomic>
 #include <cstddef>
@@ -49,7 +48,7 @@ namespace lignum::server {
 // If a write fails, the process stops. If a flush lacks disk space or file descriptors, it is
 // retried every second; later flushes wait for it, and nothing is acknowledged meanwhile.
 //
-// Owned by a replica; called on its reactor (event-loop thread).
+// Owned by a replica; called on its reactor.
 class LogWriter {
  public:
   // The work that installs a snapshot. A flush thread runs `before`, `job` and `after` in this

@@ -4,13 +4,10 @@
 //
 // Terms used below. The core is raft::Core, the Raft algorithm without I/O; the state machine is
 // what committed entries are applied to. An entry is staged once it is handed to the log, and
-// durable once a flush has written and synced it. A trim deletes the oldest records of a shard
-// (Kafka's partition). A reactor is an event-loop thread; each group runs on one. An entry's append
-// time is the timestamp that the leader gives it; append times increase strictly within a group. A
-// checkpoint is a synced write of the group's state to LevelDB. A snapshot file holds a group's
-// whole state at one index. A replica admits entries while it leads and accepts proposals. A halted
-// replica has stopped for good, for example on corruption, while its node keeps running. Invariants
-// such as A2 are listed in docs/invariants.md.
+// durable once a flush has written and synced it. An entry's append time is the timestamp that the
+// leader gives it; append times increase strictly within a group. A replica admits entries while it
+// leads and accepts proposals. A halted replica has stopped for good, for example on corruption,
+// while its node keeps running. Invariants such as A2 are listed in docs/invariants.md.
 
 #include <cstddef>
 #include <cstdint>

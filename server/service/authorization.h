@@ -2,10 +2,9 @@
 
 // Determines the permission that each request requires, and checks whether the caller has it.
 //
-// Used by dispatch() and the services. Users and their rules are stored in the metadata group, the
-// Raft group that holds the cluster metadata. Each node checks requests against its own copy, which
-// it reaches through the Router, and regularly has that group confirm that the copy is current. A
-// key is a user's secret credential.
+// Used by dispatch() and the services. Users and their rules are stored in the metadata group. Each
+// node checks requests against its own copy, which it reaches through the Router, and regularly has
+// that group confirm that the copy is current. A key is a user's secret credential.
 
 #include <functional>
 #include <optional>
@@ -91,7 +90,7 @@ using AuthorizationCallback = std::move_only_function<void(Result<void>)>;
 // This node's rules may be stale, so before refusing a request it fetches the newest ones from the
 // metadata group and checks again. `refusal` is the result of the first check. Fails with
 // kUnavailable if there is no reply. Thread-safe; `decided` is called once, on this thread or on
-// the metadata group's reactor (event-loop thread).
+// the metadata group's reactor.
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
                      MonotonicTime deadline, Check check, AuthorizationCallback decided);
 

@@ -2,10 +2,6 @@
 
 // Automatic rebalancing: moves shards from busy data groups to idle ones
 // (docs/operating/rebalancing.md).
-//
-// A data group is a Raft group that stores shards of many streams. The metadata group is the Raft
-// group that stores the cluster metadata. A section is the contiguous offset range of a shard that
-// one Raft group stores; moving the shard to another group seals the section and starts a new one.
 
 #include <cstddef>
 #include <map>
@@ -31,7 +27,7 @@ struct ServiceContext;
 // It measures all nodes every kMeasureInterval and keeps a moving average per shard. It plans one
 // move at a time, using shard_balance.h, and reports disk usage to the ReplicaAllocator, which
 // assigns the replicas of groups to nodes. A new leader starts with no measurements. Part of the
-// ServiceContext; its state is confined to the metadata group's reactor (event-loop thread).
+// ServiceContext; its state is confined to the metadata group's reactor.
 class Balancer {
  public:
   // The interval between two measurements.

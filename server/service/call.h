@@ -54,9 +54,7 @@ struct Call {
   // The request comes from the Kafka front end, which has already enforced the caller's quotas. An
   // append then follows Kafka's rules for expired producers and for records without a timestamp.
   bool from_kafka = false;
-  // For an append: the section to send it to, instead of the newest one. A section is the
-  // contiguous offset range of a shard that one Raft group stores; moving the shard to another
-  // group seals the section and starts a new one.
+  // For an append: the section to send it to, instead of the newest one.
   std::optional<net::Section> section{};
   // For an append that exceeds its user's quota: the time until which it is delayed.
   MonotonicTime not_before{};

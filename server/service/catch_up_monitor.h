@@ -3,9 +3,9 @@
 // Determines when a node that has just started contributes fully to the fault tolerance of its
 // cluster, so that an operator may stop the next node. /readyz reports the result.
 //
-// A group is a Raft group. The routing table is the node's copy of the cluster metadata, which
-// assigns the replicas of each group to nodes. A node that loses its disk returns with a new node
-// ID, and its old ID remains a voter until each group has replaced it. A cluster created with
+// The routing table is the node's copy of the cluster metadata, which assigns the replicas of each
+// group to nodes. A node that loses its disk returns with a new node ID, and its old ID remains a
+// voter until each group has replaced it. A cluster created with
 // --peers is forming until those nodes, its founders, have joined (cluster_bootstrap.h).
 
 #include <atomic>

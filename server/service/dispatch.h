@@ -2,9 +2,9 @@
 
 // Routes each client request to its service with a deadline, if the caller is authorized
 // (authorization.h) and within its quotas (quota.h). A service is the function that handles one
-// kind of request (request_handlers.h). dispatch() runs on the connection's reactor (event-loop
-// thread); it never blocks or throws. An exception from a library becomes kInternal. Services may
-// reply from any reactor.
+// kind of request (request_handlers.h). dispatch() runs on the connection's reactor; it never
+// blocks or throws. An exception from a library becomes kInternal. Services may reply from any
+// reactor.
 
 #include <functional>
 #include <memory>

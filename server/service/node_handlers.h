@@ -38,8 +38,8 @@ struct AlertingStatus {
 };
 
 // Information about the process. Filled in by App, the server's top-level object; the functions are
-// called on reactors (event-loop threads). The token is the cluster's shared secret, from which the
-// cluster's keys are derived.
+// called on reactors. The token is the cluster's shared secret, from which the cluster's keys are
+// derived.
 struct NodeInfo {
   std::string cluster_id;  // 16 bytes
   std::uint32_t node_id = 0;

@@ -3,9 +3,7 @@
 // The services: one function for each kind of client request. dispatch() calls them.
 //
 // Each service calls `respond` exactly once. The Router gives access to the routing table and to
-// this node's Raft groups. A reactor is an event-loop thread; each group runs on one. A section is
-// the contiguous offset range of a shard that one Raft group stores; moving the shard to another
-// group seals the section and starts a new one.
+// this node's Raft groups.
 
 #include <atomic>
 #include <functional>

@@ -3,11 +3,10 @@
 // Runs searches, which are reads with a query or a count (docs/design/0031-budgets.md).
 //
 // dispatch() creates a Search for such a request, and the read handlers execute it in jobs. A job
-// is one time-limited scan of parts of one or more shards, on a thread pool.
-// Each job takes one of the node's slots for concurrent searches
-// (net::Budgets::searches), is charged to its user's CPU quota (--search-cpu), and stops when its
-// request is cancelled or its deadline passes. The query is also parsed in the pool, because
-// compiling patterns can be slow and must not block a reactor (event-loop thread).
+// is one time-limited scan of parts of one or more shards, on a thread pool. Each job takes one of
+// the node's slots for concurrent searches (net::Budgets::searches), is charged to its user's CPU
+// quota (--search-cpu), and stops when its request is cancelled or its deadline passes. The query
+// is also parsed in the pool, because compiling patterns can be slow and must not block a reactor.
 
 #include <atomic>
 #include <cstddef>

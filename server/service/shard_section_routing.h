@@ -1,9 +1,7 @@
 #pragma once
 
 // Routes reads, offsets requests and trims to the right section of a shard, so that clients see one
-// shard. A section is the contiguous offset range of a shard that one Raft group stores; moving the
-// shard to another group seals the section and starts a new one. A sealed section accepts no more
-// appends.
+// shard. A sealed section accepts no more appends.
 //
 // Clients know only the group of each shard's newest section. For an older section, the node
 // queries its own replica, or else that group's leader as a client would. A node with stale

@@ -85,11 +85,10 @@ struct Options {
   std::string tls_names;
   // The max-age in the HTTP header Strict-Transport-Security. If unset, the header is not sent.
   std::optional<std::chrono::milliseconds> tls_hsts = std::chrono::days(365);
-  // Number of data groups (Raft groups that store shards, which are Kafka's partitions) in a new
-  // data directory; an existing one keeps its number.
+  // Number of data groups in a new data directory; an existing one keeps its number.
   std::uint32_t groups = 8;
-  // Number of event-loop threads that run connections and groups. If unset, one fewer than there
-  // are CPU cores, but at least one.
+  // Number of reactors, which run connections and groups. If unset, one fewer than there are CPU
+  // cores, but at least one.
   std::optional<std::uint32_t> reactors;
   // Number of threads that write and sync logs.
   std::uint32_t flush_threads = 8;
@@ -109,8 +108,8 @@ struct Options {
   std::string log_level = "info";
   LogFormat log_format = LogFormat::kHuman;
 
-  // Defaults for new streams (Kafka's topics): the number of shards, and the age and size above
-  // which old records are deleted. An unset limit does not apply.
+  // Defaults for new streams: the number of shards, and the age and size above which old records
+  // are deleted. An unset limit does not apply.
   std::uint32_t stream_shards = 4;
   std::optional<std::chrono::milliseconds> stream_retention = std::chrono::days(7);
   std::optional<std::uint64_t> stream_retention_bytes;

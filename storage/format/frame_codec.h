@@ -7,8 +7,7 @@
 // log was flushed) or of a skip (a placeholder for entries that the cleaner, the log's garbage
 // collector, has removed). The group chain is a running hash over all entries of the group. A
 // segment is sealed when the log moves on to the next file; a footer that lists its entries is then
-// written. An incarnation is an ID that distinguishes a recreated group or data directory from its
-// predecessor.
+// written.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,9 +1,8 @@
 #pragma once
 
 // The index of one segment (log file), with which reads find an entry by Raft index or by the
-// offset in a shard (Kafka's partition). The index of the active segment, which is being appended
-// to, is in memory. A sealed segment's index is stored in a footer at the end of the file and
-// loaded on demand. A frame is an entry as it is encoded in the file.
+// offset in a shard. The index of the active segment, which is being appended to, is in memory. A
+// sealed segment's index is stored in a footer at the end of the file and loaded on demand.
 
 #include <cstddef>
 #include <cstdint>

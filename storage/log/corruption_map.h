@@ -1,10 +1,7 @@
 #pragma once
 
-// Scans every frame of a corrupt log once and records which frames are intact. A frame is the
-// checksummed on-disk form of an entry, of a sync marker (which records how far the log was
-// flushed) or of a skip (which replaces entries that the cleaner removed). The hash chain is a
-// running hash over all entries of the group. The manifest is the file that lists the log's
-// segments.
+// Scans every frame of a corrupt log once and records which frames are intact. The manifest is the
+// file that lists the log's segments.
 //
 // The manifest gives the start, end and hash chain of each sealed segment, and every frame records
 // its position in the file and in the chain, so an intact frame after a corrupt one is still

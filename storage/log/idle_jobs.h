@@ -38,8 +38,8 @@ namespace lignum::storage {
 
 // Schedules the idle jobs of a log and applies their results.
 //
-// Part of SegmentedLog; used only on the log's reactor (event loop) thread. The constructor's
-// arguments must outlive this object.
+// Part of SegmentedLog; used only on the log's reactor thread. The constructor's arguments must
+// outlive this object.
 class IdleJobs {
  public:
   IdleJobs(const LogFiles& files, LogContents& contents, LogCleaner& cleaner)

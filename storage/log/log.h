@@ -1,8 +1,8 @@
 #pragma once
 
 // The interface of a Raft group's log, through which a replica stores and reads its entries. One
-// log holds the record batches of many shards (Kafka's partitions). Entries are stored once and can
-// be read by Raft index or by shard offset.
+// log holds the record batches of many shards. Entries are stored once and can be read by Raft
+// index or by shard offset.
 //
 // The log is a series of segment files: the newest is active and the others are sealed (read-only).
 // The next segment is preallocated in the background; method names call this "preparation" and the
@@ -11,10 +11,10 @@
 // range of indexes. The hash chain is a running hash over all entries. An entry's append time is
 // when the leader accepted it.
 //
-// A Log belongs to one replica and is called on that replica's reactor (event loop) thread. It does
-// not block on the disk, except in truncate_after(). FlushJobs and ReadPlans perform all other I/O
-// and may run on any thread. A lookup that may need a footer (the table that locates the entries of
-// a sealed segment) takes a FooterSet, and its result is valid only if that set stays complete.
+// A Log belongs to one replica and is called on that replica's reactor thread. It does not block on
+// the disk, except in truncate_after(). FlushJobs and ReadPlans perform all other I/O and may run
+// on any thread. A lookup that may need a footer (the table that locates the entries of a sealed
+// segment) takes a FooterSet, and its result is valid only if that set stays complete.
 // docs/log_format.md describes the format, and segmented_log.h the files.
 //
 // Durability: append() and truncate_after() only stage changes, that is, buffer them in memory.

@@ -1,9 +1,9 @@
 #pragma once
 
-// Reclaims the disk space of trimmed records. A log's segment files mix the entries of many shards
-// (Kafka's partitions), and each shard is trimmed separately. An entry is live while it holds
-// records at or above its shard's start offset. To purge a segment is to rewrite it on request, so
-// that erased or dead records leave the disk (docs/design/0039-erasing.md).
+// Reclaims the disk space of trimmed records. A log's segment files mix the entries of many shards,
+// and each shard is trimmed separately. An entry is live while it holds records at or above its
+// shard's start offset. To purge a segment is to rewrite it on request, so that erased or dead
+// records leave the disk (docs/design/0039-erasing.md).
 
 #include <cstddef>
 #include <cstdint>
@@ -36,8 +36,8 @@ struct SegmentCopy;
 // the copy is made by an idle job, and the next cleaning job only lists it in the manifest. If the
 // original has left the log by then, the copy is discarded.
 //
-// Part of SegmentedLog; used only on the log's reactor (event loop) thread. log.h has the full
-// contracts of the methods. The constructor's arguments must outlive this object.
+// Part of SegmentedLog; used only on the log's reactor thread. log.h has the full contracts of the
+// methods. The constructor's arguments must outlive this object.
 class LogCleaner {
  public:
   LogCleaner(const LogFiles& files, LogContents& contents, SpareSegments& spares)

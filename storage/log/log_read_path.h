@@ -1,9 +1,8 @@
 #pragma once
 
 // The read path of a SegmentedLog: locates entries in memory and on disk. A log is a series of
-// segment files that hold the record batches of many shards (Kafka's partitions). The newest
-// segment is active; the others are sealed and end with a footer that indexes them. The reactor
-// thread is the event loop thread that owns the log.
+// segment files that hold the record batches of many shards. The newest segment is active; the
+// others are sealed and end with a footer that indexes them.
 
 #include <cstddef>
 #include <deque>

@@ -1,10 +1,9 @@
 #pragma once
 
 // Searches in the log: shard reads that filter out unwanted batches, if possible without reading
-// them. A shard is one ordered part of a stream, like a Kafka partition; each of its log entries
-// holds one batch of records. A search index (storage/columns) has the records of a range of
-// batches as columns, and lists them in runs of consecutive batches of one shard. server/search
-// implements BatchCollector for queries and counts.
+// them. Each log entry of a shard holds one batch of records. A search index (storage/columns) has
+// the records of a range of batches as columns, and lists them in runs of consecutive batches of
+// one shard. server/search implements BatchCollector for queries and counts.
 //
 // A search visits each segment once for all its shards, and passes the runs that share a block to
 // the collector together. Every shard still advances in the order of its offsets.

@@ -30,9 +30,9 @@ namespace lignum::storage {
 [[nodiscard]] Result<LogPosition> position_before(const Segment& source, const SegmentIndex& index,
                                                   const EntryHeader& header);
 
-// The segments of a log, captured on the log's event loop thread for a read on another thread: the
-// sealed (finished) segments, and the requested entries of the active one, which is still being
-// appended to.
+// The segments of a log, captured on the log's reactor for a read on another thread: the sealed
+// (finished) segments, and the requested entries of the active one, which is still being appended
+// to.
 struct RetainedSource {
   std::vector<SegmentPtr> sealed;  // in log order
   SegmentPtr active;

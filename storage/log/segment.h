@@ -2,10 +2,9 @@
 
 // The read side of a segment, one file of a Raft group's log: the file, the range of the log that
 // it holds, and its segment index, which lists the byte position of each entry. A segment holds
-// frames (encoded entries) of many shards (Kafka's partitions). It is sealed when the log moves on
-// to the next file; the segment index is then written to the end of the file, as the footer. A
-// compressed segment is its own search index; others may have one in a separate file. The reactor
-// thread is the event loop thread that owns the log.
+// frames (encoded entries) of many shards. It is sealed when the log moves on to the next file; the
+// segment index is then written to the end of the file, as the footer. A compressed segment is its
+// own search index; others may have one in a separate file.
 //
 // A Segment is shared by the log and by ReadPlans (reads in progress on other threads), so a
 // segment that was removed from the log to free space stays readable until the last reference is
@@ -87,8 +86,7 @@ struct Location {
   std::uint32_t bytes = 0;
 };
 
-// Identifies the replica that wrote a segment. Segment ids are unique only per replica. An
-// incarnation is an ID that distinguishes a recreated group or data directory from its predecessor.
+// Identifies the replica that wrote a segment. Segment ids are unique only per replica.
 struct SegmentOwner {
   GroupIncarnation group;
   // The incarnation of the data directory in which the segment was written.

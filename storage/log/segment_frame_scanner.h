@@ -1,10 +1,7 @@
 #pragma once
 
 // Iterates over the frames of a segment (log file), and distinguishes a torn tail, which is a write
-// that a crash interrupted, from corruption (invariant B4). Performs no I/O. A frame is the
-// checksummed on-disk form of an entry, of a sync marker (which records how far the log was
-// flushed) or of a skip (which replaces entries that the cleaner removed). The hash chain is a
-// running hash over all entries of the group.
+// that a crash interrupted, from corruption (invariant B4). Performs no I/O.
 //
 // Its three users differ only in how they handle a bad frame. Recovery stops there (scan_tail),
 // repair continues to collect intact frames (corruption_map.h), and `logctl verify` accounts for

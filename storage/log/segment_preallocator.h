@@ -4,7 +4,7 @@
 // appends to its active segment and, when that is full, rolls to the spare segment: a file that was
 // preallocated (created at its full size) in advance. A flush is one write and sync of the entries
 // that are buffered in memory. An orphan is a file that the log does not list; it is removed at the
-// next startup. The reactor thread is the event loop thread that owns the log.
+// next startup.
 
 #include <algorithm>
 #include <cstddef>

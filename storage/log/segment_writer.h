@@ -4,10 +4,9 @@
 // entries) are buffered in aligned 4 KiB blocks until a flush takes them, writes them and syncs the
 // file.
 //
-// Part of SegmentedLog; used only on the log's reactor (event loop) thread. The last block of a
-// flush is usually partial: it is written padded with zeros, and rewritten with more data by the
-// next flush. The already flushed bytes are identical in both versions, so a torn rewrite cannot
-// corrupt them.
+// Part of SegmentedLog; used only on the log's reactor thread. The last block of a flush is usually
+// partial: it is written padded with zeros, and rewritten with more data by the next flush. The
+// already flushed bytes are identical in both versions, so a torn rewrite cannot corrupt them.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,11 +1,9 @@
 #pragma once
 
-// The on-disk implementation of Log (log.h): one directory of segment files per Raft group. A frame
-// is the checksummed on-disk form of an entry, of a sync marker (which records how far the log was
-// flushed) or of a skip (which replaces entries that the cleaner removed). A footer is the lookup
-// table at the end of a finished segment. Entries hold the records of many shards (Kafka's
-// partitions). An entry is live until its records are trimmed, that is, deleted from the start of
-// their shard.
+// The on-disk implementation of Log (log.h): one directory of segment files per Raft group. A
+// footer is the lookup table at the end of a finished segment. Entries hold the records of many
+// shards. An entry is live until its records are trimmed, that is, deleted from the start of their
+// shard.
 //
 // To stage a change is to buffer it for the next flush. A StagedLog is something else: a
 // replacement for the end of the log, received with a snapshot. A spare is a segment file that was

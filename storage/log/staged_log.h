@@ -12,8 +12,8 @@
 // items, and compresses each segment before the next one begins, so the stage needs about as much
 // disk space as the log that it copies. A whole segment may also arrive as a column file.
 //
-// Created by Log::begin_stage and extended on the log's reactor (event loop) thread. add(),
-// finish_segment(), finish() and discard() write to disk and may run on any thread, one at a time.
+// Created by Log::begin_stage and extended on the log's reactor thread. add(), finish_segment(),
+// finish() and discard() write to disk and may run on any thread, one at a time.
 
 #include <atomic>
 #include <cstddef>

@@ -4,12 +4,9 @@
 // byte is used for, and which bytes are corrupt. The checks write to a ByteAccounting, which passes
 // the results to the caller's VerifyVisitor.
 //
-// A Raft group's log consists of segment files and a manifest that lists them. A frame is the
-// checksummed on-disk form of an entry, of a sync marker (which records how far the log was
-// flushed) or of a skip (which replaces entries that were removed after their records were
-// deleted). A sealed segment is no longer appended to, and ends with a footer, the table that
-// locates its entries. A snapshot file holds a group's whole state at one index. "The next start"
-// is the next start of the server on this directory.
+// A Raft group's log consists of segment files and a manifest that lists them. A sealed segment is
+// no longer appended to, and ends with a footer, the table that locates its entries. "The next
+// start" is the next start of the server on this directory.
 
 #include <array>
 #include <cstddef>

@@ -15,8 +15,7 @@
 
 namespace lignum::storage {
 
-// The owner that a segment must name. An incarnation is an ID that distinguishes a recreated group
-// or data directory from its predecessor.
+// The owner that a segment must name.
 struct VerifiedGroup {
   GroupId group;
   GroupIncarnation incarnation;

@@ -60,7 +60,8 @@ Findings check_commands(const Tree& tree);
 // No file contains a to-do marker.
 Findings check_open_notes(const Tree& tree);
 
-// No path, identifier, comment, message or document uses a retired word.
+// No path, identifier, comment, message or document uses a retired word, and no header repeats one
+// of the glossary's most common definitions.
 Findings check_terminology(const Tree& tree);
 
 // The top level contains only the permitted directories and files.

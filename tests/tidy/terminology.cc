@@ -1,4 +1,5 @@
-// Keeps retired words out of identifiers, comments, messages and documents (docs/STYLE.md).
+// Keeps retired words out of identifiers, comments, messages and documents (docs/STYLE.md), and
+// the glossary's most common definitions out of headers.
 
 #include <algorithm>
 #include <array>
@@ -34,6 +35,17 @@ constexpr std::array kRetiredWords = std::to_array<RetiredWord>({
     {.word = "upkeep", .replacement = "housekeeping"},
     {.word = "verb", .replacement = "command"},
     {.word = "whoever", .replacement = "a named subject"},
+});
+
+// The beginnings of definitions that belong in the glossary. They are matched within one line.
+constexpr auto kGlossaryDefinitions = std::to_array<std::string_view>({
+    "reactor (event",
+    "reactors (event",
+    "reactor is an event",
+    "group is a Raft group",
+    "shard is Kafka's",
+    "(Kafka's partition",
+    "section is the contiguous",
 });
 
 // Files that discuss the retired words.
@@ -77,6 +89,10 @@ void check_terms(std::string_view text, const std::string& path, int line, Findi
   }
 }
 
+bool repeats_glossary(std::string_view line) {
+  return std::ranges::any_of(kGlossaryDefinitions, [&](auto text) { return line.contains(text); });
+}
+
 }  // namespace
 
 Findings check_terminology(const Tree& tree) {
@@ -90,6 +106,9 @@ Findings check_terminology(const Tree& tree) {
     int number = 0;
     for (const std::string_view line : lines_of(file.second)) {
       check_terms(line, path, ++number, findings);
+      if (path.ends_with(".h") && repeats_glossary(line)) {
+        findings.push_back({path, number, "docs/glossary.md defines this term; do not repeat it"});
+      }
     }
   }
   return findings;

@@ -203,6 +203,10 @@ TEST(Tidy, ReportsRetiredWords) {
   expect_finding(check_terminology, "raft/sieve.cc", "", "'sieve' is retired");
 }
 
+TEST(Tidy, ReportsDefinitionFromGlossary) {
+  expect_finding(check_terminology, "raft/core.h", "// A group is a Raft group.\n", "glossary");
+}
+
 TEST(Tidy, TopLevelHasOnlyPermittedEntries) { expect_clean(check_top_level); }
 
 TEST(Tidy, ReportsUnexpectedTopLevelEntry) {

@@ -57,8 +57,7 @@ class Audit {
     ShardExtent extent;
   };
   // The records of one shard, by section number and node: the first offset, and the records from
-  // there on. A section is the contiguous offset range of a shard that one Raft group stores;
-  // moving the shard starts a new section.
+  // there on.
   using Sections =
       std::map<std::uint32_t, std::map<HostNumber, std::pair<Offset, std::vector<Value>>>>;
   // Adds one log per node that holds part of the shard. Sections that a node lacks are filled in

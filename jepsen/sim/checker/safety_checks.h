@@ -5,8 +5,8 @@
 //
 // A step is one event of the simulation. A member is a node as Raft identifies it: a node ID plus
 // an incarnation, which changes when the node loses its disk. A hash chain is a running hash over
-// the entries of a log. A group is a Raft group. The World holds the simulation's clock and events.
-// A replica halts when it stops serving while its node keeps running.
+// the entries of a log. The World holds the simulation's clock and events. A replica halts when it
+// stops serving while its node keeps running.
 
 #include <cstddef>
 #include <cstdint>

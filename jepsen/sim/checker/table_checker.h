@@ -1,8 +1,8 @@
 #pragma once
 
 // The rule `table` of the simulator, which checks compacted streams
-// (docs/design/0046-compaction.md). The table of a shard (Kafka's partition) maps each key to its
-// newest value. A tombstone is a record without a value, which deletes its key.
+// (docs/design/0046-compaction.md). The table of a shard maps each key to its newest value. A
+// tombstone is a record without a value, which deletes its key.
 
 #include <cstddef>
 #include <cstdint>

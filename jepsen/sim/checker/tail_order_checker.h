@@ -2,8 +2,7 @@
 
 // Checks and records what the tails of a simulated run deliver. A tail is a streaming read of one
 // or more shards, merged in the order of append times, which are the timestamps that leaders
-// assign. A cursor is a token from which a later tail resumes. The simulated clients
-// (jepsen/sim/workload) use one checker per tail.
+// assign. The simulated clients (jepsen/sim/workload) use one checker per tail.
 
 #include <compare>
 #include <cstddef>

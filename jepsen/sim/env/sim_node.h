@@ -60,7 +60,7 @@ inline constexpr storage::ClusterId kSimulatedCluster{.bytes = {std::byte{7}}};
 struct NodePlan {
   // The number of Raft groups that store records, in addition to the metadata group.
   std::uint32_t data_groups = 2;
-  // The default number of shards (Kafka's partitions) of a new stream (topic).
+  // The default number of shards of a new stream.
   std::uint32_t shards = 2;
   server::SegmentStoreOptions segments;
   // The speed of the disk.

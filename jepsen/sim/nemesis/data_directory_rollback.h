@@ -1,8 +1,7 @@
 #pragma once
 
 // A simulator scenario in which a node's data directory is rolled back to an earlier copy. It runs
-// after the main simulation if RunPlan::rolls_back is set. A tail is a streaming read of the log,
-// and a cursor is a token from which a later tail resumes.
+// after the main simulation if RunPlan::rolls_back is set.
 
 #include <cstddef>
 #include <cstdint>

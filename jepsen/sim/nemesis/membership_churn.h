@@ -2,9 +2,8 @@
 
 // Membership faults in a simulated cluster: lost disks, configuration changes and leadership
 // transfers. A member is a node as Raft identifies it (ReplicaId): a node ID plus an incarnation,
-// which changes when the node loses its disk. A group is a Raft group, and a World holds the
-// simulation's clock, network and other shared state. SimNemesis, the simulator's fault injector,
-// decides when each fault happens.
+// which changes when the node loses its disk. A World holds the simulation's clock, network and
+// other shared state. SimNemesis, the simulator's fault injector, decides when each fault happens.
 
 #include <cstdint>
 #include <map>

@@ -1,8 +1,7 @@
 #pragma once
 
 // The backup and restore workload of the simulator. A Run (one simulation of a cluster) uses the
-// workload to check that backups taken during faults restore correctly. A shard is Kafka's
-// partition, and a group is a Raft group that stores shards.
+// workload to check that backups taken during faults restore correctly.
 
 #include <cstddef>
 #include <cstdint>
@@ -96,8 +95,7 @@ class BackupWorkload {
                                                          const schema::BackupRecord& backup);
   // The number of groups with which a node starts from this disk.
   [[nodiscard]] Result<std::size_t> groups_on(const SimDisk& disk) const;
-  // The offsets that a backup holds, by shard and section number. A section is the contiguous
-  // offset range of a shard that one Raft group stores; moving the shard starts a new section.
+  // The offsets that a backup holds, by shard and section number.
   using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
   [[nodiscard]] Result<void> add_extents(net::BackupRepository& repository,
                                          const schema::GroupBackup& group, SimDisk& disk,

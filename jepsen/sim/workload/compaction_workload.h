@@ -1,7 +1,7 @@
 #pragma once
 
 // The workload of the cluster simulator that writes and reads a compacted stream. TableChecker has
-// the rules. A tail is a streaming read of one or more shards, merged in the order of append times.
+// the rules.
 
 #include <cstdint>
 #include <functional>

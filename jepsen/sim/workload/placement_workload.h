@@ -1,8 +1,8 @@
 #pragma once
 
 // The workload of the cluster simulator that exercises automatic replica placement, in which the
-// cluster itself decides which nodes hold the replicas of each Raft group. The metadata group is
-// the Raft group that stores the cluster metadata, including these decisions.
+// cluster itself decides which nodes hold the replicas of each Raft group. The metadata group
+// stores these decisions.
 
 #include <cstddef>
 #include <map>

@@ -1,8 +1,6 @@
 #pragma once
 
-// The workload of the cluster simulator that checks tail cursors. A tail is a streaming read of one
-// or more shards, merged in the order of append times. A cursor is a line of text that records a
-// tail's position, so that another tail can resume there.
+// The workload of the cluster simulator that checks tail cursors.
 
 #include <cstddef>
 #include <cstdint>

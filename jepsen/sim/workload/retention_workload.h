@@ -1,8 +1,6 @@
 #pragma once
 
-// The workload of the cluster simulator that checks time-based retention under clock skew. An
-// append time is the timestamp that a leader assigns to a record. A tail is a streaming read of one
-// or more shards, merged in the order of append times.
+// The workload of the cluster simulator that checks time-based retention under clock skew.
 
 #include <cstdint>
 #include <functional>

@@ -1,9 +1,7 @@
 #pragma once
 
 // The workload of the cluster simulator that moves shards between Raft groups and checks their
-// sections. A section is the contiguous offset range of a shard that one Raft group stores; moving
-// the shard starts a new section. The move seals the previous section, which then accepts no more
-// appends.
+// sections. A move seals the previous section, which then accepts no more appends.
 
 #include <cstdint>
 #include <map>

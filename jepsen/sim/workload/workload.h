@@ -1,9 +1,7 @@
 #pragma once
 
 // The complete client workload of one run of the cluster simulator (jepsen/sim/run.h), and its
-// plan. A user is a simulated application with its own client. A tail is a streaming read of one or
-// more shards, merged in the order of append times. A stream is a named log and a shard one of its
-// parts, like Kafka's topic and partition. A trim deletes a shard's records before an offset.
+// plan. A user is a simulated application with its own client.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,8 +1,7 @@
 #pragma once
 
 // Types of the admin API (client.h) that describe nodes, shards, users and consumer groups. A
-// stream and its shards correspond to a Kafka topic and its partitions. An unqualified group is a
-// Raft group, which stores shards of many streams.
+// stream and its shards correspond to a Kafka topic and its partitions.
 
 #include <chrono>
 #include <cstdint>

@@ -1,8 +1,7 @@
 #pragma once
 
 // Collects the status of all nodes, derives cluster health from it, and renders it as JSON, for
-// `logctl` and the HTTP API. A group is a Raft group: data groups store the shards of streams, and
-// the metadata group stores the cluster metadata.
+// `logctl` and the HTTP API.
 
 #include <boost/json/object.hpp>
 #include <chrono>

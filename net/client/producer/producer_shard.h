@@ -1,8 +1,8 @@
 #pragma once
 
-// The per-shard state of the idempotent producer: batching, sequence numbers and retries. A shard
-// is Kafka's partition. The *owner* is Producer (producer.h), which has one ProducerShard for each
-// shard that it appends to. An *attempt* is one request that sends a batch.
+// The per-shard state of the idempotent producer: batching, sequence numbers and retries. The
+// *owner* is Producer (producer.h), which has one ProducerShard for each shard that it appends to.
+// An *attempt* is one request that sends a batch.
 
 #include <cstddef>
 #include <cstdint>

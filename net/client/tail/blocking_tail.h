@@ -1,8 +1,8 @@
 #pragma once
 
-// Implements the blocking Tail interface (client.h) for AsioClient. A tail is a reader that merges
-// the records of several shards into one sequence. Its logic is in TailReader, an I/O-free state
-// machine that is called the *core* here; a *turn* is one run of the core on the client's thread.
+// Implements the blocking Tail interface (client.h) for AsioClient. Its logic is in TailReader, an
+// I/O-free state machine that is called the *core* here; a *turn* is one run of the core on the
+// client's thread.
 
 #include <chrono>
 #include <functional>

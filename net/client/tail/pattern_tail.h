@@ -1,8 +1,7 @@
 #pragma once
 
 // Follows all streams whose names match a shell pattern such as 'app-*', including streams created
-// later. Used by `logctl read` and the HTTP APIs. A tail is a reader that merges the records of
-// several shards into one sequence.
+// later. Used by `logctl read` and the HTTP APIs.
 
 #include <chrono>
 #include <functional>

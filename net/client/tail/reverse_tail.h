@@ -23,8 +23,7 @@
 
 namespace lignum {
 
-// Returns the existing records in descending order of (append time, stream, shard, offset). The
-// append time is the time at which the leader accepted a record.
+// Returns the existing records in descending order of (append time, stream, shard, offset).
 //
 // Reads one time window at a time forwards, and returns its records backwards. The window grows
 // while it has few records, and is read again at a fraction of its length if its records exceed

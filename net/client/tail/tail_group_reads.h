@@ -1,10 +1,9 @@
 #pragma once
 
 // Reads the shards of a wide tail with one request per Raft group instead of one per shard
-// (docs/design/0029-many-streams.md). A tail is a reader that merges several shards (Kafka's
-// partitions) in order of append time, the timestamp that the leader gives each batch. One Raft
-// group stores many shards. A tail is wide if it has many shards
-// (TailReader::Options::narrow_shards_max).
+// (docs/design/0029-many-streams.md). A tail is a reader that merges several shards in order of
+// append time, the timestamp that the leader gives each batch. One Raft group stores many shards. A
+// tail is wide if it has many shards (TailReader::Options::narrow_shards_max).
 //
 // The closed time of a Raft group is the append time of its last applied entry; all later records
 // of the group have later append times. A *watch* is a long-polling request that returns the closed

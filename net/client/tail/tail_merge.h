@@ -1,15 +1,13 @@
 #pragma once
 
 // The k-way merge of a tail, which is a reader that returns several shards as one sequence, and the
-// search for the last N records of that sequence. Both are parts of TailReader. A shard is Kafka's
-// partition, and a batch's append time is when the leader accepted it.
+// search for the last N records of that sequence. Both are parts of TailReader.
 //
 // The closed time of a Raft group is the append time of its last applied entry; all later records
 // of the group have later append times. A shard's *bound* is the append time up to which all its
 // batches have been fetched. A *quiet* shard has caught up and is not polled on its own, but
 // together with the other shards of its group (tail_group_reads.h). A *finished* shard will fetch
-// no more batches. A *gap* is a range of records that no longer exist, for example because
-// retention deleted them.
+// no more batches.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,9 +1,8 @@
 #pragma once
 
 // The logic of a tail, as an I/O-free state machine that AsioClient or the simulator drives. A tail
-// is a reader that merges the shards (Kafka's partitions) of one or more streams (topics) in the
-// order (append time, stream, shard, offset), and may follow them as they grow. A cursor is a line
-// of text from which a tail resumes.
+// is a reader that merges the shards of one or more streams in the order (append time, stream,
+// shard, offset), and may follow them as they grow.
 //
 // A record's append time is when its leader accepted it; its event time is the producer's
 // timestamp. Each shard is stored by a Raft group. The closed time of a group is the append time of

@@ -5,7 +5,7 @@
 // of a Raft group is the append time of its last applied entry; all later records of the group have
 // later append times. A *wide* tail has so many shards that it reads them with *bulk reads*, each
 // of which covers many shards of one group. Records are *fetched* from a node, and later *returned*
-// to the application. A cursor is the saved state from which a tail can resume.
+// to the application.
 
 #include <cstddef>
 #include <cstdint>

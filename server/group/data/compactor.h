@@ -2,9 +2,8 @@
 
 // Compacts the shards of a data group (docs/design/0046-compaction.md).
 //
-// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. The dirty
-// records of a shard are those that are not compacted yet. A replica is admitting once it leads and
-// accepts proposals. A reactor is an event-loop thread; each group runs on one.
+// The dirty records of a shard are those that are not compacted yet. A replica is admitting once it
+// leads and accepts proposals.
 
 #include <cstddef>
 #include <cstdint>

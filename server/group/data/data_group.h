@@ -1,14 +1,11 @@
 #pragma once
 
-// A data group: a Raft group that stores shards (Kafka's partitions) of many streams, and serves
-// their appends, reads and trims (deletions of the oldest records). The services reach it through
-// the Router.
+// A data group: a Raft group that stores shards of many streams, and serves their appends, reads
+// and trims (deletions of the oldest records). The services reach it through the Router.
 //
-// A section is the contiguous offset range of a shard that one group stores; moving the shard seals
-// its section and starts a new one. Admission is the leader's check of a batch for duplicates,
-// sequence numbers and limits. A replica is *admitting*, and so accepts proposals, once it leads
-// and has applied the no-op entry of its term. A command is a log entry other than a batch, such as
-// a trim. A reactor is an event-loop thread; each group runs on one.
+// Admission is the leader's check of a batch for duplicates, sequence numbers and limits. A replica
+// is *admitting*, and so accepts proposals, once it leads and has applied the no-op entry of its
+// term. A command is a log entry other than a batch, such as a trim.
 
 #include <cstddef>
 #include <cstdint>

@@ -3,10 +3,8 @@
 // Eviction in a data group: deletes the oldest records of the streams that allow it, when the node
 // of any member is above its disk limit (docs/design/0040-disk-limit.md).
 //
-// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A trim
-// deletes the records of a shard below an offset. The horizon is the append time up to which
-// records are to be evicted. A section is the contiguous offset range of a shard that one group
-// stores. The cleaner frees trimmed records once two snapshot files include the trim.
+// The horizon is the append time up to which records are to be evicted. The cleaner frees trimmed
+// records once two snapshot files include the trim.
 
 #include <cstddef>
 #include <functional>
@@ -38,7 +36,7 @@ namespace lignum::server {
 // never evicted, and keeps the records that are below their stream's minimum age in confirmed time.
 // It never trims a tiered stream, but offloads its published records early.
 //
-// Owned by a DataGroup; called on its reactor (event-loop thread).
+// Owned by a DataGroup; called on its reactor.
 class Evictor {
  public:
   static constexpr Duration kTick = 100 * kMillisecond;

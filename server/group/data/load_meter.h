@@ -1,7 +1,7 @@
 #pragma once
 
-// Measures the append rate of each shard (partition) of a Raft group, so that busy shards can be
-// moved to other groups.
+// Measures the append rate of each shard of a Raft group, so that busy shards can be moved to other
+// groups.
 
 #include <deque>
 #include <map>
@@ -29,8 +29,7 @@ struct AppendRate {
 // Measures the append rate of each shard of a group over the last ten seconds, while this replica
 // led.
 //
-// Owned by a DataGroup; called on its reactor (event-loop thread). A shard without appends costs
-// nothing.
+// Owned by a DataGroup; called on its reactor. A shard without appends costs nothing.
 class LoadMeter {
  public:
   static constexpr Duration kWindow = 10 * kSecond;

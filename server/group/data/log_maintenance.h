@@ -35,7 +35,7 @@ namespace lignum::server {
 // Erased records are purged at once. Deleted ones are purged at most once per interval, because
 // retention deletes some all the time. Nothing is stored, so both are also purged after a start.
 //
-// Owned by a DataGroup; called on its reactor (event-loop thread).
+// Owned by a DataGroup; called on its reactor.
 class LogMaintenance {
  public:
   // How often the log is polled. With a full second, every other tick would arrive too early.

@@ -3,13 +3,10 @@
 // Retention in a data group: finds records that exceed the age or size limit, and has the Trimmer
 // delete them.
 //
-// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A trim
-// deletes the records of a shard below an offset. Ages are measured in confirmed time: the age of
-// the group according to monotonic clocks, which a wrong wall clock cannot advance. A record's
-// append time, in contrast, is the wall clock time at which the leader accepted it. A section is
-// the contiguous offset range of a shard that one group stores; moving the shard seals its section
-// and starts a new one. A replica accepts proposals ("admits") once it leads and has applied the
-// no-op entry of its term. A reactor is an event-loop thread; each group runs on one.
+// Ages are measured in confirmed time: the age of the group according to monotonic clocks, which a
+// wrong wall clock cannot advance. A record's append time, in contrast, is the wall clock time at
+// which the leader accepted it. A replica accepts proposals ("admits") once it leads and has
+// applied the no-op entry of its term.
 
 #include <cstddef>
 #include <cstdint>

@@ -3,9 +3,8 @@
 // Notifies readers of many shards which shards of a group have changed, so that they need no long
 // poll per shard (docs/design/0029-many-streams.md).
 //
-// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A group's
-// closed time is the append time (the leader's timestamp) of its last applied entry; all later
-// entries have later times. A watch is one long poll for changes after such a time.
+// A group's closed time is the append time (the leader's timestamp) of its last applied entry; all
+// later entries have later times. A watch is one long poll for changes after such a time.
 
 #include <atomic>
 #include <cstddef>
@@ -58,10 +57,9 @@ struct WatchOutcome {
 
 // A journal of the last applied entries of a data group, and the watches that wait on it.
 //
-// Owned by a data group; called on its reactor (event-loop thread). It keeps no state for a reader
-// between requests: the position in the journal is an append time, which is the same on all
-// replicas. A time that is not in the journal is too old or belongs to another history of the log;
-// both give a reset.
+// Owned by a data group; called on its reactor. It keeps no state for a reader between requests:
+// the position in the journal is an append time, which is the same on all replicas. A time that is
+// not in the journal is too old or belongs to another history of the log; both give a reset.
 class ShardChangeNotifier {
  public:
   // Maximum journal length, at 32 bytes per entry. Older entries are dropped.

@@ -1,14 +1,12 @@
 #pragma once
 
-// Moves shards (Kafka's partitions) between data groups, the Raft groups that store them (invariant
-// H, docs/design/0022-moves.md).
+// Moves shards between data groups, the Raft groups that store them (invariant H,
+// docs/design/0022-moves.md).
 //
-// A section is the contiguous offset range of a shard that one group stores. A move copies no
-// records: the old group seals its section against further appends, and the new group opens the
-// next section. A ShardKey named `stored` identifies one section. The metadata group is the Raft
-// group that stores the cluster metadata. A closed-time entry has no records and only advances a
-// group's append time, the increasing timestamp that the leader gives each entry; committing one
-// shows that the new group is working.
+// A move copies no records: the old group seals its section against further appends, and the new
+// group opens the next section. A ShardKey named `stored` identifies one section. A closed-time
+// entry has no records and only advances a group's append time, the increasing timestamp that the
+// leader gives each entry; committing one shows that the new group is working.
 
 #include <cstdint>
 #include <functional>
@@ -53,8 +51,8 @@ namespace lignum::server {
 //
 // Each step of this protocol is derived only from the applied state and the cluster metadata, and
 // is retried every second until its effect is visible there. Any leader can therefore continue a
-// move. After the seal a move cannot be rolled back. Owned by a data group; called on its reactor
-// (event-loop thread). Only the leader acts.
+// move. After the seal a move cannot be rolled back. Owned by a data group; called on its reactor.
+// Only the leader acts.
 class ShardMover {
  public:
   static constexpr Duration kTick = kSecond;

@@ -2,14 +2,11 @@
 
 // The read path of a data group: reads, long polls and searches of its shards.
 //
-// A data group is a Raft group that stores shards (Kafka's partitions) of many streams. A shard's
-// watermark is its first uncommitted offset, and a parked read is a long poll that waits there. A
-// group's closed time is the append time (the leader's timestamp) of its last applied entry; all
-// later entries have later times. A closed-time entry has no records and only advances that time. A
-// section is the contiguous offset range of a shard that one group stores; moving the shard seals
-// its section (ends appends to it) and starts a new one in another group. A shard's bounds are its
-// first retained offset and its watermark; a trim deletes its oldest records. A search is a read
-// with a filter (ReadRequest::search).
+// A shard's watermark is its first uncommitted offset, and a parked read is a long poll that waits
+// there. A group's closed time is the append time (the leader's timestamp) of its last applied
+// entry; all later entries have later times. A closed-time entry has no records and only advances
+// that time. A shard's bounds are its first retained offset and its watermark; a trim deletes its
+// oldest records. A search is a read with a filter (ReadRequest::search).
 
 #include <cstddef>
 #include <cstdint>
@@ -58,12 +55,12 @@ namespace lignum::server {
 
 // Serves reads of a group's shards.
 //
-// Owned by a data group; called on its reactor (event-loop thread). Serves only applied entries
-// (invariant C3), from memory or, on a thread pool, from disk. A read at the watermark is parked
-// until its shard has new records, the requested closed time is reached, or its deadline passes. If
-// a reader needs a later closed time, the leader commits a closed-time entry. Such entries are
-// committed only on demand, at most kClosedTimeEntriesPerSecond per second (invariant F2).
-// If many readers follow a shard, a TailPacer delays their long polls.
+// Owned by a data group; called on its reactor. Serves only applied entries (invariant C3), from
+// memory or, on a thread pool, from disk. A read at the watermark is parked until its shard has new
+// records, the requested closed time is reached, or its deadline passes. If a reader needs a later
+// closed time, the leader commits a closed-time entry. Such entries are committed only on demand,
+// at most kClosedTimeEntriesPerSecond per second (invariant F2). If many readers follow a shard, a
+// TailPacer delays their long polls.
 class ShardReader {
  public:
   // Limit for the parked reads of one account. All accounts share twice as many places by the rule

@@ -26,9 +26,7 @@
 //
 // Called at startup from one thread.
 //
-// An incarnation is an ID that distinguishes a recreated data directory or group from its
-// predecessor. The metadata group is the Raft group that stores the cluster metadata; data groups
-// store the records. Used by GroupHost, which runs the groups of a node.
+// Used by GroupHost, which runs the groups of a node.
 
 #include <cstddef>
 #include <cstdint>

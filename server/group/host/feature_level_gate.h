@@ -19,7 +19,7 @@ namespace lignum::server {
 // one. It writes the identity file first, and only then publishes the level through the Router.
 //
 // Owned by the GroupHost. admit() may be called from any thread; all other work runs on the reactor
-// (event-loop thread) of `env` and on its flush worker.
+// of `env` and on its flush worker.
 class FeatureLevelGate {
  public:
   // The pause before a failed write is repeated.

@@ -3,12 +3,10 @@
 // Opens the files of one Raft group on a node: its log, its snapshot files and its hard state. Used
 // by HostedGroup, which manages the group's lifecycle on the node.
 //
-// Data groups store records, and the metadata group stores the cluster metadata. An incarnation is
-// an ID that distinguishes a recreated data directory or group from its predecessor. A reactor is
-// an event-loop thread; each group runs on one. A group's state is its Raft state machine, whereas
-// its hard state is the term and vote. A checkpoint is a copy of the state in LevelDB, and a
-// snapshot file is a copy in a file. A segment is one file of a log, and the active segment is the
-// one being appended to.
+// Data groups store records, and the metadata group stores the cluster metadata. A group's state is
+// its Raft state machine, whereas its hard state is the term and vote. A checkpoint is a copy of
+// the state in LevelDB, and a snapshot file is a copy in a file. A segment is one file of a log,
+// and the active segment is the one being appended to.
 
 #include <cstddef>
 #include <cstdint>

@@ -2,9 +2,8 @@
 
 // The group host: the object that owns and runs this node's replicas of all Raft groups.
 //
-// Data groups store records, and the metadata group stores the cluster metadata. A reactor is an
-// event-loop thread; each group runs on one. A halted group has stopped on this node, for example
-// on corruption, while the node keeps running.
+// Data groups store records, and the metadata group stores the cluster metadata. A halted group has
+// stopped on this node, for example on corruption, while the node keeps running.
 
 #include <cstdint>
 #include <map>

@@ -2,10 +2,6 @@
 
 // The dependencies of the group host, which runs all Raft groups of a node (group_host.h), and the
 // objects that its groups share. A hosted group is the host's container for one group.
-//
-// The metadata group is the Raft group that stores the cluster metadata. An incarnation is an ID
-// that distinguishes a recreated data directory or group from its predecessor. A reactor is an
-// event-loop thread; each group runs on one.
 
 #include <cstddef>
 #include <cstdint>

@@ -3,9 +3,7 @@
 // A hosted group manages the lifecycle of one Raft group on this node: open, start, repair and
 // stop. The group host (group_host.h) has one for each local replica.
 //
-// A reactor is an event-loop thread; each group runs on one. A halted replica has stopped on
-// corruption while its node keeps running. The metadata group is the Raft group that stores the
-// cluster metadata; all others are data groups, which store records.
+// A halted replica has stopped on corruption while its node keeps running.
 
 #include <atomic>
 #include <cstdint>

@@ -3,9 +3,7 @@
 // Creates and deletes this node's replicas of Raft groups at run time, so that they match the
 // cluster metadata.
 //
-// The group host owns all groups of the node, each in a HostedGroup. The metadata group is the Raft
-// group that stores the cluster metadata. A reactor is an event-loop thread; each group runs on
-// one.
+// The group host owns all groups of the node, each in a HostedGroup.
 
 #include <memory>
 #include <string>

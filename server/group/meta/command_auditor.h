@@ -14,7 +14,7 @@ namespace lignum::server {
 struct AuditTicket;
 class MetaState;
 
-// Owned by the MetaGroup, and called on its reactor (event-loop thread).
+// Owned by the MetaGroup, and called on its reactor.
 class CommandAuditor {
  public:
   // `state` must outlive this object.

@@ -5,8 +5,7 @@
 //
 // Streams and shards are Kafka's topics and partitions, and data groups are the Raft groups that
 // store the shards. The routing table is an immutable copy of the metadata, which request handlers
-// get from the node's Router. A member is a node that belongs to the cluster. The token is the
-// cluster's shared secret. A reactor is an event-loop thread; each group runs on one.
+// get from the node's Router. A member is a node that belongs to the cluster.
 
 #include <cstdint>
 #include <expected>

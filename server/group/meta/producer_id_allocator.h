@@ -19,7 +19,7 @@ namespace lignum::server {
 
 class MetaState;
 
-// Owned by the MetaGroup, and called on its reactor (event-loop thread).
+// Owned by the MetaGroup, and called on its reactor.
 class ProducerIdAllocator {
  public:
   // Number of producer ids reserved at a time. Ids that remain at a restart are never used.

@@ -1,8 +1,7 @@
 #pragma once
 
 // Decides on which nodes the replicas of each Raft group belong. It runs on the leader of the
-// metadata group, the Raft group that stores the cluster metadata. A drained node is one that the
-// operator has asked to give up all its replicas.
+// metadata group. A drained node is one that the operator has asked to give up all its replicas.
 
 #include <cstdint>
 #include <map>
@@ -43,7 +42,7 @@ struct DiskUsage {
 //
 // The algorithm is in placement.h. This class tracks the nodes: which are draining, and which have
 // been unresponsive for so long that their replicas are replaced. Owned by the metadata group;
-// called on its reactor (event-loop thread).
+// called on its reactor.
 class ReplicaAllocator {
  public:
   static constexpr Duration kTick = kSecond;

@@ -21,7 +21,7 @@ namespace lignum::server {
 //
 // The metadata leader decides for all nodes (server/state/meta/stream_size_retention.h), so
 // size-based retention pauses while there is no such leader. Owned by MetaGroup; called on its
-// reactor (event-loop thread).
+// reactor.
 class SizeRetentionMessenger {
  public:
   static constexpr Duration kTick = 500 * kMillisecond;

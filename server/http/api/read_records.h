@@ -3,9 +3,7 @@
 // Turns the parameters of an HTTP read request into a tail, and sends the tail's records as the
 // reply.
 //
-// A tail reads several shards as one ordered sequence, and a cursor is a line of text from which it
-// resumes. A gap is a range of requested records that no longer exist. A record's event time is set
-// by its producer, and its append time by the leader.
+// A record's event time is set by its producer, and its append time by the leader.
 
 #include <chrono>
 #include <cstdint>

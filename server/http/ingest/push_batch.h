@@ -2,9 +2,8 @@
 
 // The output of the Loki and OTLP decoders: records and their target streams.
 //
-// A push is one HTTP request in which a log agent sends records. A stream is a named log, like a
-// Kafka topic. The decoders fill a PushBatchBuilder, and the handler appends the resulting
-// PushBatch.
+// A push is one HTTP request in which a log agent sends records. The decoders fill a
+// PushBatchBuilder, and the handler appends the resulting PushBatch.
 
 #include <cstddef>
 #include <cstdint>

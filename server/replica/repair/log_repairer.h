@@ -58,8 +58,8 @@ namespace lignum::server {
 // If the disk failed to read part of the log, the log is also rescanned periodically, because the
 // error may be transient.
 //
-// Owned by the group host; runs on the group's reactor (event-loop thread). I/O runs on the thread
-// pools, one task at a time.
+// Owned by the group host; runs on the group's reactor. I/O runs on the thread pools, one task at a
+// time.
 class LogRepairer {
  public:
   // Maximum number of members to query. Further ones are ignored.

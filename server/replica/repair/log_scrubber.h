@@ -31,7 +31,7 @@ struct ScrubRate {
 // corruption after kTriesMax attempts, because otherwise the rest of the log would never be
 // checked.
 //
-// Part of a replica in a group with several members; called on its reactor (event-loop thread).
+// Part of a replica in a group with several members; called on its reactor.
 class LogScrubber {
  public:
   // Failed reads of one position before it counts as corrupt.

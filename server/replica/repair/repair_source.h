@@ -1,8 +1,7 @@
 #pragma once
 
 // The serving side of log repair: answers the requests (net/peer/repair_messages.h) that a
-// LogRepairer sends from a member whose log is corrupt (the I invariants). A snapshot file holds a
-// group's whole state at one index.
+// LogRepairer sends from a member whose log is corrupt (the I invariants).
 
 #include <cstddef>
 #include <cstdint>
@@ -41,7 +40,7 @@ void finish_repair_reply(net::RepairReply& reply);
 //
 // At most one log chunk per member and one snapshot file chunk are read at a time. The snapshot
 // file stays open while it is requested, so it cannot disappear. Part of a replica; called on its
-// reactor (event-loop thread).
+// reactor.
 class RepairSource {
  public:
   // A snapshot file is closed after this time without a request.

@@ -2,8 +2,6 @@
 
 // Downloads a snapshot file during log repair (net/peer/repair_messages.h,
 // docs/design/0007-log-repair.md).
-//
-// A snapshot file holds a group's whole state at one index.
 
 #include <cstddef>
 #include <cstdint>
@@ -33,7 +31,7 @@ namespace lignum::server {
 //
 // The data is staged in the temporary file snapshot.part. It becomes a real snapshot file when the
 // log has reached its entry (storage/node/snapshot_file_transfer.h), and has no effect until then.
-// Owned by a LogRepairer; runs on the group's reactor (event-loop thread).
+// Owned by a LogRepairer; runs on the group's reactor.
 class SnapshotFetcher {
  public:
   // How long to wait for a reply, and the number of attempts per member.

@@ -47,9 +47,9 @@ struct AppliedPosition {
 // checkpoint nor a snapshot file is ever the only copy of a record.
 //
 // A snapshot file is written only on request. A background thread builds it by merging the state
-// store with the changed pairs, so the reactor (the group's event-loop thread) handles only what
-// has changed. The exception is a state store that is out of date: after a failure, a snapshot
-// installation or the loss of the store, the reactor copies all pairs once.
+// store with the changed pairs, so the reactor handles only what has changed. The exception is a
+// state store that is out of date: after a failure, a snapshot installation or the loss of the
+// store, the reactor copies all pairs once.
 //
 // A snapshot file alone is sufficient to restore the state at a restart. If the disk has no space
 // for the batch, a snapshot file is written instead, and the next checkpoint writes every pair.

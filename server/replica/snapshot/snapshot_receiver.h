@@ -6,8 +6,7 @@
 // retained log up to that index, which holds the records. The retained log is the part of the log
 // that retention has not deleted; it is stored in files called segments. The leader offers the
 // snapshot, and the follower pulls it. Received data is staged: written to temporary files next to
-// the live ones. The hash chain is a running hash over a group's entries, by which replicas compare
-// their logs.
+// the live ones.
 
 #include <cstddef>
 #include <cstdint>
@@ -57,8 +56,8 @@ using StatePairs = std::vector<std::pair<std::string, std::string>>;
 // If the log does not fit on the disk, the receiver fetches the snapshot file ahead of it, so that
 // the replica can remove the records that were deleted while it was away (Deps::make_room).
 //
-// Owned by a replica; called on its reactor (event-loop thread). A failed write to the staged files
-// ends the transfer, unless making room may still help.
+// Owned by a replica; called on its reactor. A failed write to the staged files ends the transfer,
+// unless making room may still help.
 class SnapshotReceiver {
  public:
   // A chunk that has not arrived after this many Raft ticks is requested again.

@@ -66,7 +66,7 @@ class TransferRateLimiter {
 // fails after kIdleTicks calls of tick() without a pull; the core then requests it again.
 //
 // During a transfer the log after the snapshot file is not deleted (pinned()), because the follower
-// needs it next. Owned by a replica; called on its reactor (event-loop thread).
+// needs it next. Owned by a replica; called on its reactor.
 class SnapshotSender {
  public:
   // A transfer fails after this many ticks without a message from the follower.

@@ -2,9 +2,8 @@
 
 // The nodes of the cluster, and which of them should hold the replicas of each group.
 //
-// A group is a Raft group; data groups store shards. An incarnation is an id that distinguishes a
-// recreated data directory or replica from its predecessor. The epoch is the version number of the
-// cluster metadata. Each node describes itself in its hello, the first message on a connection.
+// The epoch is the version number of the cluster metadata. Each node describes itself in its hello,
+// the first message on a connection.
 //
 // Part of the cluster metadata (meta_state.h) and changed only by its commands, so every node has
 // the same map. It describes the desired state, toward which the groups

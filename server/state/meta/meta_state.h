@@ -1,18 +1,15 @@
 #pragma once
 
-// The state machine of the metadata group, the Raft group that stores the cluster metadata. It
-// holds the cluster's identity and nodes, the streams and the placement of their shards, the next
-// producer id, and the users.
+// The state machine of the metadata group. It holds the cluster's identity and nodes, the streams
+// and the placement of their shards, the next producer id, and the users.
 //
-// A data group is a Raft group that stores shards of many streams. A section is the contiguous
-// offset range of a shard that one Raft group stores; moving the shard to another group seals the
-// section and starts a new one. The token is the cluster's shared secret; only the public key
-// derived from it (`cluster_key`) is stored here. The epoch is the version number of the metadata.
+// The token is the cluster's shared secret; only the public key derived from it (`cluster_key`) is
+// stored here. The epoch is the version number of the metadata.
 //
-// Owned by a MetaGroup; called on its reactor (event-loop thread). All its decisions (stream ids,
-// placements, the epoch) are a function of the log, so all replicas agree. A rejected command is
-// not an error of apply(); last_outcome() returns its result. After the metadata changes, table()
-// returns a new, immutable routing table with a higher epoch.
+// Owned by a MetaGroup; called on its reactor. All its decisions (stream ids, placements, the
+// epoch) are a function of the log, so all replicas agree. A rejected command is not an error of
+// apply(); last_outcome() returns its result. After the metadata changes, table() returns a new,
+// immutable routing table with a higher epoch.
 //
 // The state is saved as these key-value pairs, with protobuf values:
 //

@@ -2,11 +2,9 @@
 
 // The metadata commands and state for moving shards between groups.
 //
-// A section is the contiguous offset range of a shard that one Raft group stores; moving the shard
-// to another group seals the section and starts a new one. The groups that store shards are called
-// data groups. A move is first planned in the metadata (PlanMove). The data groups then carry it
-// out and report the new section (NoteSection). When a sealed section has no records left, they
-// report that, too (ForgetSection).
+// A move is first planned in the metadata (PlanMove). The data groups then carry it out and report
+// the new section (NoteSection). When a sealed section has no records left, they report that, too
+// (ForgetSection).
 
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
 
-// The cluster metadata's part in adding shards (Kafka's partitions) to a stream
-// (docs/design/0047-adding-shards.md). A new shard goes through three states:
+// The cluster metadata's part in adding shards to a stream (docs/design/0047-adding-shards.md). A
+// new shard goes through three states:
 //
 //     planned     ChangeStream has chosen its group
 //     announced   shard 0 of the stream tells its readers about it (ShardMover)

@@ -24,11 +24,11 @@ namespace lignum::server {
 // Decides which records to delete when a stream exceeds its size limit: the oldest of the whole
 // stream, on any node, and no more than necessary.
 //
-// Owned by the metadata group and used on its reactor (event-loop thread) while it leads. Does no
-// I/O: the data group leaders report the sizes of their shards and receive trim points
-// (net/peer/peer_message.h). A stream gets its next decision only after the reports show that the
-// last one was applied, so a record is never counted after its deletion was decided. An unreported
-// shard counts as empty, which errs toward deleting less.
+// Owned by the metadata group and used on its reactor while it leads. Does no I/O: the data group
+// leaders report the sizes of their shards and receive trim points (net/peer/peer_message.h). A
+// stream gets its next decision only after the reports show that the last one was applied, so a
+// record is never counted after its deletion was decided. An unreported shard counts as empty,
+// which errs toward deleting less.
 class StreamLimits {
  public:
   // A shard whose leader has not reported for this long counts as empty.

@@ -62,9 +62,9 @@ using AdmissionVerdict = std::variant<Admitted, DuplicateApplied, DuplicateInFli
 // Decides whether an append is a duplicate, whether it is in sequence, and which offset it gets.
 // The decision considers the applied state and the entries in flight (invariant A).
 //
-// Owned by a DataGroup; called on its reactor (event-loop thread). Active from begin() to end().
-// For each append, the owner calls decide(), which changes nothing; accepted(), immediately after
-// the Raft core has taken the entry; and applied(), after the entry is committed and applied.
+// Owned by a DataGroup; called on its reactor. Active from begin() to end(). For each append, the
+// owner calls decide(), which changes nothing; accepted(), immediately after the Raft core has
+// taken the entry; and applied(), after the entry is committed and applied.
 class Admission {
  public:
   // `state` must outlive this object.

@@ -9,8 +9,7 @@
 //                in the compacted log  dirty: in the shard itself
 //
 // Each compaction copies everything from `start` on, and appends it to the compacted log. A
-// tombstone is a record with a null value, which deletes its key. An append time is the time at
-// which the leader accepted an entry.
+// tombstone is a record with a null value, which deletes its key.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,8 +1,7 @@
 #pragma once
 
-// Producer state for idempotent appends (KIP-98). Each shard (Kafka's partition) has a
-// ProducerTable in the replicated state (ShardState), and the leader checks new batches against it
-// (append_admission.h).
+// Producer state for idempotent appends (KIP-98). Each shard has a ProducerTable in the replicated
+// state (ShardState), and the leader checks new batches against it (append_admission.h).
 //
 // A session is the ProducerState of one producer. To evict a producer is to forget its session. A
 // content id is a producer id that is derived from the records of one batch instead of being

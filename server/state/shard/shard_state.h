@@ -1,14 +1,12 @@
 #pragma once
 
-// The commands and the replicated state machine of a data group, a Raft group that stores shards of
-// many streams. The records stay in the log; this state holds each shard's offsets, retention and
-// producers. Streams and shards are Kafka's topics and partitions. A ShardKey in this file
-// identifies one section of a shard (net/routing/shard_moves.h).
+// The commands and the replicated state machine of a data group. The records stay in the log; this
+// state holds each shard's offsets, retention and producers. Streams and shards are Kafka's topics
+// and partitions. A ShardKey in this file identifies one section of a shard
+// (net/routing/shard_moves.h).
 //
-// A section is the contiguous offset range of a shard that one Raft group stores; moving the shard
-// to another group seals the section, which closes it to appends, and starts a new one. The old
-// group applies SealShard, and the new one TakeShard. An append time is the time at which the
-// leader accepted an entry. A shard's hash chain is a running hash over its batches.
+// Moving a shard to another group seals its section, which closes it to appends, and starts a new
+// one. The old group applies SealShard, and the new one TakeShard.
 
 #include <algorithm>
 #include <cstddef>
@@ -179,11 +177,11 @@ struct Shard {
 
 // The state machine of a data group: the applied state of its shards.
 //
-// Owned by a DataGroup; called on its reactor (event-loop thread). A shard exists from its
-// OpenShard entry to its DropShard entry in this group's log, regardless of the routing table
-// (invariant G2). Applying a batch does not parse its records; it only advances the shard's next
-// offset by the record count. If a batch does not start at the shard's next offset, apply() fails
-// with kCorrupt and the replica halts (invariant A1).
+// Owned by a DataGroup; called on its reactor. A shard exists from its OpenShard entry to its
+// DropShard entry in this group's log, regardless of the routing table (invariant G2). Applying a
+// batch does not parse its records; it only advances the shard's next offset by the record count.
+// If a batch does not start at the shard's next offset, apply() fails with kCorrupt and the replica
+// halts (invariant A1).
 //
 // The state is saved as these key-value pairs (shard_state_codec.h), plus those of the consumer
 // groups (consumer_table.h) and of the tier (tier_table.h):

@@ -43,7 +43,6 @@ struct StateKey {
 // Fills in everything except producer state.
 [[nodiscard]] Result<void> decode_shard_record(std::string_view bytes, Shard& shard);
 
-// A section is the contiguous offset range of a shard that one Raft group stores.
 void encode_section(const net::Section& section, schema::SectionRecord& record);
 [[nodiscard]] net::Section decode_section(const schema::SectionRecord& record);
 void encode_announced(const AnnouncedShards& announced, schema::AnnouncedShards& record);
