@@ -66,9 +66,9 @@ void Core::State::on_heartbeat_reply(const ReplicaId& from, const HeartbeatReply
 void Core::State::maybe_commit() {
   Leader* const leader = leading();
   if (leader == nullptr) return;
-  const Index held = leader->quorum_match_index(context());
-  if (held <= commit || log.term_at(held) != hard_state.term) return;
-  commit = held;
+  const Index quorum_index = leader->quorum_match_index(context());
+  if (quorum_index <= commit || log.term_at(quorum_index) != hard_state.term) return;
+  commit = quorum_index;
   commit_advanced = true;
   leader->on_committed(commit);
   begin_read_index_round();

@@ -273,12 +273,12 @@ void Leader::update_progress_map(const Context& core, Session& last_session) {
                                  .bytes_max = core.options.inflight_bytes_max};
   for (const ReplicaId& replica : members.members()) {
     if (replica == core.self) continue;
-    const auto known = followers_.find(replica);
-    if (known == followers_.end()) {
+    const auto existing = followers_.find(replica);
+    if (existing == followers_.end()) {
       followers_.emplace(replica, Progress(++last_session, core.log.last().index.next(), limits));
     } else if (!committed.contains(replica)) {
       // It was about to leave, so the host may have dropped the snapshot that it waits for.
-      known->second.become_probe();
+      existing->second.become_probe();
     } else {
       continue;
     }

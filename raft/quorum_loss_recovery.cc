@@ -45,20 +45,21 @@ const Survivor& choose_seed(std::span<const Survivor> survivors) {
 Result<void> check_survivors(std::span<const Survivor> survivors) {
   if (survivors.empty()) return fail(Errc::kInvalidArgument, "no survivors were specified");
   std::uint64_t newest = 0;
-  for (const Survivor& each : survivors) newest = std::max(newest, each.membership.recovery);
-  for (const Survivor& each : survivors) {
-    const auto same = [&](const Survivor& other) { return other.self.node == each.self.node; };
-    if (std::ranges::count_if(survivors, same) > 1) return refuse(each.self, "is listed twice");
-    if (each.group != survivors.front().group) {
-      return refuse(each.self,
+  for (const Survivor& survivor : survivors)
+    newest = std::max(newest, survivor.membership.recovery);
+  for (const Survivor& survivor : survivors) {
+    const auto same = [&](const Survivor& other) { return other.self.node == survivor.self.node; };
+    if (std::ranges::count_if(survivors, same) > 1) return refuse(survivor.self, "is listed twice");
+    if (survivor.group != survivors.front().group) {
+      return refuse(survivor.self,
                     "belongs to a different cluster than " + name_of(survivors.front().self));
     }
-    if (each.hard_state.recovery < newest) {
-      return refuse(each.self, "was excluded by recovery " + std::to_string(newest) +
-                                   " of its group; omit it from the survivors");
+    if (survivor.hard_state.recovery < newest) {
+      return refuse(survivor.self, "was excluded by recovery " + std::to_string(newest) +
+                                       " of its group; omit it from the survivors");
     }
-    if (each.commit > each.last.index) {
-      return refuse(each.self, "has a commit index beyond the end of its log");
+    if (survivor.commit > survivor.last.index) {
+      return refuse(survivor.self, "has a commit index beyond the end of its log");
     }
   }
   return {};
@@ -85,16 +86,16 @@ Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
   RecoveryPlan plan{.seed = seed.self};
   Term highest;
   std::uint64_t recovery = 0;
-  for (const Survivor& each : survivors) {
-    if (!before.contains(each.self)) {
-      return refuse(each.self,
+  for (const Survivor& survivor : survivors) {
+    if (!before.contains(survivor.self)) {
+      return refuse(survivor.self,
                     "is not a member of the group according to " + name_of(seed.self) +
                         ", which has the most up-to-date log; omit it from the survivors");
     }
-    plan.membership.voters.push_back(each.self);
-    plan.proven = std::max(plan.proven, each.commit);
-    highest = std::max({highest, each.hard_state.term, each.last.term});
-    recovery = std::max(recovery, each.hard_state.recovery);
+    plan.membership.voters.push_back(survivor.self);
+    plan.proven = std::max(plan.proven, survivor.commit);
+    highest = std::max({highest, survivor.hard_state.term, survivor.last.term});
+    recovery = std::max(recovery, survivor.hard_state.recovery);
   }
   std::ranges::sort(plan.membership.voters);
   plan.membership.recovery = recovery + 1;

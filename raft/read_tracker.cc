@@ -31,12 +31,12 @@ std::vector<ReadIndexTracker::Confirmed> ReadIndexTracker::take_confirmed(
     const Membership& membership, const ReplicaId& self) {
   std::vector<Confirmed> confirmed;
   while (!rounds_.empty()) {
-    const std::uint64_t wanted = rounds_.front().sequence;
+    const std::uint64_t oldest_sequence = rounds_.front().sequence;
     const VoteResult result = vote_result(membership, [&](const ReplicaId& voter) {
       if (voter == self) return std::optional<bool>(true);
       const auto found = acks_.find(voter);
-      const bool record_ack = found != acks_.end() && found->second >= wanted;
-      return record_ack ? std::optional<bool>(true) : std::nullopt;
+      const bool acknowledged = found != acks_.end() && found->second >= oldest_sequence;
+      return acknowledged ? std::optional<bool>(true) : std::nullopt;
     });
     if (result != VoteResult::kWon) break;
     for (const Read& read : rounds_.front().reads) {

@@ -12,11 +12,11 @@ namespace lignum::server {
 bool CompactionQueue::try_acquire(GroupId group, MonotonicTime now) {
   const MutexLock lock(mutex_);
   std::erase_if(waiters_, [now](const Waiter& each) { return each.renewed + kLease < now; });
-  const auto own = std::ranges::find(waiters_, group, &Waiter::group);
-  if (own == waiters_.end()) {
+  const auto own_waiter = std::ranges::find(waiters_, group, &Waiter::group);
+  if (own_waiter == waiters_.end()) {
     waiters_.push_back({.group = group, .renewed = now});
   } else {
-    own->renewed = now;
+    own_waiter->renewed = now;
   }
   return waiters_.front().group == group;
 }

@@ -66,8 +66,8 @@ DesiredMembers keep_members(DesiredMembers wanted, const raft::Membership& now,
   });
   for (auto* const list : {&wanted.voters, &wanted.learners}) {
     for (ReplicaId& replica : *list) {
-      const auto there = std::ranges::find(members, replica.node, &ReplicaId::node);
-      if (there != members.end()) replica = *there;
+      const auto member_on_node = std::ranges::find(members, replica.node, &ReplicaId::node);
+      if (member_on_node != members.end()) replica = *member_on_node;
     }
   }
   return wanted;

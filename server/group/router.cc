@@ -114,11 +114,12 @@ void Router::set_rules(std::shared_ptr<const RuleSet> rules) {
 
 std::vector<net::Section> Router::sections(const net::StreamRoute& stream,
                                            ShardNumber shard) const {
-  std::vector<net::Section> all = stream.sections(shard);
-  while (const auto next = learned({.stream = stream.id, .shard = shard}, all.back().number + 1)) {
-    all.push_back(*next);
+  std::vector<net::Section> sections = stream.sections(shard);
+  while (const auto next =
+             learned({.stream = stream.id, .shard = shard}, sections.back().number + 1)) {
+    sections.push_back(*next);
   }
-  return all;
+  return sections;
 }
 
 net::Section Router::newest_section(const net::StreamRoute& stream, ShardNumber shard) const {
@@ -184,9 +185,9 @@ void Router::set_hosted_groups(HostedGroupsPtr hosted_groups) {
 
 HostedGroup* Router::hosted_group(GroupId group) const {
   if (group == kMetaGroup) return meta_;
-  const HostedGroupsPtr all = hosted_groups();
-  const auto found = all->find(group);
-  return found == all->end() ? nullptr : found->second;
+  const HostedGroupsPtr groups = hosted_groups();
+  const auto found = groups->find(group);
+  return found == groups->end() ? nullptr : found->second;
 }
 
 std::optional<NodeId> Router::meta_leader() const {
@@ -197,10 +198,10 @@ std::optional<NodeId> Router::meta_leader() const {
 Now Router::now() const { return meta_->env().now(); }
 
 std::optional<NodeId> Router::other_replica_node(GroupId group) const {
-  const TablePtr known = table();
-  if (known == nullptr) return std::nullopt;
-  const auto route = known->group_routes().find(group);
-  if (route == known->group_routes().end()) return std::nullopt;
+  const TablePtr routing = table();
+  if (routing == nullptr) return std::nullopt;
+  const auto route = routing->group_routes().find(group);
+  if (route == routing->group_routes().end()) return std::nullopt;
   std::vector<NodeId> others;
   for (const ReplicaId& replica : route->second.replicas) {
     if (replica.node != node_) others.push_back(replica.node);
@@ -211,22 +212,22 @@ std::optional<NodeId> Router::other_replica_node(GroupId group) const {
 
 std::expected<void, Refusal> Router::on_group(GroupId group,
                                               std::move_only_function<void(DataGroup&)> use) const {
-  HostedGroup* const there = group == kMetaGroup ? nullptr : hosted_group(group);
-  if (there == nullptr) {
+  HostedGroup* const local_group = group == kMetaGroup ? nullptr : hosted_group(group);
+  if (local_group == nullptr) {
     return std::unexpected(
         Refusal{.error = Error(Errc::kNotLeader, fmt::format("node {} has no replica of group {}",
                                                              node_.value(), group.value())),
                 .leader = other_replica_node(group)});
   }
-  if (there->group() == nullptr) {
+  if (local_group->group() == nullptr) {
     return refuse(halted_error(
-        {.node = node_, .group = group, .corruption = there->corruption(), .alone = alone_}));
+        {.node = node_, .group = group, .corruption = local_group->corruption(), .alone = alone_}));
   }
   // Use whichever Group is installed when the task runs.
-  there->env().post([there, use = std::move(use)]() mutable {
+  local_group->env().post([local_group, use = std::move(use)]() mutable {
     // A release during the call would need a delay far longer than any thread's. The request is
     // then dropped and times out.
-    if (!there->released()) use(*there->data());
+    if (!local_group->released()) use(*local_group->data());
   });
   return {};
 }

@@ -31,9 +31,9 @@ std::uint64_t SizeRetentionState::retained(ShardKey shard, std::uint64_t limit) 
   const auto excess = excess_.find(shard.stream);
   if (excess == excess_.end() || excess->second.report_data.limit != limit) return limit;
   const auto entry = shards_.find(shard);
-  const std::uint64_t own = entry == shards_.end() ? 0 : entry->second.report_data.size.bytes;
+  const std::uint64_t own_bytes = entry == shards_.end() ? 0 : entry->second.report_data.size.bytes;
   const std::uint64_t beside =
-      excess->second.report_data.bytes - std::min(excess->second.report_data.bytes, own);
+      excess->second.report_data.bytes - std::min(excess->second.report_data.bytes, own_bytes);
   return limit - std::min(limit, beside);
 }
 

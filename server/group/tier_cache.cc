@@ -92,8 +92,8 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
   Ticket slot;
   {
     const MutexLock lock(mutex_);
-    if (const auto known = by_hash_.find(name.sha256()); known != by_hash_.end()) {
-      slot = *known->second;
+    if (const auto cached = by_hash_.find(name.sha256()); cached != by_hash_.end()) {
+      slot = *cached->second;
       if (!wake) return slot;
       slot->demanded = true;
       if (!slot->loaded && std::ranges::count(slot->wakes, wake) == 0) slot->wakes.push_back(wake);
@@ -235,9 +235,9 @@ TierObjectPtr TierCache::find(const TierObjectRef& object, MonotonicTime now) {
   Ticket ticket;
   {
     const MutexLock lock(mutex_);
-    const auto known = by_hash_.find(stored_name(object).sha256());
-    if (known == by_hash_.end()) return nullptr;
-    ticket = *known->second;
+    const auto cached = by_hash_.find(stored_name(object).sha256());
+    if (cached == by_hash_.end()) return nullptr;
+    ticket = *cached->second;
   }
   return take(ticket, now).value_or(nullptr);
 }

@@ -58,9 +58,10 @@ storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
   if (housekeeper_.backlogged(use)) {
     host_.wake_by(housekeeper_.force_checkpoint());
   } else {
-    const std::size_t all = unstaged_bytes_ + bytes + kLogEntryOverheadBytes;
-    const bool large = use == EntryUse::kFreesSpace && claim(bytes, all);
-    found = use == EntryUse::kTakesSpace ? log_.space(all) : log_.housekeeping_space(all);
+    const std::size_t total_bytes = unstaged_bytes_ + bytes + kLogEntryOverheadBytes;
+    const bool large = use == EntryUse::kFreesSpace && claim(bytes, total_bytes);
+    found = use == EntryUse::kTakesSpace ? log_.space(total_bytes)
+                                         : log_.housekeeping_space(total_bytes);
     if (large && found == storage::SpaceStatus::kNoSpace) found = storage::SpaceStatus::kPreparing;
   }
   if (found == storage::SpaceStatus::kReady) return found;
@@ -71,13 +72,14 @@ storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
 
 Error DiskSpaceGuard::error() const {
   const auto& error = log_.prepare_error();
-  const std::string why = error ? error->message() : std::string("no segment can be prepared");
+  const std::string reason = error ? error->message() : std::string("no segment can be prepared");
   if (error && error->code() != Errc::kNoSpace) {
-    return {is_shortage(*error) ? error->code() : Errc::kUnavailable,
-            fmt::format("group {}: the next segment cannot be prepared: {}", group_.value(), why)};
+    return {
+        is_shortage(*error) ? error->code() : Errc::kUnavailable,
+        fmt::format("group {}: the next segment cannot be prepared: {}", group_.value(), reason)};
   }
   return {Errc::kNoSpace,
-          fmt::format("the disk is full: {}; trim or delete streams, or free disk space", why)};
+          fmt::format("the disk is full: {}; trim or delete streams, or free disk space", reason)};
 }
 
 std::optional<std::uint64_t> DiskSpaceGuard::space_left() const {

@@ -8,7 +8,7 @@
 namespace lignum::server {
 
 DiskWatchdog::DiskWatchdog(raft::Ticks election_ticks) : election_ticks_(election_ticks) {
-  for (Timeout& each : timeouts_) each.ticks = kLimitMin * election_ticks;
+  for (Timeout& timeout : timeouts_) timeout.ticks = kLimitMin * election_ticks;
 }
 
 bool DiskWatchdog::too_long(const DiskWaits& waits) const {
@@ -23,9 +23,9 @@ void DiskWatchdog::on_completion(DiskWait what, raft::Ticks waited) {
   const raft::Ticks most = kLimitMax * election_ticks_;
   Timeout& timeout = timeouts_.at(static_cast<std::size_t>(what));
   // Clamp first, so that doubling cannot overflow.
-  const raft::Ticks wanted = 2 * std::min(waited, most);
-  if (wanted >= least) {
-    timeout.ticks = std::max(timeout.ticks.load(), std::min(wanted, most));
+  const raft::Ticks wanted_ticks = 2 * std::min(waited, most);
+  if (wanted_ticks >= least) {
+    timeout.ticks = std::max(timeout.ticks.load(), std::min(wanted_ticks, most));
     timeout.quick = 0;
   } else if (++timeout.quick >= kFastCompletions) {
     timeout.ticks = least;

@@ -95,19 +95,19 @@ void LogWriter::put_restore(Held held) {
     TRY(job->run());
     return restore->after();
   };
-  auto passing = std::make_shared<std::optional<Error>>();
+  auto transient_error = std::make_shared<std::optional<Error>>();
   env_.run(
       Pool::kFlush,
-      [this, hard_state, install, passing]() -> Result<void> {
+      [this, hard_state, install, transient_error]() -> Result<void> {
         if (hard_state) TRY(save_hard_state_(*hard_state));
         auto outcome = install();
         if (outcome || !is_shortage(outcome.error())) return outcome;
-        *passing = outcome.error();
+        *transient_error = outcome.error();
         return {};
       },
-      lifetime_.guard([this, passing](const Result<void>& outcome) {
-        if (!*passing) return flushed(outcome);
-        require_reopen(**passing, "cannot install a snapshot");
+      lifetime_.guard([this, transient_error](const Result<void>& outcome) {
+        if (!*transient_error) return flushed(outcome);
+        require_reopen(**transient_error, "cannot install a snapshot");
       }));
 }
 

@@ -91,10 +91,10 @@ storage::SpaceStatus Replica::space(std::size_t bytes, EntryUse use) {
   follower_refusal_.reset();
   if (use == EntryUse::kTakesSpace && space_guard_.is_claimed())
     return storage::SpaceStatus::kNoSpace;
-  const storage::SpaceStatus own = space_guard_.space(bytes, use);
-  if (own != storage::SpaceStatus::kReady || use == EntryUse::kFreesSpace) return own;
+  const storage::SpaceStatus own_space = space_guard_.space(bytes, use);
+  if (own_space != storage::SpaceStatus::kReady || use == EntryUse::kFreesSpace) return own_space;
   follower_refusal_ = follower_space_.refusal(bytes + kLogEntryOverheadBytes);
-  return follower_refusal_ ? storage::SpaceStatus::kNoSpace : own;
+  return follower_refusal_ ? storage::SpaceStatus::kNoSpace : own_space;
 }
 
 Result<LogId> Replica::propose(Entry entry) {
@@ -242,10 +242,10 @@ void Replica::execute(raft::Output& output) {
       catch_up_.fetch(fetch);
     }
   }
-  for (const raft::SendSnapshot& each : output.send_snapshot) {
+  for (const raft::SendSnapshot& request : output.send_snapshot) {
     if (buggify(Buggify::kServerFreshSnapshotFile)) housekeeper_.checkpoint();
     // A full follower needs the latest trims.
-    sender_.want(each, follower_space_.is_full(each.to) ? applied_.id.index : Index());
+    sender_.want(request, follower_space_.is_full(request.to) ? applied_.id.index : Index());
   }
   for (raft::Message& message : output.send_now) send_or_defer(std::move(message));
   for (const raft::ReadState& read : output.reads) {
@@ -626,10 +626,10 @@ void Replica::on_timer() {
   const auto removal_wake_at = housekeeper_.retry_removals(now.monotonic);
   const auto commit_updates_wake_at = send_commit_updates(now);
   const auto owner_wake_at = owner_.on_timer(now);
-  const auto successor_wake_at = leadership_.on_timer(now);
+  const auto leadership_wake_at = leadership_.on_timer(now);
   for (const auto& deadline : {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_,
                                writer_wake_at, preparation_wake_at, removal_wake_at,
-                               commit_updates_wake_at, owner_wake_at, successor_wake_at}) {
+                               commit_updates_wake_at, owner_wake_at, leadership_wake_at}) {
     if (deadline) wake_by(*deadline);
   }
   if (space_guard_.waiting()) wake_by(now.monotonic + space_guard_.poll_interval());

@@ -304,11 +304,11 @@ std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied, Monot
   std::size_t held = 0;
   for (const Payload& search_index : active.extras().in_memory_indexes) held += search_index.size();
   if (held >= files_.options.search_index_memory_bytes / 6) return nullptr;
-  const std::vector<IndexEntry>& all = contents_.active_index.entries();
-  const auto from = std::ranges::upper_bound(all, active.extras().in_memory_indexed_until, {},
-                                             &IndexEntry::index);
-  const auto to =
-      std::ranges::upper_bound(all, std::min(applied, contents_.durable), {}, &IndexEntry::index);
+  const std::vector<IndexEntry>& index_entries = contents_.active_index.entries();
+  const auto from = std::ranges::upper_bound(index_entries, active.extras().in_memory_indexed_until,
+                                             {}, &IndexEntry::index);
+  const auto to = std::ranges::upper_bound(index_entries, std::min(applied, contents_.durable), {},
+                                           &IndexEntry::index);
   if (from >= to) return nullptr;
   const std::uint64_t end = std::uint64_t{std::prev(to)->position} + std::prev(to)->bytes;
   const std::uint64_t seen = seen_segment_ == active.id() ? seen_end_ : 0;
@@ -329,14 +329,15 @@ std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied, Monot
 }
 
 Segment* IdleJobs::complete_conversion(IdleJob& job, bool ok) {
-  auto& done = dynamic_cast<SegmentJob&>(job);
-  const auto found = std::ranges::find(contents_.segments, done.segment()->id(), &Segment::id);
+  auto& finished_job = dynamic_cast<SegmentJob&>(job);
+  const auto found =
+      std::ranges::find(contents_.segments, finished_job.segment()->id(), &Segment::id);
   if (found == contents_.segments.end()) {
     // The job may have recreated a file that was removed.
-    files_.discard(done.segment()->id());
+    files_.discard(finished_job.segment()->id());
     return nullptr;
   }
-  if (ok) done.complete(**found);
+  if (ok) finished_job.complete(**found);
   return found->get();
 }
 

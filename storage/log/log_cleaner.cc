@@ -320,17 +320,17 @@ void LogCleaner::set_shard_start(ShardKey shard, Offset start, Index at) {
     if (erased_.contains(shard) && erased_.at(shard).end_offset() > start) erased_.erase(shard);
   }
   if (start == Offset()) return;
-  Offset& known = starts_[shard];
-  if (known >= start) return;
-  known = start;
+  Offset& known_start = starts_[shard];
+  if (known_start >= start) return;
+  known_start = start;
   start_updates_.push_back({.at = at, .shard = shard, .start = start});
 }
 
 void LogCleaner::set_erased(ShardKey shard, const OffsetSet& erased) {
   if (erased.empty()) return;
-  OffsetSet& known = erased_[shard];
-  if (known == erased) return;
-  known = erased;
+  OffsetSet& erased_offsets = erased_[shard];
+  if (erased_offsets == erased) return;
+  erased_offsets = erased;
   note_truncated_segments();
 }
 
@@ -464,8 +464,8 @@ void LogCleaner::apply_start_updates(Index durable_snapshot_file) {
   };
   for (const StartUpdate& update : start_updates_) {
     if (!applies(update)) continue;
-    Offset& known = snapshot_starts_[update.shard];
-    known = std::max(known, update.start);
+    Offset& snapshot_start = snapshot_starts_[update.shard];
+    snapshot_start = std::max(snapshot_start, update.start);
   }
   std::erase_if(start_updates_, applies);
 }
@@ -614,21 +614,21 @@ SpaceAccounts LogCleaner::accounts_of(const Segment& segment, std::uint64_t live
 }
 
 void LogCleaner::forget_dropped_shards() {
-  const std::vector<ShardKey> held = contents_.shards();
-  std::set<ShardKey> needed(held.begin(), held.end());
+  const std::vector<ShardKey> stored_shards = contents_.shards();
+  std::set<ShardKey> needed(stored_shards.begin(), stored_shards.end());
   for (const StartUpdate& update : start_updates_) needed.insert(update.shard);
-  const auto gone = [&needed](const Starts::value_type& known) {
+  const auto is_unneeded = [&needed](const Starts::value_type& known) {
     return known.second == kDroppedShardStart && !needed.contains(known.first);
   };
   for (const Starts::value_type& known : starts_) {
-    if (!gone(known)) continue;
+    if (!is_unneeded(known)) continue;
     erased_.erase(known.first);
     temporary_.erase(known.first);
     compacted_.erase(known.first);
     purge_starts_.erase(known.first);
   }
-  std::erase_if(starts_, gone);
-  std::erase_if(snapshot_starts_, gone);
+  std::erase_if(starts_, is_unneeded);
+  std::erase_if(snapshot_starts_, is_unneeded);
 }
 
 Log::Usage LogCleaner::usage() const {
@@ -644,8 +644,8 @@ Log::Usage LogCleaner::usage() const {
     if (live == 0 || is_sparse(*segment, live, sparse_percent())) ++usage.wasteful_segments;
   }
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
-    const auto known = starts_.find(shard);
-    const Offset start = known == starts_.end() ? Offset(0) : known->second;
+    const auto known_start = starts_.find(shard);
+    const Offset start = known_start == starts_.end() ? Offset(0) : known_start->second;
     for (const ShardEntry& batch : batches) {
       if (batch.base + batch.count > start) usage.live_bytes += batch.bytes;
     }
@@ -717,9 +717,9 @@ ShardBytes LogCleaner::shard_bytes_below(ShardKey shard, Offset offset, FooterSe
   for (const SegmentPtr& segment : contents_.segments) {
     if (!segment->record().sealed) continue;
     const ShardBytes below = bytes_below(segment, shard, offset, footers);
-    const ShardBytes gone = bytes_below(segment, shard, from, footers);
-    total.bytes += below.bytes - std::min(below.bytes, gone.bytes);
-    total.exact = total.exact && below.exact && gone.exact;
+    const ShardBytes trimmed_bytes = bytes_below(segment, shard, from, footers);
+    total.bytes += below.bytes - std::min(below.bytes, trimmed_bytes.bytes);
+    total.exact = total.exact && below.exact && trimmed_bytes.exact;
   }
   const auto active = contents_.active_index.shards().find(shard);
   if (active == contents_.active_index.shards().end()) return total;

@@ -288,11 +288,11 @@ Result<void> LogRecovery::sync_file_names(const Manifest& manifest) {
   };
   // Replace the manifest first: the version on disk may still refer to files that this one does not
   // list. Remove them first only if the disk is full.
-  auto named = rewrite_manifest();
-  if (!named && !is_full(named)) return named;
+  auto manifest_written = rewrite_manifest();
+  if (!manifest_written && !is_full(manifest_written)) return manifest_written;
   TRY(remove_orphan_files(manifest));
-  if (is_full(named)) named = rewrite_manifest();
-  if (!is_full(named)) return named;
+  if (is_full(manifest_written)) manifest_written = rewrite_manifest();
+  if (!is_full(manifest_written)) return manifest_written;
   // A full disk must not prevent the start, because only a running node can trim. Remove the
   // incomplete manifest, which takes space.
   (void)directory_.remove(kManifestSpareName);

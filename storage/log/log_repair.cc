@@ -345,10 +345,10 @@ Result<void> LogRepair::replace_segments(std::size_t from) {
   const SegmentId first = scanned[from].record.id;
   const SegmentId last = segment().record.id;
   TRY(stage_->finish());
-  std::vector<SegmentRecord> made = stage_->records();
+  std::vector<SegmentRecord> staged_segments = stage_->records();
   if (!segment().record.sealed) {
     TRY_ASSIGN(active, make_active());
-    made.push_back(active);
+    staged_segments.push_back(active);
     TRY(directory_.sync());
   }
   // If the edit fails, it may still have taken effect, so none of the new files may be removed.
@@ -359,7 +359,7 @@ Result<void> LogRepair::replace_segments(std::size_t from) {
     CHECK(begin <= end);
     CHECK(end != manifest.segments.end());
     const auto insert_at = manifest.segments.erase(begin, std::next(end));
-    manifest.segments.insert(insert_at, made.begin(), made.end());
+    manifest.segments.insert(insert_at, staged_segments.begin(), staged_segments.end());
     manifest.next_segment = std::max(manifest.next_segment, next_number_);
   });
   if (!switched) {

@@ -49,14 +49,15 @@ std::vector<IndexEntry>::const_iterator first_above(const SegmentIndex& index, I
 
 // Perform all fallible steps before changing anything.
 Result<Cut> cut_point(const Segment& segment, const SegmentIndex& index, Index last_kept) {
-  const auto gone = first_above(index, last_kept);
-  CHECK(gone != index.entries().begin());
-  CHECK(gone != index.entries().end());
-  const IndexEntry& retained = *std::prev(gone);
+  const auto first_removed = first_above(index, last_kept);
+  CHECK(first_removed != index.entries().begin());
+  CHECK(first_removed != index.entries().end());
+  const IndexEntry& retained = *std::prev(first_removed);
   CHECK(retained.index == last_kept);
   const Location location{.position = retained.position, .bytes = retained.bytes};
   TRY_ASSIGN(entry, segment.read_intact({&location, 1}, 1));
-  return Cut{.position = position_after(entry.front().header), .frames_end = gone->position};
+  return Cut{.position = position_after(entry.front().header),
+             .frames_end = first_removed->position};
 }
 
 Result<Cut> sealed_cut_point(FooterCache& footers, const SegmentPtr& segment, Index last_kept) {
@@ -144,18 +145,18 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   CHECK(!writer_->dirty());
   CHECK(last_kept.next() >= first_index());
   // This segment and all later ones are removed.
-  const auto gone = std::partition_point(contents_.segments.begin(), contents_.segments.end(),
-                                         [last_kept](const SegmentPtr& segment) {
-                                           return segment->record().before.id.index < last_kept;
-                                         });
-  const bool in_active = gone == contents_.segments.end();
-  const bool in_sealed = !in_active && (*gone)->record().before.id.index != last_kept;
+  const auto first_removed = std::partition_point(
+      contents_.segments.begin(), contents_.segments.end(), [last_kept](const SegmentPtr& segment) {
+        return segment->record().before.id.index < last_kept;
+      });
+  const bool in_active = first_removed == contents_.segments.end();
+  const bool in_sealed = !in_active && (*first_removed)->record().before.id.index != last_kept;
   Cut point;
   if (in_active || in_sealed) {
     const auto scope = ReadScope::exception(ReactorRead::kTruncation);
-    TRY_ASSIGN(found, in_active
-                          ? cut_point(*contents_.active(), contents_.active_index, last_kept)
-                          : sealed_cut_point(*contents_.footers, *std::prev(gone), last_kept));
+    TRY_ASSIGN(found, in_active ? cut_point(*contents_.active(), contents_.active_index, last_kept)
+                                : sealed_cut_point(*contents_.footers, *std::prev(first_removed),
+                                                   last_kept));
     point = std::move(found);
   }
   staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest, files_.remover);
@@ -170,10 +171,10 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
     contents_.position = point.position;
     cut = seal_active(point.frames_end);
   } else {
-    const LogPosition end = (*gone)->record().before;
-    removed.assign(gone, contents_.segments.end());
+    const LogPosition end = (*first_removed)->record().before;
+    removed.assign(first_removed, contents_.segments.end());
     for (const SegmentPtr& segment : removed) dropped.push_back(segment->id());
-    contents_.segments.erase(gone, contents_.segments.end());
+    contents_.segments.erase(first_removed, contents_.segments.end());
     contents_.active_index = {};
     contents_.position = in_sealed ? point.position : end;
     if (in_sealed) {

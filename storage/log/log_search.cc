@@ -247,13 +247,14 @@ class LogSearch {
   // beginning of the shard (storage/format/event_time_lead.h). Only the first of them has to open
   // the old segments.
   void skip_old_records(ShardCursor& cursor) {
-    const auto known = searched_->segment->event_time_bound(cursor.shard.key);
-    if (!known || cursor.next < known->from || cursor.next >= known->end ||
-        known->end > cursor.shard.below || !collector_.ignores({.latest = known->latest})) {
+    const auto cached_bound = searched_->segment->event_time_bound(cursor.shard.key);
+    if (!cached_bound || cursor.next < cached_bound->from || cursor.next >= cached_bound->end ||
+        cached_bound->end > cursor.shard.below ||
+        !collector_.ignores({.latest = cached_bound->latest})) {
       return;
     }
-    cursor.old = known;
-    advance(cursor, {.end = known->end, .append_time = known->last_append});
+    cursor.old = cached_bound;
+    advance(cursor, {.end = cached_bound->end, .append_time = cached_bound->last_append});
   }
 
   // Adds the records from `from` to `last` to the old ones, if they continue them and are too old

@@ -124,15 +124,16 @@ Result<std::optional<LogPosition>> known_at(const RetainedSource& source, Index 
 Result<LogPosition> position_before(const Segment& source, const SegmentIndex& index,
                                     const EntryHeader& header) {
   const Index wanted(header.index.value() - 1);
-  const auto own = first_not_below(index, header.index);
-  if (own == index.entries().end() || own->index != header.index) {
+  const auto index_entry = first_not_below(index, header.index);
+  if (index_entry == index.entries().end() || index_entry->index != header.index) {
     return fail(Errc::kCorrupt,
                 fmt::format("{}: entry {} is in the segment but missing from its footer",
                             source.path(), header.index.value()));
   }
-  const bool entry = own != index.entries().begin() && std::prev(own)->index == wanted;
+  const bool entry =
+      index_entry != index.entries().begin() && std::prev(index_entry)->index == wanted;
   const std::uint64_t position =
-      entry ? std::prev(own)->position : own->position - frame_bytes(kSkipBytes, 0);
+      entry ? std::prev(index_entry)->position : index_entry->position - frame_bytes(kSkipBytes, 0);
   std::vector<std::byte> bytes(frame_bytes(entry ? kEntryHeaderBytes : kSkipBytes, 0));
   TRY(source.read_exactly(position, bytes));
   const auto frame = decode_frame(bytes, source.id(), position);

@@ -190,8 +190,8 @@ void Segment::seal(const SegmentRecord& record, std::shared_ptr<const SegmentInd
 
 void Segment::add_event_time_bound(ShardKey shard, const EventTimeBound& bound) {
   const MutexLock lock(mutex_);
-  EventTimeBound& known = event_time_bounds_[shard];
-  if (bound.end - bound.from > known.end - known.from) known = bound;
+  EventTimeBound& cached_bound = event_time_bounds_[shard];
+  if (bound.end - bound.from > cached_bound.end - cached_bound.from) cached_bound = bound;
 }
 
 std::optional<EventTimeBound> Segment::event_time_bound(ShardKey shard) const {
@@ -326,12 +326,12 @@ Segment::Reading Segment::read(const File& file, std::span<const Location> locat
     const std::uint64_t begin = locations[first].position;
     std::uint64_t end = begin + locations[first].bytes;
     std::size_t last = first + 1;
-    std::size_t wanted = taken + locations[first].bytes;
-    while (last < locations.size() && last - first < together && wanted < bytes_max &&
+    std::size_t wanted_bytes = taken + locations[first].bytes;
+    while (last < locations.size() && last - first < together && wanted_bytes < bytes_max &&
            locations[last].position <= end + gap_max &&
            locations[last].position + locations[last].bytes - begin <= kReadBytesMax) {
       end = std::uint64_t{locations[last].position} + locations[last].bytes;
-      wanted += locations[last].bytes;
+      wanted_bytes += locations[last].bytes;
       ++last;
     }
     // A vector would zero the memory first, which is half the cost of a read from the page cache.
@@ -355,7 +355,7 @@ Segment::Reading Segment::read(const File& file, std::span<const Location> locat
       }
       reading.entries.push_back(std::move(*entry));
     }
-    taken = wanted;
+    taken = wanted_bytes;
   }
   return reading;
 }

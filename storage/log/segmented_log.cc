@@ -88,8 +88,9 @@ class LateFile final : public File {
  private:
   Result<void> open() {
     if (file_ != nullptr) return {};
-    const auto made = directory_.open(name_, OpenMode::kCreate);
-    if (!made && made.error().code() != Errc::kAlreadyExists) return std::unexpected(made.error());
+    const auto new_file = directory_.open(name_, OpenMode::kCreate);
+    if (!new_file && new_file.error().code() != Errc::kAlreadyExists)
+      return std::unexpected(new_file.error());
     TRY_ASSIGN(opened, directory_.open(name_, OpenMode::kWriteSynced));
     file_ = std::move(opened);
     return {};

@@ -126,20 +126,21 @@ class SnapshotFileReader {
     const auto length = load_le<std::uint32_t>(head, 0);
     const bool end = length == 0;
     TRY_ASSIGN(file_bytes, file_->size());
-    const std::size_t wanted = end ? kEndBytes - kChunkHeadBytes : length;
-    if (wanted > kSnapshotFileChunkMax || wanted > file_bytes - position_ - kChunkHeadBytes) {
+    const std::size_t wanted_bytes = end ? kEndBytes - kChunkHeadBytes : length;
+    if (wanted_bytes > kSnapshotFileChunkMax ||
+        wanted_bytes > file_bytes - position_ - kChunkHeadBytes) {
       return corrupt(position_, "a chunk's length");
     }
-    chunk_.resize(wanted);
+    chunk_.resize(wanted_bytes);
     TRY_ASSIGN(chunk_bytes, file_->read_at(position_ + kChunkHeadBytes, chunk_));
-    if (chunk_bytes != wanted ||
+    if (chunk_bytes != wanted_bytes ||
         load_le<std::uint32_t>(head, 4) != chunk_crc(snapshot_file_crc_, position_, chunk_)) {
       return corrupt(position_, "a chunk");
     }
     if (end && load_le<std::uint64_t>(chunk_, 0) != pairs_) {
       return corrupt(position_, "the end");
     }
-    position_ += kChunkHeadBytes + wanted;
+    position_ += kChunkHeadBytes + wanted_bytes;
     if (!end) {
       return chunk_;
     }

@@ -819,12 +819,11 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
     next = std::min(next, *evictor_wake_at);
   if (const auto compactor_wake_at = compactor_.on_timer(now))
     next = std::min(next, *compactor_wake_at);
-  if (const auto retention_wake_at = members_.on_timer(now))
-    next = std::min(next, *retention_wake_at);
-  if (const auto watches_wake_at = changes_.on_timer(now)) next = std::min(next, *watches_wake_at);
+  if (const auto members_wake_at = members_.on_timer(now)) next = std::min(next, *members_wake_at);
+  if (const auto changes_wake_at = changes_.on_timer(now)) next = std::min(next, *changes_wake_at);
   if (const auto reader_wake_at = reader_.on_timer(now)) next = std::min(next, *reader_wake_at);
-  if (const auto members_wake_at = coordinator_.on_timer(now))
-    next = std::min(next, *members_wake_at);
+  if (const auto coordinator_wake_at = coordinator_.on_timer(now))
+    next = std::min(next, *coordinator_wake_at);
   if (has_queued()) next = std::min(next, sweep_at_);
   if (!delayed_.empty()) next = std::min(next, delayed_.begin()->first);
   return next;

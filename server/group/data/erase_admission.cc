@@ -125,12 +125,13 @@ void EraseAdmission::compare(const EraseRequest& request, std::optional<WallTime
   // A trial holds a batch of up to 8 MiB and occupies the read pool, so those of one account take
   // turns.
   auto& queue = trials_[request.account];
-  Decided then = [this, alive = lifetime_.flag(), account = request.account,
-                  decided = std::move(decided)](const Result<void>& outcome) mutable {
+  Decided on_decided = [this, alive = lifetime_.flag(), account = request.account,
+                        decided = std::move(decided)](const Result<void>& outcome) mutable {
     decided(outcome);
     if (*alive) env_.post(lifetime_.guard([this, account] { start_next(account); }));
   };
-  queue.push_back(std::make_shared<Trial>(Trial{.request = request, .decided = std::move(then)}));
+  queue.push_back(
+      std::make_shared<Trial>(Trial{.request = request, .decided = std::move(on_decided)}));
   if (queue.size() == 1) read_next(queue.front());
 }
 
@@ -247,17 +248,17 @@ Result<void> EraseAdmission::check_ranges(const EraseRequest& request, const Sha
   const bool has_share = user != users->end() && !user->second.may(Permission::kAdmin, {});
   // The state does not record who erased a range, so a user is charged for every stream in which
   // the user could have done so. The error thus never names a stream that the user may not see.
-  std::size_t held = 0;
+  std::size_t held_ranges = 0;
   std::pair<std::size_t, std::string> largest;
   for (const auto& [id, ranges] : by_stream) {
     const net::StreamRoute* const stream = table->find(id);
     if (stream == nullptr || (has_share && !user->second.may(Permission::kManage, stream->name)))
       continue;
-    held += ranges;
+    held_ranges += ranges;
     if (ranges > largest.first) largest = {ranges, stream->name};
   }
   // As with the offsets of consumer groups, a user may hold no more than remains free.
-  if (total + (has_share ? held : 0) <= kLimit) return {};
+  if (total + (has_share ? held_ranges : 0) <= kLimit) return {};
   return fail(
       Errc::kTooLarge,
       fmt::format(

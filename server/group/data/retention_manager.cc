@@ -349,14 +349,14 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   // to the cut would then count again, and the stream would lose others in their place.
   const bool past_cut = cut == WallTime() || start == shard.next ||
                         history_.append_time_at(key, start, footers) > cut;
-  const storage::ShardBytes gone = log.shard_bytes_below(key, start, footers);
+  const storage::ShardBytes trimmed_bytes = log.shard_bytes_below(key, start, footers);
   SizeView view{
       .start = start,
       .next = shard.next,
       .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
         const auto below = log.shard_bytes_below(key, offset, footers);
-        if (!past_cut || !below.exact || !gone.exact) return std::nullopt;
-        return below.bytes - std::min(below.bytes, gone.bytes);
+        if (!past_cut || !below.exact || !trimmed_bytes.exact) return std::nullopt;
+        return below.bytes - std::min(below.bytes, trimmed_bytes.bytes);
       },
       .time_at = [&](Offset offset) { return history_.append_time_at(key, offset, footers); }};
   for (const storage::ShardSegment& part : log.segments_of(key)) {

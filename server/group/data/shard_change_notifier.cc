@@ -26,11 +26,12 @@ WallTime ShardChangeNotifier::position() {
 
 WatchOutcome ShardChangeNotifier::changes(const WatchRequest& request) {
   WatchOutcome outcome{.closed_time = position()};
-  const auto known = std::ranges::lower_bound(journal_, request.since, {}, &Change::append_time);
-  outcome.reset = known == journal_.end() || known->append_time != request.since;
+  const auto last_seen =
+      std::ranges::lower_bound(journal_, request.since, {}, &Change::append_time);
+  outcome.reset = last_seen == journal_.end() || last_seen->append_time != request.since;
   if (outcome.reset) return outcome;
   std::optional<ShardKey> previous;
-  for (auto change = std::next(known); change != journal_.end(); ++change) {
+  for (auto change = std::next(last_seen); change != journal_.end(); ++change) {
     const std::optional<ShardKey>& shard = change->shard;
     if (shard && shard != std::exchange(previous, shard)) outcome.changed.push_back(*shard);
   }

@@ -967,10 +967,11 @@ void ShardReader::request_closed_time(WallTime time) {
 
 void ShardReader::try_advance_closed_time(const Now& now) {
   if (!requested_closed_time_) return;
-  const WallTime wanted = *requested_closed_time_;
+  const WallTime requested_time = *requested_closed_time_;
   requested_closed_time_.reset();
   // An applied or in-flight entry already has a sufficient append time.
-  if (replica_.closed_time() >= wanted || replica_.last_append_time() >= wanted) return;
+  if (replica_.closed_time() >= requested_time || replica_.last_append_time() >= requested_time)
+    return;
   // Allow a short burst of closed-time entries, so that single records reach a live tail
   // immediately.
   close_budget_until_ = std::max(close_budget_until_, now.monotonic) + kClosedTimeEntrySpacing;
@@ -978,10 +979,11 @@ void ShardReader::try_advance_closed_time(const Now& now) {
   if (!replica_.admitting()) return;
   Entry closed_time_entry;
   closed_time_entry.header.kind = EntryKind::kNoOp;
-  const bool proposed = replica_.space(kClosedTimeEntryBytes) == storage::SpaceStatus::kReady &&
-                        replica_.propose_at_least(wanted, std::move(closed_time_entry)).has_value();
+  const bool proposed =
+      replica_.space(kClosedTimeEntryBytes) == storage::SpaceStatus::kReady &&
+      replica_.propose_at_least(requested_time, std::move(closed_time_entry)).has_value();
   if (!proposed) {
-    requested_closed_time_ = wanted;
+    requested_closed_time_ = requested_time;
     next_close_at_ = now.monotonic + kClosedTimeEntrySpacing;
     replica_.wake_by(next_close_at_);
   }

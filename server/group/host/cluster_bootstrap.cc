@@ -23,8 +23,8 @@ namespace lignum::server {
 namespace {
 
 std::string failure_of_peer(const std::string& peer, const Error& error) {
-  const std::string& why = error.message();
-  return why.contains(peer) ? why : fmt::format("{}: {}", peer, why);
+  const std::string& reason = error.message();
+  return reason.contains(peer) ? reason : fmt::format("{}: {}", peer, reason);
 }
 
 }  // namespace
@@ -53,8 +53,8 @@ ClusterBootstrap::Step ClusterBootstrap::decide(
   }
   std::vector<std::string> obstacles;
   for (std::size_t i = 0; i < others_.size(); ++i) {
-    std::string why = obstacle(others_[i], answers[i]);
-    if (!why.empty()) obstacles.push_back(std::move(why));
+    std::string reason = obstacle(others_[i], answers[i]);
+    if (!reason.empty()) obstacles.push_back(std::move(reason));
   }
   if (!obstacles.empty()) return {.reason = fmt::format("{}", fmt::join(obstacles, "; "))};
   if (self_ != peers_.front()) {

@@ -239,9 +239,9 @@ Result<void> GroupFiles::settle_state(storage::Directory& snapshot_files) {
   if (!left) return {};
   TRY_ASSIGN(read, storage::read_manifest(*log_directory_));
   const auto id_at = [&segments = read.manifest.segments](Index index) -> std::optional<LogId> {
-    for (const storage::SegmentRecord& each : segments) {
-      if (each.before.id.index == index) return each.before.id;
-      if (each.sealed && each.after.id.index == index) return each.after.id;
+    for (const storage::SegmentRecord& segment : segments) {
+      if (segment.before.id.index == index) return segment.before.id;
+      if (segment.sealed && segment.after.id.index == index) return segment.after.id;
     }
     return std::nullopt;
   };

@@ -194,9 +194,9 @@ void GroupHost::gone(NodeId node) {
 
 void GroupHost::stop(Task stopped) {
   reconciler_->stop([this, stopped = std::move(stopped)]() mutable {
-    const std::vector<HostedGroup*> all = hosted_groups();
-    const auto last = std::make_shared<Countdown>(all.size(), std::move(stopped));
-    for (HostedGroup* const hosted_group : all) hosted_group->stop([last] { (*last)(); });
+    const std::vector<HostedGroup*> groups = hosted_groups();
+    const auto last = std::make_shared<Countdown>(groups.size(), std::move(stopped));
+    for (HostedGroup* const hosted_group : groups) hosted_group->stop([last] { (*last)(); });
   });
 }
 

@@ -460,9 +460,9 @@ void HostedGroup::on_still_corrupt(const OpenedGroup& opened, const Error& why) 
   // have preceded the corruption.
   const bool found = repaired_ || opened.unread() || opened.state_from.has_value() || !scanned_;
   clean_scans_ = found ? 0 : clean_scans_ + 1;
-  const auto how = clean_scans_ < 2 ? repair_for(opened) : std::nullopt;
-  abandoned_ = !how;
-  if (how) repair(*how);
+  const auto repair_kind = clean_scans_ < 2 ? repair_for(opened) : std::nullopt;
+  abandoned_ = !repair_kind;
+  if (repair_kind) repair(*repair_kind);
 }
 
 }  // namespace lignum::server

@@ -126,8 +126,8 @@ std::optional<GroupSurvivor> parse_line(std::string_view line) {
 
 std::string nodes(const std::vector<ReplicaId>& replicas) {
   std::string text;
-  for (const ReplicaId& each : replicas) {
-    text += fmt::format("{}{}", text.empty() ? "" : ", ", each.node.value());
+  for (const ReplicaId& replica : replicas) {
+    text += fmt::format("{}{}", text.empty() ? "" : ", ", replica.node.value());
   }
   return text;
 }
@@ -185,9 +185,9 @@ std::string print_plan(GroupId group, const raft::RecoveryPlan& plan,
       fmt::format("group {}: recovery {}, survivors {}, permanently lost {}\n", group.value(),
                   plan.membership.recovery, nodes(plan.membership.voters), nodes(plan.lost));
   Index seed_last;
-  for (const raft::Survivor& each : survivors) {
-    text += print_one(plan, each);
-    if (each.self == plan.seed) seed_last = each.last.index;
+  for (const raft::Survivor& survivor : survivors) {
+    text += print_one(plan, survivor);
+    if (survivor.self == plan.seed) seed_last = survivor.last.index;
   }
   if (seed_last > plan.proven) {
     text += fmt::format(

@@ -157,19 +157,20 @@ ReplicaReconciler::Difference ReplicaReconciler::difference() const {
   const auto table = shared_.router.table();
   const ReplicaId self = shared_.self();
   // Metadata that does not list this node says nothing about its replicas.
-  const auto known = [&](const net::NodeRoute& node) { return node.replica == self; };
-  if (table == nullptr || std::ranges::none_of(table->nodes(), known)) return {};
-  const auto here = shared_.router.hosted_groups();
+  const auto is_self = [&](const net::NodeRoute& node) { return node.replica == self; };
+  if (table == nullptr || std::ranges::none_of(table->nodes(), is_self)) return {};
+  const auto local_groups = shared_.router.hosted_groups();
   Difference found;
   for (const auto& [group, route] : table->group_routes()) {
     if (group == kMetaGroup) continue;
-    const auto wanted = std::ranges::find(route.replicas, self.node, &ReplicaId::node);
-    const bool wants = wanted != route.replicas.end();
-    const auto hosted_group = here->find(group);
-    if (hosted_group != here->end()) {
+    const auto assigned_replica = std::ranges::find(route.replicas, self.node, &ReplicaId::node);
+    const bool wants = assigned_replica != route.replicas.end();
+    const auto hosted_group = local_groups->find(group);
+    if (hosted_group != local_groups->end()) {
       const NodeIncarnation present = hosted_group->second->self().incarnation;
       if (!wants) found.unwanted.push_back(hosted_group->second);
-      if (wants && wanted->incarnation != present) found.replaced.push_back(hosted_group->second);
+      if (wants && assigned_replica->incarnation != present)
+        found.replaced.push_back(hosted_group->second);
       continue;
     }
     // A group cannot start without a majority of its initial members. Each of them is therefore
@@ -177,8 +178,9 @@ ReplicaReconciler::Difference ReplicaReconciler::difference() const {
     const auto first = std::ranges::find(route.first_members, self.node, &ReplicaId::node);
     const bool begins = first != route.first_members.end() && !local_.had(group);
     if (!begins && !wants) continue;
-    found.missing.push_back(replica_for(shared_.directory.identity, group, route,
-                                        begins ? first->incarnation : wanted->incarnation));
+    found.missing.push_back(
+        replica_for(shared_.directory.identity, group, route,
+                    begins ? first->incarnation : assigned_replica->incarnation));
   }
   return found;
 }

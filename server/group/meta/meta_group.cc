@@ -154,9 +154,9 @@ Reply<Done> led_elsewhere_is_fine(Reply<Done> reply) {
 // requested.
 std::unexpected<Refusal> unsettled(const Refusal& refusal, std::string_view stream,
                                    std::string_view state) {
-  const Error& why = refusal.error;
-  return refuse(why.code() == Errc::kHalted ? Errc::kHalted : Errc::kUnknownOutcome,
-                fmt::format("stream '{}' was {} yet: {}", stream, state, why.describe()));
+  const Error& error = refusal.error;
+  return refuse(error.code() == Errc::kHalted ? Errc::kHalted : Errc::kUnknownOutcome,
+                fmt::format("stream '{}' was {} yet: {}", stream, state, error.describe()));
 }
 
 // Replies with the changed stream once its shards are settled.
@@ -274,9 +274,10 @@ void MetaGroup::on_applied(const Entry& entry) {
   publish();
   // A stream that is created and deleted between two rounds is in neither of their tables.
   if (std::holds_alternative<StreamDeleted>(state_->last_outcome())) reconciled_ = nullptr;
-  const auto& done = moves().moves();
-  if (replica_.admitting() && !done.empty() && done.back().time == entry.header.append_time) {
-    const MoveTable::Move& move = done.back();
+  const auto& recorded_moves = moves().moves();
+  if (replica_.admitting() && !recorded_moves.empty() &&
+      recorded_moves.back().time == entry.header.append_time) {
+    const MoveTable::Move& move = recorded_moves.back();
     env_.report(Severity::kInfo,
                 fmt::format("{}/{} moved from group {} to {}: {}", move.stream, move.shard.value(),
                             move.from.value(), move.to.value(), move.reason));
@@ -345,8 +346,8 @@ std::optional<MonotonicTime> MetaGroup::on_timer(const Now& now) {
     const std::int64_t limit = stream == nullptr ? -1 : stream->retention_bytes;
     return limit < 0 ? std::nullopt : std::optional(static_cast<std::uint64_t>(limit));
   });
-  for (const auto& wanted : {members_.on_timer(now), place_if_due(now), reconcile_if_due(now)}) {
-    if (wanted) next = std::min(next.value_or(*wanted), *wanted);
+  for (const auto& wake_at : {members_.on_timer(now), place_if_due(now), reconcile_if_due(now)}) {
+    if (wake_at) next = std::min(next.value_or(*wake_at), *wake_at);
   }
   if (const auto deadline = epoch_waiters_.earliest_deadline()) {
     // Cancelling a waiter only sets a flag, and an idle group may have no other timer.
@@ -475,10 +476,10 @@ void MetaGroup::reconcile_now(MonotonicTime deadline, Reply<Done> done) {
       [this, epoch = table->epoch(),
        done = std::move(done)](const std::expected<Done, Refusal>& outcome) mutable {
         reconciling_ = false;
-        const MonotonicTime again = env_.now().monotonic + kReconcileInterval;
+        const MonotonicTime retry_at = env_.now().monotonic + kReconcileInterval;
         // A group that has halted meanwhile is not retried.
-        if (!outcome && outcome.error().error.code() != Errc::kHalted) reconcile_at(again);
-        if (state_->table()->epoch() != epoch) reconcile_changes_at(again);
+        if (!outcome && outcome.error().error.code() != Errc::kHalted) reconcile_at(retry_at);
+        if (state_->table()->epoch() != epoch) reconcile_changes_at(retry_at);
         done(outcome);
       });
 }
@@ -635,7 +636,7 @@ void MetaGroup::finish_deletions() {
                           const std::expected<Done, Refusal>& /*dropped*/) mutable {
     // Shards whose opening was in flight are found by the next round.
     reconcile_at(env_.now().monotonic + kReconcileInterval);
-    for (Deletion& each : deletions) each.reply(each.stream);
+    for (Deletion& deletion : deletions) deletion.reply(deletion.stream);
   });
 }
 

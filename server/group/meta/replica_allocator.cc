@@ -140,15 +140,15 @@ std::vector<GroupReplicas> ReplicaAllocator::next(const Now& now) {
       group.stalled = stalled->second;
     }
   }
-  const std::vector<PlacementNode> all = nodes(lost);
+  const std::vector<PlacementNode> all_nodes = nodes(lost);
   // A node that has not reported its disk usage would look empty, and would get back the replicas
   // that were moved off it.
   const auto is_measured = [this](const PlacementNode& node) {
     return node.leaving || (disks_ && (disks_->complete || disks_->nodes.contains(node.node)));
   };
-  const bool measured = std::ranges::all_of(all, is_measured);
+  const bool measured = std::ranges::all_of(all_nodes, is_measured);
   return place_replicas(
-      all, groups,
+      all_nodes, groups,
       {.disks = disks_ && disks_->relieve_full_disks, .counts = measured || !expects_disks_});
 }
 

@@ -38,8 +38,8 @@ void LogScrubber::tick(MonotonicTime now) {
 
 void LogScrubber::on_read(const Result<storage::Scrubbed>& reached, Index to) {
   if (!reached) {
-    const Errc why = reached.error().code();
-    if (why == Errc::kCorrupt || (why == Errc::kIo && ++failed_ == kTriesMax)) {
+    const Errc error_code = reached.error().code();
+    if (error_code == Errc::kCorrupt || (error_code == Errc::kIo && ++failed_ == kTriesMax)) {
       deps_.on_corruption(reached.error());
     }
     return;

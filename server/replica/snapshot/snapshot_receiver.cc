@@ -213,9 +213,12 @@ void SnapshotReceiver::on_column_file(const storage::ColumnFilePart& part) {
 void SnapshotReceiver::begin_at(const storage::LogPosition& after) {
   const bool goes_on = staged_->log && staged_->log->position() == after;
   if (!goes_on) {
-    const std::vector<storage::LogPosition> ours = deps_.log.boundaries(net::kSnapshotKnownMax);
+    const std::vector<storage::LogPosition> own_boundaries =
+        deps_.log.boundaries(net::kSnapshotKnownMax);
     // Ignore a reply to an earlier request: the segment is gone, or was never proposed.
-    if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) return;
+    if (after != storage::LogPosition{} &&
+        std::ranges::find(own_boundaries, after) == own_boundaries.end())
+      return;
     drop_log();
     staged_->log = deps_.log.begin_stage(after);
     if (attempt_uses_append_space(unfitting_transfers_)) staged_->log->use_append_space();
@@ -350,8 +353,9 @@ void SnapshotReceiver::verified() {
   // A truncation may meanwhile have removed the segment after which the staged log begins. A
   // committed one can only have been freed by the cleaner, which leaves an ordinary hole.
   const storage::LogPosition& after = staged_->log->after();
-  const std::vector<storage::LogPosition> ours = deps_.log.boundaries(SIZE_MAX);
-  if (after.id.index > commit_at_begin_ && std::ranges::find(ours, after) == ours.end()) {
+  const std::vector<storage::LogPosition> own_boundaries = deps_.log.boundaries(SIZE_MAX);
+  if (after.id.index > commit_at_begin_ &&
+      std::ranges::find(own_boundaries, after) == own_boundaries.end()) {
     return drop_log();
   }
   offer_to_core(offer);
@@ -464,12 +468,12 @@ LogWriter::Restore SnapshotReceiver::restore_work() {
 }
 
 Result<AppliedPosition> SnapshotReceiver::finish(StateMachine& machine) {
-  const std::shared_ptr<Installing> done = std::move(installing_);
+  const std::shared_ptr<Installing> installation = std::move(installing_);
   machine.reset();
-  for (const auto& [key, value] : done->pairs) TRY(machine.restore(key, value));
+  for (const auto& [key, value] : installation->pairs) TRY(machine.restore(key, value));
   ++installed_;
   unfitting_transfers_ = space_failures_ = 0;
-  return done->position;
+  return installation->position;
 }
 
 void SnapshotReceiver::stop() {

@@ -124,8 +124,8 @@ bool SnapshotSender::takes_over(const raft::Fetch& fetch) {
   const auto lacks_segments = [&](Index to) {
     // The receiver of a snapshot compresses plain segments as they arrive. If they are the
     // majority, records may be coming in faster than that, and only replication can catch up.
-    const auto lacked = log_.count_segments(Index(fetch.first.value() - 1), to);
-    return lacked.compressed >= std::max(kSegmentsForSnapshot, lacked.backlog);
+    const auto missing_segments = log_.count_segments(Index(fetch.first.value() - 1), to);
+    return missing_segments.compressed >= std::max(kSegmentsForSnapshot, missing_segments.backlog);
   };
   if (feature_level_() < kColumnSnapshotsLevel || !lacks_segments(fetch.last)) return false;
   const auto paused = paused_until_.find(fetch.to);
@@ -171,12 +171,12 @@ void SnapshotSender::open(Transfer& transfer) {
       lifetime_.guard([this, out, to = transfer.request.to,
                        number = transfer.number](const Result<void>& outcome) {
         ++reads_done_;
-        Transfer* const mine = find(to, number);
-        if (mine == nullptr) return;
-        mine->busy = false;
-        const bool outdated = std::exchange(mine->needs_newer_file, false);
+        Transfer* const current_transfer = find(to, number);
+        if (current_transfer == nullptr) return;
+        current_transfer->busy = false;
+        const bool outdated = std::exchange(current_transfer->needs_newer_file, false);
         if (!outdated && outcome && out->source && out->config) {
-          opened(*mine, std::move(out->source), out->config->membership);
+          opened(*current_transfer, std::move(out->source), out->config->membership);
         } else {
           // The next tick retries.
           need_snapshot_file_();
@@ -233,12 +233,12 @@ bool SnapshotSender::advance_transfer(Transfer& transfer, const raft::Core& core
 }
 
 void SnapshotSender::report_timeout(const Transfer& transfer) const {
-  const std::string_view why =
+  const std::string_view reason =
       transfer.snapshot_file ? "that node has stopped requesting chunks; see its log"
                              : "no recent snapshot file can be opened; check this node's disk";
   env_.report(Severity::kWarn,
               fmt::format("group {}: the snapshot for node {} timed out, because {}",
-                          group_.value(), transfer.request.to.node.value(), why));
+                          group_.value(), transfer.request.to.node.value(), reason));
 }
 
 void SnapshotSender::tick(const raft::Core& core) {
@@ -322,9 +322,9 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
            lifetime_.guard([this, body, number = transfer.number](const Result<void>& outcome) {
              ++reads_done_;
              charge_chunk(pace_, env_.now().monotonic, chunk_size_of(*body));
-             Transfer* const mine = find(body->to, number);
-             if (mine == nullptr) return;
-             mine->busy = false;
+             Transfer* const current_transfer = find(body->to, number);
+             if (current_transfer == nullptr) return;
+             current_transfer->busy = false;
              if (outcome) return send(std::move(*body));
              if (outcome.error().code() == Errc::kCorrupt) return corrupt_(outcome.error());
              // The follower retries.

@@ -108,9 +108,9 @@ Result<std::vector<ReplicaId>> ClusterMap::replicas_on(const GroupReplicas& want
                                                        Epoch epoch) {
   std::vector<ReplicaId> replicas;
   for (const NodeId node : wanted.nodes) {
-    const auto there = std::ranges::find(now, node, &ReplicaId::node);
-    if (there != now.end()) {
-      replicas.push_back(*there);
+    const auto replica_on_node = std::ranges::find(now, node, &ReplicaId::node);
+    if (replica_on_node != now.end()) {
+      replicas.push_back(*replica_on_node);
       continue;
     }
     const net::NodeRoute* const member = find(node);

@@ -274,14 +274,15 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialized yet");
   if (auto checked = check_stream_name(command.name()); !checked) return checked.error();
   if (auto checked = check_shard_count(command.shards()); !checked) return checked.error();
-  auto wanted = apply_stream_command(
+  auto new_stream = apply_stream_command(
       {.id = {}, .name = command.name(), .shards = std::vector<GroupId>(command.shards())},
       net::settings_of(command));
-  if (!wanted) return wanted.error();
+  if (!new_stream) return new_stream.error();
   if (const net::StreamRoute* stream = find(command.name())) {
-    const auto same = check_same_settings(*stream, {.shards = command.shards(),
-                                                    .retention_ms = wanted->retention_ms,
-                                                    .retention_bytes = wanted->retention_bytes});
+    const auto same =
+        check_same_settings(*stream, {.shards = command.shards(),
+                                      .retention_ms = new_stream->retention_ms,
+                                      .retention_bytes = new_stream->retention_bytes});
     if (!same) return same.error();
     return StreamCreated{.id = stream->id, .existed = true};
   }
@@ -295,13 +296,13 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   }
   const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
   next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);
-  wanted->id = id;
-  wanted->shards = place_stream(id, command.shards(), data_groups_);
-  wanted->created = now;
-  wanted->creator = command.creator();
-  wanted->from_kafka = command.from_kafka();
+  new_stream->id = id;
+  new_stream->shards = place_stream(id, command.shards(), data_groups_);
+  new_stream->created = now;
+  new_stream->creator = command.creator();
+  new_stream->from_kafka = command.from_kafka();
   shards_by_creator_[command.creator()] += command.shards();
-  streams_.emplace(id, *std::move(wanted));
+  streams_.emplace(id, *std::move(new_stream));
   by_name_.emplace(command.name(), id);
   metadata_changed(id);
   return StreamCreated{.id = id};
@@ -312,15 +313,15 @@ Result<void> MetaState::check_shard_quota(const std::string& creator, std::uint3
   const auto user = users->find(creator);
   if (user == users->end() || user->second.may(Permission::kAdmin, {})) return {};
   const auto found = shards_by_creator_.find(creator);
-  const std::uint64_t held = found == shards_by_creator_.end() ? 0 : found->second;
+  const std::uint64_t owned_shards = found == shards_by_creator_.end() ? 0 : found->second;
   const std::uint32_t limit = user->second.max_shards.value_or(kDefaultMaxShards);
-  if (held + shards <= limit) return {};
+  if (owned_shards + shards <= limit) return {};
   // Not kOverloaded, for the same reason as at the stream limit.
   return fail(Errc::kInvalidArgument,
               fmt::format("user '{}' has created {} of at most {} shards, and the stream needs {}; "
                           "delete streams, or raise the limit with: logctl users set {} "
                           "--max-shards N",
-                          creator, held, limit, shards, creator));
+                          creator, owned_shards, limit, shards, creator));
 }
 
 MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
@@ -374,9 +375,9 @@ MetaOutcome MetaState::delete_stream(const std::string& name, StreamId required_
                  fmt::format("stream '{}' has another ID than {}, and was not deleted", name,
                              required_id.value()));
   }
-  std::uint64_t& held = shards_by_creator_.at(stream->creator);
-  held -= stream->target_shards();
-  if (held == 0) shards_by_creator_.erase(stream->creator);
+  std::uint64_t& owned_shards = shards_by_creator_.at(stream->creator);
+  owned_shards -= stream->target_shards();
+  if (owned_shards == 0) shards_by_creator_.erase(stream->creator);
   documents_.unmark({.list = "streams", .id = name});
   by_name_.erase(name);
   streams_.erase(id);

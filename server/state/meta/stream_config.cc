@@ -222,9 +222,10 @@ void derive_retention(net::StreamRoute& stream) {
     return;
   }
   stream.retention_ms = config_number(stream, kRetentionMs).value_or(stream.retention_ms);
-  if (const auto each = config_number(stream, kRetentionBytes)) {
+  if (const auto bytes_per_shard = config_number(stream, kRetentionBytes)) {
     const auto shards = static_cast<std::int64_t>(stream.shards.size());
-    if (*each < 0 || __builtin_mul_overflow(*each, shards, &stream.retention_bytes)) {
+    if (*bytes_per_shard < 0 ||
+        __builtin_mul_overflow(*bytes_per_shard, shards, &stream.retention_bytes)) {
       stream.retention_bytes = -1;
     }
   }

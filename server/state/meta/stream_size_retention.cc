@@ -86,7 +86,7 @@ std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& st
 
 std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint64_t excess) {
   // Up to this time the oldest records of every shard are known.
-  WallTime known = WallTime::max();
+  WallTime known_until = WallTime::max();
   std::vector<std::pair<ShardNumber, net::SizeBucket>> chunks;
   for (const auto& [number, shard_report] : stream.shards) {
     std::uint64_t covered_bytes = 0;
@@ -95,19 +95,19 @@ std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint6
       covered_bytes += chunk.bytes;
     }
     if (covered_bytes >= shard_report.size.bytes) continue;
-    known =
-        std::min(known, shard_report.size.oldest.empty() ? WallTime::min()
-                                                         : shard_report.size.oldest.back().last);
+    known_until = std::min(known_until, shard_report.size.oldest.empty()
+                                            ? WallTime::min()
+                                            : shard_report.size.oldest.back().last);
   }
   std::ranges::sort(chunks, {},
                     [](const auto& each) { return std::tuple(each.second.last, each.first); });
   std::map<ShardNumber, WallTime> cuts;
-  std::uint64_t gone = 0;
+  std::uint64_t cut_bytes = 0;
   for (const auto& [number, chunk] : chunks) {
     // A chunk that is too large is reported in smaller chunks once the excess has shrunk.
-    const bool fits = chunk.one_batch || gone + chunk.bytes <= excess;
-    if (gone >= excess || chunk.last > known || !fits) break;
-    gone += chunk.bytes;
+    const bool fits = chunk.one_batch || cut_bytes + chunk.bytes <= excess;
+    if (cut_bytes >= excess || chunk.last > known_until || !fits) break;
+    cut_bytes += chunk.bytes;
     cuts[number] = chunk.last;
   }
   std::vector<net::ShardCut> chosen;

@@ -602,13 +602,13 @@ Result<void> UserTable::log_in(const schema::LogIn& command, WallTime now) {
                            ? provider->second->issuer == command.issuer()
                            : command.issuer().empty() && is_proxy(identity.provider);
   if (!trusted) return fail(Errc::kUnauthenticated, "the provider or proxy has been removed");
-  const User* const known = users_.find_external(identity);
-  const bool is_new = known == nullptr;
+  const User* const existing_user = users_.find_external(identity);
+  const bool is_new = existing_user == nullptr;
   User user = is_new ? User{.name = identity.user_name(command.issuer()),
                             .rules = {},
                             .keys = {},
                             .kind = UserKind::kExternal}
-                     : *known;
+                     : *existing_user;
   TRY_ASSIGN(stored, identity_after_login(users_, std::move(identity)));
   user.identity = std::move(stored);
   user.last_login = now;

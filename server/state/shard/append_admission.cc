@@ -100,10 +100,10 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue
   // The producer state as it will be once all entries in flight are applied.
   ProducerState session = applied_session(shard, request.producer->id, request.retained_from);
   std::optional<LogId> depends_on;
-  const std::span<const ProducerInFlight> own = shard_queue == nullptr
-                                                    ? std::span<const ProducerInFlight>()
-                                                    : shard_queue->of(request.producer->id);
-  for (const auto& [batch, producer_info] : own) {
+  const std::span<const ProducerInFlight> producer_batches =
+      shard_queue == nullptr ? std::span<const ProducerInFlight>()
+                             : shard_queue->of(request.producer->id);
+  for (const auto& [batch, producer_info] : producer_batches) {
     const bool same =
         producer_info == *request.producer && batch.record_count == request.record_count;
     if (same || is_content_id(producer_info.id)) {
@@ -128,11 +128,12 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue
   if (const auto* error = std::get_if<Error>(&verdict)) {
     return Refused{.error = *error, .depends_on = depends_on};
   }
-  if (own.size() >= ProducerState::kBatchesMax) {
-    return Refused{
-        .error = Error(Errc::kOverloaded, fmt::format("producer {} has {} unacknowledged batches "
-                                                      "in this shard, which is the limit; retry",
-                                                      request.producer->id.value(), own.size()))};
+  if (producer_batches.size() >= ProducerState::kBatchesMax) {
+    return Refused{.error =
+                       Error(Errc::kOverloaded,
+                             fmt::format("producer {} has {} unacknowledged batches "
+                                         "in this shard, which is the limit; retry",
+                                         request.producer->id.value(), producer_batches.size()))};
   }
   return Admitted{.base_offset = next};
 }
@@ -186,10 +187,11 @@ void Admission::retire(const Entry& entry) {
   const InFlight& oldest = shard_queue.queue.front();
   CHECK(oldest.id == entry.header.id());
   if (oldest.producer) {
-    const auto own = shard_queue.by_producer.find(*oldest.producer);
-    CHECK(own != shard_queue.by_producer.end() && own->second.front().batch.id == oldest.id);
-    own->second.erase(own->second.begin());
-    if (own->second.empty()) shard_queue.by_producer.erase(own);
+    const auto producer_queue = shard_queue.by_producer.find(*oldest.producer);
+    CHECK(producer_queue != shard_queue.by_producer.end() &&
+          producer_queue->second.front().batch.id == oldest.id);
+    producer_queue->second.erase(producer_queue->second.begin());
+    if (producer_queue->second.empty()) shard_queue.by_producer.erase(producer_queue);
   }
   shard_queue.queue.pop_front();
   if (shard_queue.queue.empty()) in_flight_.erase(found);

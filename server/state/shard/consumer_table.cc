@@ -203,8 +203,8 @@ std::size_t ConsumerTable::growth_limit(const ConsumerKey& key, const StoredCons
   };
   const std::size_t free = shard_bytes_max - std::min(shard_bytes_max, with_it(bytes_, key.home));
   if (stored.creator.empty()) return free;
-  const std::size_t held = with_it(creator_bytes_, std::pair(key.home, stored.creator));
-  return (free - std::min(free, held)) / 2;
+  const std::size_t held_bytes = with_it(creator_bytes_, std::pair(key.home, stored.creator));
+  return (free - std::min(free, held_bytes)) / 2;
 }
 
 void ConsumerTable::count(const ConsumerKey& key, const StoredConsumers& stored) {

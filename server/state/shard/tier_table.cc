@@ -85,15 +85,15 @@ bool TierTable::append(const SublistPtr& sublist) {
     // Readers find a range in its sublist by a binary search, and rely on its success.
     if (std::exchange(previous, key) >= key) return false;
     if (part.first() == part.end()) continue;
-    auto& known = ranges_[key];
-    const bool follows = known.empty() || known.back().end.value() <= part.first();
+    auto& shard_ranges = ranges_[key];
+    const bool follows = shard_ranges.empty() || shard_ranges.back().end.value() <= part.first();
     if (!follows || part.first() > part.end() || !sublist->has_object()) return false;
     const std::int64_t last = part.last_append_us();
-    known.push_back({.first = Offset(part.first()),
-                     .end = Offset(part.end()),
-                     .bytes = part.bytes(),
-                     .last_append = wall_time(last != 0 ? last : sublist->until_us()),
-                     .sublist = sublist});
+    shard_ranges.push_back({.first = Offset(part.first()),
+                            .end = Offset(part.end()),
+                            .bytes = part.bytes(),
+                            .last_append = wall_time(last != 0 ? last : sublist->until_us()),
+                            .sublist = sublist});
     ++range_count_;
   }
   sublists_.push_back(sublist);
@@ -142,8 +142,8 @@ void TierTable::take_changes(std::vector<storage::StateWrite>& writes) {
 void TierTable::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   if (version_ != WallTime()) visit(kTierVersionKey, big_endian_micros(to_micros(version_)));
-  for (const SublistPtr& each : sublists_)
-    visit(sublist_state_key(*each), each->SerializeAsString());
+  for (const SublistPtr& sublist : sublists_)
+    visit(sublist_state_key(*sublist), sublist->SerializeAsString());
 }
 
 Result<void> TierTable::restore(std::string_view key, std::string_view value) {
