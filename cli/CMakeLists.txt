@@ -23,7 +23,7 @@ lignum_library(lignum_cli FRONT_END
     agent/follow_state.cc
     agent/followed_file.cc
     agent/input_supervisor.cc
-    agent/journal_file.cc
+    agent/journal_reader.cc
     agent/journal_record.cc
     agent/journal_follower.cc
     agent/log_file.cc

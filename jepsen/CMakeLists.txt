@@ -11,7 +11,7 @@ lignum_library(lignum_explore
 # The history checker. Independent of the code that it checks.
 lignum_library(lignum_check
   SOURCES check/final_log.cc check/history.cc
-          check/history_text.cc check/history_tokens.cc check/linearizability_checker.cc
+          check/history_text.cc check/history_tokenizer.cc check/linearizability_checker.cc
           check/real_time_order_check.cc check/reader_check.cc check/violation.cc
   PUBLIC lignum_base)
 

@@ -44,7 +44,7 @@ lignum_library(lignum_wire
     wire/resource_budget.cc
     wire/buffers.cc
     wire/protocol_detector.cc
-    wire/unauthenticated_limits.cc
+    wire/login_slots.cc
     wire/memory_meter.cc
     wire/message_framing.cc
     wire/rpc_session.cc

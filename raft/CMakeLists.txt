@@ -17,7 +17,7 @@ lignum_library(lignum_raft
     options.cc
     progress.cc
     quorum.cc
-    read_tracker.cc
+    read_index_tracker.cc
     reconfiguration.cc
     quorum_loss_recovery.cc
     write_tracker.cc

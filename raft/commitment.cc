@@ -13,7 +13,7 @@
 #include "raft/entry.h"
 #include "raft/leader.h"
 #include "raft/messages.h"
-#include "raft/read_tracker.h"
+#include "raft/read_index_tracker.h"
 
 namespace lignum::raft {
 

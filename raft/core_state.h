@@ -25,7 +25,7 @@
 #include "raft/log_view.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
-#include "raft/read_tracker.h"
+#include "raft/read_index_tracker.h"
 #include "raft/write_tracker.h"
 
 namespace lignum::raft {

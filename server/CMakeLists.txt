@@ -92,7 +92,7 @@ lignum_library(lignum_group
     replica/follower_space.cc
     replica/housekeeper.cc
     replica/initial_state.cc
-    replica/leadership_transfer.cc
+    replica/leadership.cc
     replica/log_writer.cc
     replica/repair/log_repairer.cc
     replica/repair/log_scrubber.cc
@@ -163,7 +163,7 @@ lignum_library(lignum_service
     service/node_handlers.cc
     service/node_ingest_rules.cc
     service/quota.cc
-    service/read_helpers.cc
+    service/read_replies.cc
     service/authorization.cc
     service/search.cc
     service/shard_section_routing.cc
@@ -350,7 +350,7 @@ lignum_library(lignum_alerts FRONT_END
     alerts/delivery_planner.cc
     alerts/evaluator.cc
     alerts/query_set.cc
-    alerts/redaction.cc
+    alerts/redactor.cc
     alerts/rule_plan.cc
     alerts/rule_scanner.cc
     alerts/rule_state.cc

@@ -90,7 +90,7 @@ lignum_library(lignum_log
     log/retained_entry_reader.cc
     log/column_bundle.cc
     log/log_cleaner.cc
-    log/log_read_path.cc
+    log/log_contents.cc
     log/log_recovery.cc
     log/log_repair.cc
     log/log_replacement.cc

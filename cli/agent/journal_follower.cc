@@ -28,7 +28,7 @@
 #include "cli/agent/follow_options.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
-#include "cli/agent/journal_file.h"
+#include "cli/agent/journal_reader.h"
 #include "cli/agent/journal_record.h"
 #include "cli/agent/log_file.h"
 #include "cli/input/multiline_assembler.h"

@@ -17,7 +17,7 @@
 
 #include "cli/agent/follow_options.h"
 #include "cli/agent/followed_file.h"
-#include "cli/agent/journal_file.h"
+#include "cli/agent/journal_reader.h"
 #include "cli/input/multiline.h"
 #include "net/client/client.h"
 #include "net/ingest/item_reader.h"

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "cli/agent/follow_options.h"
-#include "cli/agent/journal_file.h"
+#include "cli/agent/journal_reader.h"
 #include "cli/input/multiline.h"
 #include "net/client/client.h"
 #include "net/ingest/record_builder.h"

@@ -25,8 +25,8 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/cursor_store.h"
 #include "cli/commands/documents.h"
-#include "cli/commands/read_cursor.h"
 #include "cli/commands/read_pipeline.h"
 #include "cli/commands/search_progress.h"
 #include "cli/config/flag_value.h"

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
-#include "jepsen/check/history_tokens.h"
+#include "jepsen/check/history_tokenizer.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

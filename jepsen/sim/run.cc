@@ -590,7 +590,7 @@ class Run final : public NodeObserver {
     }
     phase(4, "audit");
     workload_->finish();
-    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero())
+    FinalCheck(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero())
         .check_remaining();
   }
 
@@ -600,8 +600,8 @@ class Run final : public NodeObserver {
     for (const auto& node : nodes_) {
       if (node->state() != SimNode::State::kServing) return late("a node does not serve");
     }
-    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero(),
-          tier_ ? &tier_->checker().repository() : nullptr)
+    FinalCheck(world_, *workload_, all_nodes(), plan_.faults.corruption > Duration::zero(),
+               tier_ ? &tier_->checker().repository() : nullptr)
         .check_all();
   }
 
@@ -644,7 +644,7 @@ RunReport run_plan(const RunPlan& plan, std::FILE* trace_output) {
   }
   RunReport report = Run(plan, trace_output).execute();
   if (plan.rolls_back && report.verdict == Verdict::kClean) {
-    run_scenario<Rollback>(plan, plan.node, trace_output, report);
+    run_scenario<DataDirectoryRollback>(plan, plan.node, trace_output, report);
   }
   if (plan.bootstraps && report.verdict == Verdict::kClean) {
     run_scenario<BootstrapScenario>(plan, plan.node, trace_output, report);

@@ -25,8 +25,8 @@
 
 #include "net/rpc/fair_cpu_scheduler.h"
 #include "net/rpc/reactor_queue.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/session.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 

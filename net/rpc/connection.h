@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "net/rpc/fair_cpu_scheduler.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/session.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {

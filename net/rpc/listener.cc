@@ -32,8 +32,8 @@
 #include <vector>
 
 #include "net/rpc/connection.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/session.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"

@@ -13,8 +13,8 @@
 #include <string>
 #include <vector>
 
+#include "net/wire/login_slots.h"
 #include "net/wire/session.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 

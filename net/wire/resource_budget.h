@@ -24,7 +24,7 @@
 #include <string>
 #include <vector>
 
-#include "net/wire/unauthenticated_limits.h"
+#include "net/wire/login_slots.h"
 #include "raft/base/error.h"
 
 namespace lignum::net {

@@ -72,7 +72,7 @@ class Session {
   [[nodiscard]] virtual bool finished() const = 0;
   // True if the peer has proved that it belongs to the cluster, or has logged in with a valid key.
   // It then no longer counts against the limits for unauthenticated connections
-  // (unauthenticated_limits.h), and may stay connected above the connection limit.
+  // (login_slots.h), and may stay connected above the connection limit.
   [[nodiscard]] virtual bool is_trusted() const { return false; }
   // The memory of the connection that no request or reply is charged for.
   [[nodiscard]] virtual std::size_t buffer_bytes() const { return 0; }

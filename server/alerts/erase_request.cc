@@ -23,7 +23,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/alerts/redaction.h"
+#include "server/alerts/redactor.h"
 #include "server/alerts/rule_requests.h"
 #include "server/alerts/state_log.h"
 #include "server/base/stream_validation.h"

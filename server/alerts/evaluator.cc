@@ -21,7 +21,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/alerts/delivery_planner.h"
-#include "server/alerts/redaction.h"
+#include "server/alerts/redactor.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/rule_window.h"

@@ -97,7 +97,7 @@ class Evaluator {
   // Call it when results have arrived, and at least once a second. Blocks in the store.
   [[nodiscard]] Outputs step(Inputs inputs);
   [[nodiscard]] EvaluatorStatus status() const;
-  // Removes `text` from all states (redaction.h), and commits a checkpoint. Discards all windows,
+  // Removes `text` from all states (redactor.h), and commits a checkpoint. Discards all windows,
   // scans and sample lines, so that the records are read again. Fails with kUnavailable if the
   // store does.
   [[nodiscard]] Result<void> erase(const std::string& text, const Now& now);

@@ -21,8 +21,8 @@
 #include <vector>
 
 #include "net/wire/client_credentials.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

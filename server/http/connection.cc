@@ -21,8 +21,8 @@
 #include <utility>
 
 #include "net/tls/tls_engine.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/http/transport.h"

@@ -35,8 +35,8 @@
 #include <utility>
 
 #include "net/tls/tls_server.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"

@@ -14,12 +14,12 @@
 #include <vector>
 
 #include "net/wire/buffers.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_resources.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"

@@ -24,8 +24,8 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/logging.h"

@@ -40,7 +40,7 @@
 #include "server/replica/disk_space_guard.h"
 #include "server/replica/disk_watchdog.h"
 #include "server/replica/housekeeper.h"
-#include "server/replica/leadership_transfer.h"
+#include "server/replica/leadership.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/replica/snapshot/snapshot_receiver.h"

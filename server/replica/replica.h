@@ -40,7 +40,7 @@
 #include "server/replica/disk_watchdog.h"
 #include "server/replica/follower_space.h"
 #include "server/replica/housekeeper.h"
-#include "server/replica/leadership_transfer.h"
+#include "server/replica/leadership.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/repair/log_scrubber.h"
 #include "server/replica/repair/repair_source.h"

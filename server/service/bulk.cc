@@ -39,7 +39,7 @@
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/read_helpers.h"
+#include "server/service/read_replies.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
 #include "server/state/meta/stream_config.h"

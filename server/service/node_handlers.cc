@@ -11,8 +11,8 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"

@@ -26,7 +26,7 @@
 #include "raft/base/types.h"
 #include "storage/log/log.h"
 #include "storage/log/log_cleaner.h"
-#include "storage/log/log_read_path.h"
+#include "storage/log/log_contents.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 

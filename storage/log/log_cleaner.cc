@@ -29,7 +29,7 @@
 #include "storage/log/footer_set.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
-#include "storage/log/log_read_path.h"
+#include "storage/log/log_contents.h"
 #include "storage/log/manifest.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"

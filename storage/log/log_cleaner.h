@@ -20,7 +20,7 @@
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
-#include "storage/log/log_read_path.h"
+#include "storage/log/log_contents.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 

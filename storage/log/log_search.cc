@@ -28,7 +28,7 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
-#include "storage/log/log_read_path.h"
+#include "storage/log/log_contents.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 

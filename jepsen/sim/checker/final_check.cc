@@ -52,7 +52,7 @@ const server::Replica* replica_of(SimNode& node, GroupId group) {
 
 }  // namespace
 
-std::vector<ShardKey> Audit::shards() const {
+std::vector<ShardKey> FinalCheck::shards() const {
   std::vector<ShardKey> shards;
   for (const WorkloadStream& stream : workload_.streams()) {
     for (std::uint32_t shard = 0; shard < stream.shards; ++shard) {
@@ -62,7 +62,8 @@ std::vector<ShardKey> Audit::shards() const {
   return shards;
 }
 
-ShardExtent Audit::extent_of(GroupId group, const server::ShardState& state, ShardKey key) const {
+ShardExtent FinalCheck::extent_of(GroupId group, const server::ShardState& state,
+                                  ShardKey key) const {
   const server::Shard& section = state.shards().at(key);
   ShardExtent extent{.group = group, .shard = key, .start = section.start, .next = section.next};
   if (tier_ == nullptr) return extent;
@@ -74,7 +75,7 @@ ShardExtent Audit::extent_of(GroupId group, const server::ShardState& state, Sha
   return extent;
 }
 
-std::vector<Audit::Copy> Audit::copies() const {
+std::vector<FinalCheck::Copy> FinalCheck::copies() const {
   const std::vector<ShardKey> watched = shards();
   std::vector<Copy> copies;
   for (SimNode* node : nodes_) {
@@ -92,7 +93,7 @@ std::vector<Audit::Copy> Audit::copies() const {
   return copies;
 }
 
-std::map<GroupId, Index> Audit::living() const {
+std::map<GroupId, Index> FinalCheck::living() const {
   std::map<GroupId, Index> living;
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kServing) continue;
@@ -106,19 +107,19 @@ std::map<GroupId, Index> Audit::living() const {
   return living;
 }
 
-Index Audit::applied(SimNode& node, GroupId group) {
+Index FinalCheck::applied(SimNode& node, GroupId group) {
   const server::Replica* const found = replica_of(node, group);
   return found == nullptr ? Index() : found->applied().index;
 }
 
-void Audit::cut_power() {
+void FinalCheck::cut_power() {
   for (SimNode* node : nodes_) {
     if (node->state() == SimNode::State::kDown) continue;
     node->power_cut({.data = Survival::kNone, .names = Survival::kNone});
   }
 }
 
-void Audit::compare_states() {
+void FinalCheck::compare_states() {
   std::map<GroupId, std::pair<HostNumber, std::map<ShardKey, server::Shard>>> first;
   for (SimNode* node : nodes_) {
     const auto hosted_groups = node->host()->router().hosted_groups();
@@ -134,7 +135,7 @@ void Audit::compare_states() {
   }
 }
 
-void Audit::check_snapshot_files() const {
+void FinalCheck::check_snapshot_files() const {
   const WithoutBuggify plain;
   for (SimNode* node : nodes_) {
     const auto root = node->disk().root();
@@ -151,8 +152,8 @@ void Audit::check_snapshot_files() const {
   }
 }
 
-void Audit::validate_snapshot_file(const SimNode& node,
-                                   const Result<storage::SnapshotFileCheck>& check) const {
+void FinalCheck::validate_snapshot_file(const SimNode& node,
+                                        const Result<storage::SnapshotFileCheck>& check) const {
   const bool newer = !check && check.error().code() == Errc::kUnsupported;
   const bool injected = corrupt_ && node.snapshot_files_corrupted();
   if (check ? check->corruption.empty() || injected : newer && injected) return;
@@ -161,7 +162,7 @@ void Audit::validate_snapshot_file(const SimNode& node,
                              check ? check->corruption : check.error().describe()));
 }
 
-void Audit::add_logs(ShardKey shard, const Sections& sections) {
+void FinalCheck::add_logs(ShardKey shard, const Sections& sections) {
   std::set<HostNumber> holders;
   for (const auto& [number, copies] : sections) {
     for (const auto& [node, copy] : copies) holders.insert(node);
@@ -178,7 +179,7 @@ void Audit::add_logs(ShardKey shard, const Sections& sections) {
   }
 }
 
-void Audit::check_all() {
+void FinalCheck::check_all() {
   compare_states();
   const std::vector<Copy> all = copies();
   cut_power();
@@ -197,7 +198,7 @@ void Audit::check_all() {
   report_violations(world_, check_history(workload_.history()));
 }
 
-void Audit::check_remaining() {
+void FinalCheck::check_remaining() {
   const std::vector<Copy> all = copies();
   const std::map<GroupId, Index> leading = living();
   std::map<const Copy*, Index> reached;

@@ -31,13 +31,13 @@ namespace lignum::jepsen {
 // shards of groups with a leader are checked in full.
 //
 // The audit cuts the power of every node, so that it reads only durable data. Deterministic.
-class Audit {
+class FinalCheck {
  public:
   // All arguments must outlive this object. `corrupt` means that files were corrupted at rest.
   // Corrupt snapshot files are tolerated only on nodes with snapshot_files_corrupted(). `tier` has
   // the offloaded records, if there are any.
-  Audit(World& world, Workload& workload, std::vector<SimNode*> nodes, bool corrupt,
-        net::BackupRepository* tier = nullptr)
+  FinalCheck(World& world, Workload& workload, std::vector<SimNode*> nodes, bool corrupt,
+             net::BackupRepository* tier = nullptr)
       : world_(world),
         workload_(workload),
         nodes_(std::move(nodes)),

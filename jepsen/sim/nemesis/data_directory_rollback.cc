@@ -45,7 +45,7 @@ NodePlan alone(NodePlan plan) {
 
 }  // namespace
 
-Rollback::Rollback(World& world, NodePlan plan)
+DataDirectoryRollback::DataDirectoryRollback(World& world, NodePlan plan)
     : world_(world),
       random_(world.stream("rollback")),
       // The node, the writers, two readers, and the client that reads the entire log after each
@@ -53,18 +53,18 @@ Rollback::Rollback(World& world, NodePlan plan)
       network_(world, 1 + kWriters + 2 + kRounds),
       node_(world, network_, 0, alone(std::move(plan)), *this) {}
 
-Rollback::~Rollback() = default;
+DataDirectoryRollback::~DataDirectoryRollback() = default;
 
-void Rollback::on_refused(SimNode& /*node*/, const std::string& why) {
+void DataDirectoryRollback::on_refused(SimNode& /*node*/, const std::string& why) {
   (void)violation("the node does not start: " + why);
 }
 
-bool Rollback::violation(const std::string& what) {
+bool DataDirectoryRollback::violation(const std::string& what) {
   if (!world_.violation()) world_.violate(Verdict::kSafety, "rollback: " + what);
   return false;
 }
 
-std::unique_ptr<SimClient> Rollback::new_client() {
+std::unique_ptr<SimClient> DataDirectoryRollback::new_client() {
   const HostNumber host = next_host_++;
   return std::make_unique<SimClient>(world_, network_,
                                      SimClientOptions{.host = host,
@@ -75,21 +75,21 @@ std::unique_ptr<SimClient> Rollback::new_client() {
                                                       .on_acknowledged = [] {}});
 }
 
-void Rollback::run_for(Duration span) {
+void DataDirectoryRollback::run_for(Duration span) {
   const MonotonicTime until = world_.now() + span;
   bool passed = false;
   world_.queue.after(span, [&passed] { passed = true; });
   while (!passed && !world_.violation() && world_.now() <= until) world_.queue.step();
 }
 
-bool Rollback::wait_for(const std::string& what, const std::function<bool()>& done) {
+bool DataDirectoryRollback::wait_for(const std::string& what, const std::function<bool()>& done) {
   const MonotonicTime until = world_.now() + 60 * kSecond;
   while (!done() && !world_.violation() && world_.now() < until) run_for(20 * kMillisecond);
   if (world_.violation()) return false;
   return done() || violation(what);
 }
 
-bool Rollback::stop_node() {
+bool DataDirectoryRollback::stop_node() {
   node_.stop();
   const bool down =
       wait_for("the node does not stop", [this] { return node_.state() == SimNode::State::kDown; });
@@ -97,13 +97,13 @@ bool Rollback::stop_node() {
   return down;
 }
 
-bool Rollback::start_node() {
+bool DataDirectoryRollback::start_node() {
   node_.start();
   return wait_for("the node does not serve",
                   [this] { return node_.state() == SimNode::State::kServing; });
 }
 
-bool Rollback::make_stream() {
+bool DataDirectoryRollback::make_stream() {
   bool made = false;
   net::Call call;
   call.request.mutable_create_stream()->set_name(kStream);
@@ -117,7 +117,7 @@ bool Rollback::make_stream() {
   return wait_for("the stream cannot be created", [&made] { return made; });
 }
 
-void Rollback::append(std::uint32_t writer) {
+void DataDirectoryRollback::append(std::uint32_t writer) {
   world_.queue.after(draw_between(random_, kMillisecond, 60 * kMillisecond),
                      [this, writer] { append(writer); });
   if (!appending_) return;
@@ -135,7 +135,7 @@ void Rollback::append(std::uint32_t writer) {
   if (taken) ++open_;
 }
 
-void Rollback::read_on(Reader& reader) {
+void DataDirectoryRollback::read_on(Reader& reader) {
   if (away_ && !reader.follows) {
     world_.queue.after(100 * kMillisecond, [this, &reader] { read_on(reader); });
     return;
@@ -151,7 +151,7 @@ void Rollback::read_on(Reader& reader) {
   reader.client->open_tail(options, [this, &reader](SimTail& tail) { on_update(reader, tail); });
 }
 
-void Rollback::on_update(Reader& reader, SimTail& tail) {
+void DataDirectoryRollback::on_update(Reader& reader, SimTail& tail) {
   while (!tail.closed) {
     const auto next = tail.reader.next();
     const ReadRecord* record = nullptr;
@@ -179,13 +179,13 @@ void Rollback::on_update(Reader& reader, SimTail& tail) {
   }
 }
 
-bool Rollback::copy() {
+bool DataDirectoryRollback::copy() {
   if (!stop_node()) return false;
   copies_.push_back({.data = node_.copy(), .acked = acked_});
   return start_node();
 }
 
-bool Rollback::put_back() {
+bool DataDirectoryRollback::put_back() {
   if (!stop_node()) return false;
   ++world_.faults["data directory rolled back"];
   const Copy& copy = copies_.at(random_.below(copies_.size()));
@@ -194,7 +194,7 @@ bool Rollback::put_back() {
   return start_node();
 }
 
-bool Rollback::read_all(Records& log) {
+bool DataDirectoryRollback::read_all(Records& log) {
   const auto client = new_client();
   bool ended = false;
   const TailOptions all{.streams = {kStream}, .start = {.kind = TailStart::Kind::kEarliest}};
@@ -219,7 +219,7 @@ bool Rollback::read_all(Records& log) {
   return wait_for("the log is not read to its end", [&ended] { return ended; });
 }
 
-bool Rollback::verify() {
+bool DataDirectoryRollback::verify() {
   appending_ = false;
   if (!wait_for("an append has no outcome", [this] { return open_ == 0; })) return false;
   Records log;
@@ -241,7 +241,7 @@ bool Rollback::verify() {
   });
 }
 
-void Rollback::play() {
+void DataDirectoryRollback::play() {
   if (!start_node()) return;
   for (std::size_t i = 0; i < kWriters; ++i) {
     writers_.push_back(new_client());

@@ -34,14 +34,14 @@ namespace lignum::jepsen {
 //     value twice;
 //   - each reader has seen exactly this log. A reader that had seen more must have been refused and
 //     have started again; otherwise it would miss records, or have records of two histories.
-class Rollback final : public NodeObserver {
+class DataDirectoryRollback final : public NodeObserver {
  public:
   // `plan` has the limits of the node. The world must outlive this object, and must run no events
   // after play().
-  Rollback(World& world, NodePlan plan);
-  ~Rollback() override;
-  Rollback(const Rollback&) = delete;
-  Rollback& operator=(const Rollback&) = delete;
+  DataDirectoryRollback(World& world, NodePlan plan);
+  ~DataDirectoryRollback() override;
+  DataDirectoryRollback(const DataDirectoryRollback&) = delete;
+  DataDirectoryRollback& operator=(const DataDirectoryRollback&) = delete;
 
   // Runs the scenario to its end or to the first violation.
   void play();

@@ -39,7 +39,7 @@
 #include "storage/format/record_erasure.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
-#include "storage/log/log_read_path.h"
+#include "storage/log/log_contents.h"
 
 namespace lignum::server {
 

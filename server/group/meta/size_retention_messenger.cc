@@ -16,7 +16,7 @@
 namespace lignum::server {
 
 MonotonicTime SizeRetentionMessenger::on_timer(const Now& now,
-                                               const StreamLimits::LimitOf& limit_of) {
+                                               const StreamSizeRetention::LimitOf& limit_of) {
   if (now.monotonic < next_) return next_;
   next_ = now.monotonic + kTick;
   const auto leader =
@@ -34,7 +34,7 @@ MonotonicTime SizeRetentionMessenger::on_timer(const Now& now,
   return next_;
 }
 
-void SizeRetentionMessenger::decide(const Now& now, const StreamLimits::LimitOf& limit_of) {
+void SizeRetentionMessenger::decide(const Now& now, const StreamSizeRetention::LimitOf& limit_of) {
   const ReplicaId self = replica_.core().self();
   limits_.observe(self, sizes_.take_updates(now.monotonic), now.monotonic);
   for (auto& [node, streams] : limits_.decide(limit_of, now.monotonic)) {

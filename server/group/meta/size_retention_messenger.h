@@ -32,7 +32,7 @@ class SizeRetentionMessenger {
 
   // Reports the sizes and, on the metadata leader, decides the trim points. `limit_of` returns the
   // size limit of a stream. Returns when it must be called next.
-  MonotonicTime on_timer(const Now& now, const StreamLimits::LimitOf& limit_of);
+  MonotonicTime on_timer(const Now& now, const StreamSizeRetention::LimitOf& limit_of);
   // Handles the shard sizes that another node reports to the metadata leader.
   void receive(const net::SizeReport& report);
   // Handles the metadata leader's trim points.
@@ -40,12 +40,12 @@ class SizeRetentionMessenger {
 
  private:
   void report_to(const ReplicaId& leader, const Now& now);
-  void decide(const Now& now, const StreamLimits::LimitOf& limit_of);
+  void decide(const Now& now, const StreamSizeRetention::LimitOf& limit_of);
 
   const Replica& replica_;
   SizeRetentionState& sizes_;
   Env& env_;
-  StreamLimits limits_;
+  StreamSizeRetention limits_;
   MonotonicTime next_;
   // The leader that got the last report. The decisions of others are ignored.
   std::optional<ReplicaId> leader_;

@@ -18,8 +18,9 @@
 
 namespace lignum::server {
 
-void StreamLimits::observe(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
-                           MonotonicTime now) {
+void StreamSizeRetention::observe(const ReplicaId& from,
+                                  std::span<const net::SizeReport::Shard> shards,
+                                  MonotonicTime now) {
   for (const net::SizeReport::Shard& shard : shards) {
     streams_[shard.key.stream].shards.insert_or_assign(
         shard.key.shard,
@@ -27,7 +28,8 @@ void StreamLimits::observe(const ReplicaId& from, std::span<const net::SizeRepor
   }
 }
 
-StreamLimits::Decisions StreamLimits::decide(const LimitOf& limit_of, MonotonicTime now) {
+StreamSizeRetention::Decisions StreamSizeRetention::decide(const LimitOf& limit_of,
+                                                           MonotonicTime now) {
   Decisions decisions;
   for (auto at = streams_.begin(); at != streams_.end();) {
     Stream& stream = at->second;
@@ -48,8 +50,8 @@ StreamLimits::Decisions StreamLimits::decide(const LimitOf& limit_of, MonotonicT
   return decisions;
 }
 
-std::optional<net::StreamExcess> StreamLimits::decide(StreamId id, Stream& stream,
-                                                      std::uint64_t limit) {
+std::optional<net::StreamExcess> StreamSizeRetention::decide(StreamId id, Stream& stream,
+                                                             std::uint64_t limit) {
   if (stream.pending) {
     const auto open = [&](const net::ShardCut& cut) {
       const auto shard = stream.shards.find(cut.shard);
@@ -71,7 +73,7 @@ std::optional<net::StreamExcess> StreamLimits::decide(StreamId id, Stream& strea
   return stream.pending;
 }
 
-std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& stream) {
+std::vector<net::ShardCut> StreamSizeRetention::cuts_of_older_sections(const Stream& stream) {
   std::vector<net::ShardCut> cuts;
   // By shard, the latest cut among the newer sections.
   std::map<ShardNumber, WallTime> latest;
@@ -84,7 +86,7 @@ std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& st
   return cuts;
 }
 
-std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint64_t excess) {
+std::vector<net::ShardCut> StreamSizeRetention::choose(const Stream& stream, std::uint64_t excess) {
   // Up to this time the oldest records of every shard are known.
   WallTime known_until = WallTime::max();
   std::vector<std::pair<ShardNumber, net::SizeBucket>> chunks;

@@ -29,7 +29,7 @@ namespace lignum::server {
 // stream gets its next decision only after the reports show that the last one was applied, so a
 // record is never counted after its deletion was decided. An unreported shard counts as empty,
 // which errs toward deleting less.
-class StreamLimits {
+class StreamSizeRetention {
  public:
   // A shard whose leader has not reported for this long counts as empty.
   static constexpr Duration kSilent = 15 * kSecond;

@@ -17,8 +17,8 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/login_slots.h"
 #include "net/wire/memory_meter.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/error.h"
 
 namespace lignum::net {

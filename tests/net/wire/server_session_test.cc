@@ -18,10 +18,10 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/message_framing.h"
 #include "net/wire/resource_budget.h"
 #include "net/wire/session_resources.h"
-#include "net/wire/unauthenticated_limits.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"

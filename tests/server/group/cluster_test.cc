@@ -24,7 +24,7 @@
 #include "raft/messages.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "server/replica/leadership_transfer.h"
+#include "server/replica/leadership.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "storage/node/state_store.h"

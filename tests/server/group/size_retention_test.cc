@@ -121,7 +121,7 @@ class Model {
   std::vector<std::size_t> starts_;
   std::vector<SizeRetentionState> nodes_;
   std::vector<std::size_t> leaders_;
-  StreamLimits limits_;
+  StreamSizeRetention limits_;
   Random random_{3, "lost"};
   MonotonicTime now_{kSecond};
 };
@@ -196,22 +196,24 @@ net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::
 
 // The records of a shard whose leader stopped reporting do not count.
 TEST(StreamSize, UnreportedShardDoesNotCountTowardLimit) {
-  StreamLimits limits;
+  StreamSizeRetention limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
   const net::SizeBucket all{.last = wall_time(5), .bytes = 90, .one_batch = true};
   limits.observe(kOne, std::vector{shard_of(0, 90, all), shard_of(1, 90, all)}, MonotonicTime());
   EXPECT_EQ(limits.decide(limit, MonotonicTime()).size(), 1U);
-  limits.observe(kOne, std::vector{shard_of(1, 90, all)}, MonotonicTime(StreamLimits::kSilent));
-  EXPECT_TRUE(limits.decide(limit, MonotonicTime(StreamLimits::kSilent) + Duration(1)).empty());
+  limits.observe(kOne, std::vector{shard_of(1, 90, all)},
+                 MonotonicTime(StreamSizeRetention::kSilent));
+  EXPECT_TRUE(
+      limits.decide(limit, MonotonicTime(StreamSizeRetention::kSilent) + Duration(1)).empty());
 }
 
 // Shard 0 may have deleted its records already, though its report is late. If older ones of shard 1
 // took their place, both would be gone.
 TEST(StreamSize, DecisionIsKeptUntilApplied) {
-  StreamLimits limits;
+  StreamSizeRetention limits;
   const auto cuts = [&] {
     const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
-    const StreamLimits::Decisions orders = limits.decide(limit, MonotonicTime());
+    const StreamSizeRetention::Decisions orders = limits.decide(limit, MonotonicTime());
     return orders.empty() ? std::vector<net::ShardCut>() : orders.at(kOne).at(0).cuts;
   };
   limits.observe(kOne,
@@ -231,7 +233,7 @@ TEST(StreamSize, DecisionIsKeptUntilApplied) {
 
 // The newer section counts its records as deleted, but may delete them only after the older ones.
 TEST(StreamSize, TrimsOlderSectionThatReportsLate) {
-  StreamLimits limits;
+  StreamSizeRetention limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
   net::SizeReport::Shard newer = shard_of(10'000, 80, {.last = wall_time(90), .bytes = 80});
   newer.cut = wall_time(50);

@@ -1,4 +1,4 @@
-#include "server/service/read_helpers.h"
+#include "server/service/read_replies.h"
 
 #include <fmt/format.h>
 

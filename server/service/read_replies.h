@@ -1,7 +1,7 @@
 #pragma once
 
-// Helpers shared by the handlers of reads of one shard and of bulk requests (bulk.cc), which read
-// many shards of one Raft group at once.
+// Encodes the replies to reads and to requests for offsets, for the handlers of one shard and for
+// bulk requests (bulk.cc), which read many shards of one group at once.
 
 #include <cstdint>
 #include <vector>

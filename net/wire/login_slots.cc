@@ -1,4 +1,4 @@
-#include "net/wire/unauthenticated_limits.h"
+#include "net/wire/login_slots.h"
 
 #include <cstddef>
 #include <cstdint>

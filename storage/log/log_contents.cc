@@ -1,4 +1,4 @@
-#include "storage/log/log_read_path.h"
+#include "storage/log/log_contents.h"
 
 #include <fmt/format.h>
 

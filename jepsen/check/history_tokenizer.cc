@@ -1,4 +1,4 @@
-#include "jepsen/check/history_tokens.h"
+#include "jepsen/check/history_tokenizer.h"
 
 #include <algorithm>
 #include <charconv>

@@ -1,4 +1,4 @@
-#include "raft/read_tracker.h"
+#include "raft/read_index_tracker.h"
 
 #include <algorithm>
 #include <cstdint>

@@ -1,4 +1,4 @@
-#include "server/replica/leadership_transfer.h"
+#include "server/replica/leadership.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "server/alerts/redaction.h"
+#include "server/alerts/redactor.h"
 
 #include <fmt/format.h>
 

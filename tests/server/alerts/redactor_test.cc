@@ -1,6 +1,6 @@
 // A text that is erased from the rules is neither stored nor sent again.
 
-#include "server/alerts/redaction.h"
+#include "server/alerts/redactor.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

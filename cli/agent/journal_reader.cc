@@ -1,4 +1,4 @@
-#include "cli/agent/journal_file.h"
+#include "cli/agent/journal_reader.h"
 
 #include <fmt/format.h>
 #include <systemd/sd-journal.h>

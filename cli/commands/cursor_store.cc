@@ -1,4 +1,4 @@
-#include "cli/commands/read_cursor.h"
+#include "cli/commands/cursor_store.h"
 
 #include <fmt/format.h>
 
