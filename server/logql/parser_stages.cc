@@ -28,6 +28,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
+#include "storage/text/json_scanner.h"
 #include "storage/text/measure.h"
 
 namespace lignum::server::logql {
@@ -318,6 +319,8 @@ void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
 std::optional<std::string> unescaped(std::string_view text) {
   constexpr std::string_view kLetters = "bfnrt\"\\/'";
   constexpr std::string_view kMeanings = "\b\f\n\r\t\"\\/'";
+  const auto escaped = with_lone_surrogates_escaped(text);
+  if (escaped) text = *escaped;
   std::string out;
   while (true) {
     out += take_front(text, text.find('\\'));

@@ -43,6 +43,8 @@ std::string characters_of(std::string_view quoted) {
   if (quoted.find('\\') == std::string_view::npos) {
     return std::string(quoted.substr(1, quoted.size() - 2));
   }
+  const auto escaped = with_lone_surrogates_escaped(quoted);
+  if (escaped) quoted = *escaped;
   const json::value read = json::parse(json::string_view(quoted.data(), quoted.size()), {},
                                        {.allow_invalid_utf8 = true});
   const json::string& text = read.as_string();
@@ -78,6 +80,10 @@ Result<json::object> parse_object(std::string_view text, JsonRules rules) {
   boost::system::error_code error;
   json::value parsed = json::parse(json::string_view(text.data(), text.size()), error, {},
                                    {.allow_invalid_utf8 = !rules.strict});
+  if (error && !rules.strict) {
+    if (const auto escaped = with_lone_surrogates_escaped(text))
+      return parse_object(*escaped, rules);
+  }
   json::object* object = error ? nullptr : parsed.if_object();
   if (object == nullptr) {
     return fail(Errc::kInvalidArgument,

@@ -29,7 +29,8 @@ struct JsonMember {
 };
 
 struct JsonRules {
-  // Refuse text that is not UTF-8, and objects in which a name occurs twice, at any depth.
+  // Refuse text that is not UTF-8, unpaired surrogates, and objects in which a name occurs twice,
+  // at any depth.
   bool strict = false;
 };
 // kInvalidArgument if `text` is not a JSON object; the message says why.

@@ -25,6 +25,7 @@
 
 #include "raft/base/error.h"
 #include "storage/parse/json_members.h"
+#include "storage/text/json_scanner.h"
 #include "storage/text/regex_limit.h"
 #include "storage/text/utf8.h"
 
@@ -141,6 +142,8 @@ std::string unquote_leniently(std::string_view quoted) {
     const boost::json::value parsed =
         boost::json::parse({quoted.data(), quoted.size()}, error, {}, {.allow_invalid_utf8 = true});
     if (!error) return {parsed.get_string().data(), parsed.get_string().size()};
+    if (const auto escaped = with_lone_surrogates_escaped(quoted))
+      return unquote_leniently(*escaped);
   }
   quoted.remove_prefix(1);
   if (quoted.ends_with('"')) quoted.remove_suffix(1);

@@ -33,6 +33,7 @@
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/member_labels.h"
+#include "storage/text/json_scanner.h"
 
 namespace lignum::query {
 
@@ -355,8 +356,10 @@ class Evaluation {
       return json::parse(json::string_view(source.data(), source.size()), error, &memory_, options);
     };
     json::value value = parse(text);
+    const auto escaped = error ? with_lone_surrogates_escaped(text) : std::nullopt;
+    if (escaped) value = parse(*escaped);
     if (error == json::error::too_deep || (!error && may_have_long_number(text))) {
-      value = parse(with_excess_quoted(text));
+      value = parse(with_excess_quoted(escaped ? *escaped : text));
     }
     return parsed_.emplace_front(text, error ? json::value() : std::move(value)).value;
   }

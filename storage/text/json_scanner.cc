@@ -1,13 +1,43 @@
 #include "storage/text/json_scanner.h"
 
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "storage/text/encoding.h"
 
 namespace lignum {
+
+std::optional<std::string> with_lone_surrogates_escaped(std::string_view json) {
+  constexpr std::size_t kEscapeBytes = 6;
+  constexpr unsigned kHigh = 0xD800;
+  constexpr unsigned kLow = 0xDC00;
+  // Returns kHigh or kLow if the escape of such a surrogate begins at this position.
+  const auto half_at = [json](std::size_t at) {
+    const std::string_view escape = json.substr(at, kEscapeBytes);
+    unsigned unit = 0;
+    if (escape.starts_with("\\u")) std::from_chars(escape.begin() + 2, escape.end(), unit, 16);
+    return unit & 0xFC00U;
+  };
+  std::string out;
+  std::size_t copied = 0;
+  for (std::size_t at = json.find('\\'); at != std::string_view::npos;
+       at = json.find('\\', at + 2)) {
+    const unsigned half = half_at(at);
+    if (half == kHigh && half_at(at + kEscapeBytes) == kLow) {
+      at += kEscapeBytes;
+    } else if (half == kHigh || half == kLow) {
+      out.append(json.substr(copied, at - copied)) += '\\';
+      copied = at;
+    }
+  }
+  if (out.empty()) return std::nullopt;
+  out += json.substr(copied);
+  return out;
+}
 
 bool JsonScanner::other(std::size_t depth) {
   switch (peek()) {

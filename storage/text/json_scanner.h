@@ -10,9 +10,17 @@
 #include <cstdint>
 #include <cstring>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace lignum {
+
+// Doubles the backslash of each unpaired surrogate, such as \ud83d, so that parsers read it as six
+// ordinary characters. Returns nothing if `json`, which need not be valid, has none.
+//
+// RFC 8259 allows them, and loggers write them: JavaScript for a text that is cut within an emoji,
+// and Python for a file name that is not UTF-8.
+[[nodiscard]] std::optional<std::string> with_lone_surrogates_escaped(std::string_view json);
 
 // A position in a borrowed text. Each method that returns a bool advances past one element of the
 // grammar, or returns false and leaves the position unspecified. Not thread-safe.

@@ -21,6 +21,7 @@ import socket
 import subprocess
 import sys
 import unittest
+import urllib.parse
 
 from input_case import ROOT, SYSLOG_NG, InputCase, line, main, needs_rsyslog
 from http_case import JSON, PUSH_FORMATS, code_blocks, wait_until
@@ -66,6 +67,10 @@ class Bulk(ElasticsearchCase):
         statuses = [result["status"] for item in reply["items"] for result in item.values()]
         self.assertEqual(reply["errors"], any(status >= 400 for status in statuses))
         return statuses
+
+    def logql_count(self, query):
+        reply = self.call("/loki/api/v1/query_range?end=4000000000&query=" + urllib.parse.quote(query), key=self.admin)
+        return sum(len(stream["values"]) for stream in json.loads(reply.body)["data"]["result"])
 
     def test_document_becomes_message_level_time_and_fields(self):
         document = {"time": "2020-01-01T00:00:00Z", "@timestamp": TIME, "message": "disk full",
@@ -258,6 +263,19 @@ class Bulk(ElasticsearchCase):
         for template in "a{", "a{}", "a b{c}", "{a}{b}{c}{d}":
             reply = self.call("/v1/logs", b"{}", JSON | {"X-Lignum-Stream": template}, self.admin)
             self.assertEqual(reply.status, 400, template)
+
+    def test_half_of_an_emoji_hides_no_member(self):
+        self.logctl("ingest-rules", "add", "halves", "halves", r'| fields -password | mask "pin\s(\d+)"')
+        document = {"message": "cut \ud83d", "level": "error", "password": "Plum7",
+                    "http": {"status": 500, "body": "pin\t4711 \udce9\U0001f600"}}
+        self.assertEqual(self.statuses(bulk_of(("halves", document), ("half-field", document))), [201, 201])
+        record, = self.records("halves")
+        self.assertEqual((record["msg"], record["level"]), (r"cut \ud83d", "error"))
+        self.assertNotRegex(str(record["fields"]), "Plum7|4711")
+        self.call("/v1/streams/half-line/records", json.dumps(document).encode(), {"Content-Type": "text/plain"}, self.admin)
+        self.assertEqual(self.logctl("count", "half-*", "level:error http.status>=500").stdout, "2\n")
+        self.assertEqual(self.logql_count('{stream="half-field", http_status="500"}'), 1)
+        self.assertEqual(self.logql_count('{stream="half-line"} | json | message=~"cut.*"'), 1)
 
     def test_http2_preface_gets_advice(self):
         advice = "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
