@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <boost/json/array.hpp>
+#include <boost/json/error.hpp>
 #include <boost/json/memory_resource.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/parse_options.hpp>
@@ -30,6 +31,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/parse/json_members.h"
+#include "storage/query/json_normalization.h"
+#include "storage/text/json_scanner.h"
 #include "storage/text/time_parser.h"
 #include "storage/text/utf8.h"
 
@@ -96,9 +99,28 @@ Result<JsonBody> JsonBody::parse(std::string_view text, net::MemoryMeter& meter)
     options.max_depth = kDepthMax;
     // The parser's own memory counts, too.
     json::parser parser(memory.get(), options);
-    parser.reset(memory.get());
     boost::system::error_code error;
-    parser.write(text.data(), text.size(), error);
+    const auto read = [&] {
+      parser.reset(memory.get());
+      parser.write(text.data(), text.size(), error);
+    };
+    read();
+    // A sender discards a refused request, so one odd value must not cost all its records.
+    std::string rewritten;
+    net::MemoryCharge charge(meter);
+    if (error && text.contains("\\u")) {
+      TRY(charge.add(3 * text.size()));
+      if (auto escaped = with_lone_surrogates_escaped(text)) {
+        text = rewritten = *std::move(escaped);
+        read();
+      }
+    }
+    if (error == json::error::too_deep) {
+      // An escape takes up to six bytes, in a string that grows by doubling.
+      TRY(charge.add(12 * text.size()));
+      text = rewritten = query::with_excess_quoted(text, kDepthMax);
+      read();
+    }
     if (error) return fail(Errc::kInvalidArgument, "the body is not JSON: " + error.message());
     auto root = std::make_shared<const json::value>(parser.release());
     if (!root->is_object()) return fail(Errc::kInvalidArgument, "the body is not a JSON object");

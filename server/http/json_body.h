@@ -21,6 +21,7 @@ namespace lignum::server::http {
 // A parsed JSON request body.
 class JsonBody {
  public:
+  // Deeper objects and arrays become strings with their text.
   static constexpr std::size_t kDepthMax = 256;
 
   // kInvalidArgument if `text` is not a JSON object, or an object in it has a member twice. The

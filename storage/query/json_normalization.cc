@@ -125,17 +125,17 @@ bool may_have_long_number(std::string_view json) {
   return false;
 }
 
-std::string with_excess_quoted(std::string_view json) {
+std::string with_excess_quoted(std::string_view json, std::size_t depth_max) {
   std::string out;
   std::size_t depth = 0;
   while (!json.empty()) {
     const std::string_view token = first_token(json);
     json.remove_prefix(token.size());
     if (token == "{" || token == "[") {
-      if (depth == kJsonDepthMax) out += '"';
+      if (depth == depth_max) out += '"';
       ++depth;
     }
-    if (depth > kJsonDepthMax) {
+    if (depth > depth_max) {
       append_escaped(token, out);
     } else if (is_long_number(token)) {
       out.append("\"").append(token) += '"';
@@ -144,7 +144,7 @@ std::string with_excess_quoted(std::string_view json) {
     }
     if ((token == "}" || token == "]") && depth > 0) {
       --depth;
-      if (depth == kJsonDepthMax) out += '"';
+      if (depth == depth_max) out += '"';
     }
   }
   return out;

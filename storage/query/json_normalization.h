@@ -31,7 +31,8 @@ inline constexpr std::size_t kJsonDepthMax = 32;
 [[nodiscard]] bool may_have_long_number(std::string_view json);
 
 // Returns `json` with strings in place of numbers that the parser would round, and of objects and
-// arrays beyond kJsonDepthMax. Each string has the text that it replaces.
-[[nodiscard]] std::string with_excess_quoted(std::string_view json);
+// arrays beyond `depth_max`. Each string has the text that it replaces.
+[[nodiscard]] std::string with_excess_quoted(std::string_view json,
+                                             std::size_t depth_max = kJsonDepthMax);
 
 }  // namespace lignum::query

@@ -277,6 +277,15 @@ class Bulk(ElasticsearchCase):
         self.assertEqual(self.logql_count('{stream="half-field", http_status="500"}'), 1)
         self.assertEqual(self.logql_count('{stream="half-line"} | json | message=~"cut.*"'), 1)
 
+    def test_odd_value_does_not_cost_the_other_records_of_a_push(self):
+        for name in "loki-json", "otlp-json":
+            path, content_type, encode = PUSH_FORMATS[name]
+            body = encode([(f"odd-{name}", 0, text) for text in ("plain", "cut \ud83d", "DEEP")])
+            body = body.replace(b'"DEEP"', b"[" * 300 + b"]" * 300)
+            self.assertIn(self.call(path, body, content_type, self.admin).status, (200, 204))
+            self.assertCountEqual([record["msg"][:10] for record in self.records(f"odd-{name}")],
+                                  ["plain", r"cut \ud83d", "[" * 10])
+
     def test_http2_preface_gets_advice(self):
         advice = "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
         with socket.create_connection(("127.0.0.1", self.node.port()), 60) as connection:
