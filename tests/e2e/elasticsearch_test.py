@@ -286,6 +286,14 @@ class Bulk(ElasticsearchCase):
             self.assertCountEqual([record["msg"][:10] for record in self.records(f"odd-{name}")],
                                   ["plain", r"cut \ud83d", "[" * 10])
 
+    def test_compacted_stream_does_not_cost_the_records_of_other_streams(self):
+        self.logctl("streams", "create", "a-table", "--config", "cleanup.policy=compact")
+        self.assertEqual(self.statuses(bulk_of(("a-table", {}), ("near-table", {}))), [400, 201])
+        path, content_type, encode = PUSH_FORMATS["loki-json"]
+        body = encode([(stream, 10**18, "x") for stream in ["a-table", *(f"after-table-{i}" for i in range(20))]])
+        self.assertEqual(self.call(path, body, content_type, self.admin).status, 400)
+        self.assertEqual(len(self.records("after-table-*")), 20)
+
     def test_http2_preface_gets_advice(self):
         advice = "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
         with socket.create_connection(("127.0.0.1", self.node.port()), 60) as connection:

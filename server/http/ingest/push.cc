@@ -46,6 +46,7 @@
 #include "server/http/tenants.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_ingest_rules.h"  // IWYU pragma: keep
+#include "server/state/meta/stream_config.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compression.h"
 #include "storage/format/feature_level.h"
@@ -603,6 +604,21 @@ KnownStream with_added_shards(KnownStream stream, const net::RoutingTable& table
   return stream;
 }
 
+// Pushed records have no keys. If only the append noticed that a stream needs them, the whole
+// request would fail.
+Result<KnownStream> find_push_stream(const HandlerContext& backend, const std::string& name) {
+  TRY_ASSIGN(stream, backend.streams.find(name, true, backend.client));
+  const auto table = backend.node.router.table();
+  if (const net::StreamRoute* const route = table->find(stream.id);
+      route != nullptr && requires_keys(*route)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("stream '{}' has cleanup.policy=compact, so every record needs a key; "
+                            "send logs to another stream",
+                            name));
+  }
+  return with_added_shards(stream, *table);
+}
+
 // Looks up the streams of a batch, and creates those that do not exist. Records for a stream that
 // would be rejected again on a retry are removed from the batch and counted in `batch.refused`:
 // agents drop a request after a 4xx status, and with it the records of all its other streams.
@@ -618,9 +634,9 @@ Result<ResolvedStreams> resolve_streams(const HandlerContext& backend, Exchange&
   RejectedStreams& rejected = resolved.rejected;
   for (const PushRecord& sent : batch.records) {
     if (streams.contains(sent.stream) || rejected.contains(sent.stream)) continue;
-    const auto stream = backend.streams.find(sent.stream, true, backend.client);
+    const auto stream = find_push_stream(backend, sent.stream);
     if (stream) {
-      streams.emplace(sent.stream, with_added_shards(*stream, *backend.node.router.table()));
+      streams.emplace(sent.stream, *stream);
       continue;
     }
     const Errc code = stream.error().code();
