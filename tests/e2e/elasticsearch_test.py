@@ -41,7 +41,8 @@ def bulk_of(*pairs):
 
 
 def item_of(action, identifier, message, **more):
-    return f'{json.dumps({action: {"_id": identifier} | more})}\n{json.dumps({"message": message})}\n'.encode()
+    document = {"message": message} | ({"@timestamp": TIME} if action == "index" else {})
+    return f'{json.dumps({action: {"_id": identifier} | more})}\n{json.dumps(document)}\n'.encode()
 
 
 class ElasticsearchCase(InputCase):
@@ -97,12 +98,12 @@ class Bulk(ElasticsearchCase):
         self.assertNotIn("forged", str(self.records("elasticsearch") + self.records("__audit")))
 
     def test_repeated_request_is_stored_once_only_if_it_must_be_a_retry(self):
-        with_id = b'{"index":{"_index":"id","_id":"7"}}\n{"message":"a"}\n'
+        with_id = b'{"create":{"_index":"id","_id":"7"}}\n{"message":"a"}\n'
         for stream, body, stored in [("fine", bulk_of(*[("fine", {"@timestamp": time}) for time in (TIME, TIME, LATER)]), 3),
                                      ("burst", bulk_of(*[("burst", {"@timestamp": TIME})] * 2), 4), ("id", with_id, 1),
                                      ("coarse", bulk_of(("coarse", {"@timestamp": "2026-12-19T10:00:00Z"})), 2),
                                      ("untimed", bulk_of(("untimed", {"@timestamp": TIME}), ("untimed", {})), 4)]:
-            self.assertLess(max(self.statuses(body) + self.statuses(body)), 400)
+            self.assertLessEqual(set(self.statuses(body) + self.statuses(body)), {201, 409} if stream == "id" else {201})
             self.assertEqual(self.count(stream), stored, stream)
         self.statuses(with_id.replace(b'"7"', b'"8"'))
         self.assertEqual([record["fields"]["document_id"] for record in self.records("id")], ["7", "8"])
@@ -181,10 +182,17 @@ class Bulk(ElasticsearchCase):
         self.assertEqual(statuses, [201] * 5 + [200])
         self.assertCountEqual([record["msg"] for record in self.records("reverted")], "ABABA")
 
+    def test_index_without_a_timestamp_is_never_taken_for_a_retry(self):
+        """Another node may have received "down" in between."""
+        for _ in range(2):
+            self.assertEqual(self.send("PUT", "/status/_doc/web1", b'{"message":"up"}')[0], 201)
+        self.assertEqual(self.count("status"), 2)
+
     def test_index_after_a_conflict_is_stored(self):
         self.statuses(item_of("create", "a", "old"), "/forced/_bulk")
         for action, statuses in ("create", [409, 201]), ("index", [201, 200]):
-            self.assertEqual(self.statuses(item_of(action, "a", "new") + item_of(action, "b", "b"), "/forced/_bulk"), statuses)
+            body = (item_of("index", "a", "new") + item_of("index", "b", "b")).replace(b"index", action.encode())
+            self.assertEqual(self.statuses(body, "/forced/_bulk"), statuses)
         self.assertCountEqual([record["msg"] for record in self.records("forced")], ["old", "new", "b"])
 
     def test_ignored_pipelines_and_policies_are_logged(self):

@@ -127,16 +127,17 @@ class BulkRecords {
     for (const FieldView& field : read.fields) {
       records_.add_field(field.name, std::string(field.value), fields);
     }
+    if (read.time) set_time(*read.time, sent);
     if (!item.id.empty()) {
       records_.add_field("document_id", item.id, fields);
       // An ID is unique only within its index, and the indices of many days share a stream.
       const std::string name = fmt::format("{}:{}{}", item.index.size(), item.index, item.id);
       sent.id = DocumentId{.hash = XXH3_64bits(name.data(), name.size()),
                            .item = static_cast<std::uint32_t>(items_.size()),
-                           .must_be_new = item.action == "create"};
+                           .must_be_new = item.action == "create",
+                           .may_recur = item.action == "index" && !sent.time_ns};
     }
-    if (read.time) set_time(*read.time, sent);
-    all_identified_ = all_identified_ && (sent.time_ns || !item.id.empty());
+    all_identified_ = all_identified_ && (sent.time_ns || (sent.id && !sent.id->may_recur));
     has_id_ = has_id_ || !item.id.empty();
     return sent;
   }
@@ -160,10 +161,10 @@ class BulkRecords {
   // The index of the last record, and its stream.
   std::string index_;
   std::string stream_;
-  // An identical request is a retry only if every document has a timestamp or an ID. Without an ID,
-  // the sender's clock must also advance within the request: a loop can log the same line often
-  // enough to fill several requests in one tick. Whole seconds are too coarse to tell senders
-  // apart.
+  // An identical request is a retry only if every document has a timestamp or creates an ID.
+  // Without an ID, the sender's clock must also advance within the request: a loop can log the same
+  // line often enough to fill several requests in one tick. Whole seconds are too coarse to tell
+  // senders apart.
   bool all_identified_ = true;
   bool has_id_ = false;
   bool has_fraction_ = false;

@@ -309,7 +309,8 @@ Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
     std::optional<std::uint64_t> earlier =
         stored.transform([](const auto& at) { return at.content; });
     if (const auto found = added.find(*key); found != added.end()) earlier = found->second;
-    if (earlier == line.fingerprint || (earlier && line.id && line.id->must_be_new)) {
+    const bool is_retry = earlier == line.fingerprint && !(line.id && line.id->may_recur);
+    if (is_retry || (earlier && line.id && line.id->must_be_new)) {
       for (Line& part : std::span(lines_).first(i + 1).last(line.parts)) part.skipped = true;
       if (line.id) duplicates.push_back(line.id->item);
     } else if (line.id) {

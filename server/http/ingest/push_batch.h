@@ -31,6 +31,9 @@ struct DocumentId {
   std::uint32_t item = 0;
   // True if an earlier record with this ID makes it a duplicate even if their contents differ.
   bool must_be_new = false;
+  // True if an equal document may be a new event, such as a status that is "up" again. The version
+  // in between may have gone to another node, so such a document is never taken for a retry.
+  bool may_recur = false;
 };
 
 struct PushRecord {
