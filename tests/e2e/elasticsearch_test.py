@@ -302,6 +302,14 @@ class Bulk(ElasticsearchCase):
         self.assertEqual(self.call(path, body, content_type, self.admin).status, 400)
         self.assertEqual(len(self.records("after-table-*")), 20)
 
+    def test_attribute_of_a_line_does_not_hide_the_label_of_its_source(self):
+        otlp = {"resourceLogs": [{"resource": {"attributes": {"service.name": "caller"}},
+                                  "scopeLogs": [{"logRecords": [{"attributes": {"service_name": "db"}}]}]}]}
+        loki = {"streams": [{"stream": {"service_name": "caller"}, "values": [["0", "x", {"service.name": "db"}]]}]}
+        for path, body in ("/v1/logs", otlp), ("/loki/api/v1/push", loki):
+            self.call(path, json.dumps(body).encode(), JSON, self.admin)
+        self.assertEqual(self.logql_count('{service_name="caller"} | service_name_extracted="db"'), 2)
+
     def test_http2_preface_gets_advice(self):
         advice = "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
         with socket.create_connection(("127.0.0.1", self.node.port()), 60) as connection:

@@ -28,6 +28,7 @@
 #include "server/logql/lexer.h"
 #include "storage/format/compression.h"
 #include "storage/parse/level_parser.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::server::http {
@@ -50,7 +51,7 @@ class LokiLines {
   void begin_stream(std::vector<Field> labels) {
     labels_ = std::move(labels);
     label_names_.clear();
-    for (const Field& label : labels_) label_names_.insert(label.name);
+    for (const Field& label : labels_) label_names_.insert(query::label_name(label.name));
     stream_ = chosen_stream_ ? std::string(*chosen_stream_) : stream_of_labels();
   }
 
@@ -66,7 +67,7 @@ class LokiLines {
     add_fields(metadata, sent.record);
     // As in Loki, metadata does not hide the stream's label of the same name.
     for (Field& field : sent.record.fields) {
-      if (label_names_.contains(field.name)) field.name += "_extracted";
+      if (label_names_.contains(query::label_name(field.name))) field.name += "_extracted";
     }
     add_fields(labels_, sent.record);
     if (!sent.record.level) sent.record.level = records_.level_in(line);
@@ -107,8 +108,8 @@ class LokiLines {
   PushBatchBuilder records_;
   std::string stream_;
   std::vector<Field> labels_;
-  // Points into labels_.
-  std::set<std::string_view> label_names_;
+  // The names of labels_, as LogQL spells them.
+  std::set<std::string> label_names_;
 };
 
 // ---------------------------------------------------------------- protobuf

@@ -15,6 +15,7 @@
 #include "server/http/ingest/push_batch.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
+#include "storage/query/loki_field_names.h"
 
 namespace lignum::server::http {
 
@@ -43,6 +44,9 @@ std::optional<Level> take_level(std::vector<Field>& fields) {
 
 void OtlpRecords::begin_resource(std::vector<Field> attributes) {
   resource_ = std::move(attributes);
+  resource_names_.clear();
+  for (const Field& field : resource_)
+    resource_names_.emplace(query::label_name(field.name), field.name);
   scope_.clear();
   if (chosen_stream_) {
     stream_ = *chosen_stream_;
@@ -97,7 +101,17 @@ void OtlpRecords::add(OtlpLogRecord log) {
   add_if_known("span_id", log.span_id);
   add_if_known("event_name", log.event_name);
   records_.add_fields(scope_, record.fields);
+  // The first field gets the label in LogQL. An attribute service_name therefore goes behind the
+  // resource's service.name, or {service_name="shop"} would miss this line of the shop.
+  const auto hides_label = [this](const Field& field) {
+    const auto found = resource_names_.find(query::label_name(field.name));
+    return found != resource_names_.end() && found->second != field.name;
+  };
+  std::vector<Field> moved;
+  std::ranges::copy_if(record.fields, std::back_inserter(moved), hides_label);
+  if (!moved.empty()) std::erase_if(record.fields, hides_label);
   records_.add_fields(resource_, record.fields);
+  records_.add_fields(moved, record.fields);
   record.value = to_bytes(log.body);
   records_.add(std::move(sent));
 }

@@ -3,6 +3,7 @@
 // Maps OpenTelemetry log records to Lignum records. Shared by the protobuf and JSON decoders.
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -65,6 +66,8 @@ class OtlpRecords {
   PushBatchBuilder records_;
   std::string stream_;
   std::vector<Field> resource_;
+  // The names in resource_, by their spelling in LogQL. The views point into it.
+  std::map<std::string, std::string_view> resource_names_;
   std::vector<Field> scope_;
   // True if any timestamp has a fractional second.
   bool has_fine_times_ = false;
