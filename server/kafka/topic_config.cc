@@ -190,6 +190,12 @@ Checked<net::ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& 
   for (const IncrementalAlterConfigs::Change& change : resource.changes) {
     settings.push_back({.name = change.name, .value = std::nullopt});
     if (change.operation == IncrementalAlterConfigs::kSet) {
+      // Kafka refuses this too. Taken for a reset, it could shorten the retention.
+      if (!change.value) {
+        return kafka_error(
+            Code::kInvalidRequest,
+            "a topic setting cannot be set to null; give a value, or use the operation DELETE");
+      }
       settings.back().value = change.value;
     } else if (change.operation != IncrementalAlterConfigs::kDelete) {
       TRY_ASSIGN(list, edited_list(change, stream));

@@ -139,11 +139,13 @@ TEST_F(KafkaNode, RetentionConfigsMapToStreamRetention) {
   EXPECT_EQ(native->describe_stream("b").value().retention, std::chrono::hours(2));
   EXPECT_EQ(native->describe_stream("b").value().retention_bytes, 400'000'000U);
 
-  const IncrementalAlterConfigs change{
+  IncrementalAlterConfigs change{
       .resources = {{.type = kTopicResource,
                      .name = "b",
                      .changes = {{.name = "retention.ms", .value = "3600000"}}}}};
   ASSERT_EQ(client->call(change).resources.at(0).error, Code::kNone);
+  change.resources.at(0).changes.at(0).value.reset();
+  EXPECT_EQ(client->call(change).resources.at(0).error, Code::kInvalidRequest);
   EXPECT_EQ(setting("retention.ms").value, "3600000");
   EXPECT_EQ(setting("retention.bytes").value, "100000000");
 
