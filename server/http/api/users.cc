@@ -43,6 +43,12 @@ Result<std::vector<lignum::User>> charged_users(const HandlerContext& backend,
   return users;
 }
 
+// A script with an unset variable must not create a user or a role called "null".
+Result<std::string> new_name_in(const boost::json::value& value) {
+  if (!value.is_null()) return text_of(value);
+  return fail(Errc::kInvalidArgument, "name: expected a string");
+}
+
 // Returns the lifetime of a new key, from the member `ttl`.
 Result<std::optional<std::chrono::milliseconds>> key_lifetime_in(const JsonBody& body) {
   const boost::json::value* const given = find_member(body.root(), {"ttl"});
@@ -90,7 +96,8 @@ HandlerResult add_user(const HandlerContext& backend, Exchange& exchange) {
   lignum::User user;
   for (const auto& [key, value] : body.root().get_object()) {
     if (key == "name") {
-      user.name = text_of(value);
+      TRY_ASSIGN(name, new_name_in(value));
+      user.name = std::move(name);
     } else if (key != "ttl") {
       TRY(read_user_member({key.data(), key.size()}, value, user));
     }
@@ -163,7 +170,8 @@ HandlerResult add_role(const HandlerContext& backend, Exchange& exchange) {
   lignum::User role;
   for (const auto& [key, value] : body.root().get_object()) {
     if (key == "name") {
-      role.name = text_of(value);
+      TRY_ASSIGN(name, new_name_in(value));
+      role.name = std::move(name);
     } else {
       TRY(read_role_member({key.data(), key.size()}, value, role));
     }
