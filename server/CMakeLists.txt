@@ -299,7 +299,7 @@ lignum_library(lignum_http FRONT_END
     Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH)
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
 target_compile_options(lignum_http PRIVATE -Wno-deprecated-declarations)
-file(GLOB page_files CONFIGURE_DEPENDS http/ui/index.html http/ui/*/*)
+file(GLOB page_files CONFIGURE_DEPENDS http/openapi.yaml http/ui/index.html http/ui/*/*)
 set(page ${CMAKE_CURRENT_BINARY_DIR}/page.archive)
 add_custom_command(OUTPUT ${page}
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page} -P ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/build_page.cmake

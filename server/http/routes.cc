@@ -36,6 +36,7 @@ constexpr Route route(std::string_view method, std::string_view path, Permission
           .action = action};
 }
 
+// openapi.yaml must describe each of these routes.
 constexpr std::array kRoutes = {
     route("GET", "/", Permission::kNothing, nullptr, "connect"),
     route("POST", "/v1/streams/*/records", Permission::kWrite, append_records, "append"),
@@ -137,6 +138,7 @@ constexpr std::array kRoutes = {
     route("DELETE", "/v1/ingest_rules/*", Permission::kLogin, serve_document, "remove ingest rule"),
     route("GET", "/v1/markers", Permission::kLogin, serve_document_list, "list markers"),
     route("GET", "/v1/markers/*/*", Permission::kLogin, serve_document, "list markers"),
+    route("GET", "/v1/markers/*/*/*", Permission::kLogin, serve_document, "list markers"),
     route("GET", "/metrics/logs", Permission::kLogin, serve_log_metrics, "list alerts"),
     route("GET", "/v1/cluster", Permission::kLogin, serve_cluster_state, "connect"),
     route("GET", "/v1/sso", Permission::kNothing, nullptr, "sso login"),
@@ -146,6 +148,7 @@ constexpr std::array kRoutes = {
     route("POST", "/v1/sso/*/token", Permission::kNothing, nullptr, "sso login"),
     route("GET", "/v1/whoami", Permission::kLogin, serve_whoami, "connect"),
     route("POST", "/v1/logout", Permission::kLogin, serve_logout, "logout"),
+    route("GET", "/v1/openapi.yaml", Permission::kNothing, nullptr, "connect"),
     route("GET", "/livez", Permission::kNothing, nullptr, "connect"),
     route("GET", "/readyz", Permission::kNothing, nullptr, "connect"),
     route("GET", "/metrics", Permission::kLogin, serve_metrics, "connect"),
@@ -267,7 +270,10 @@ std::optional<Reply> serve_public(const Request& request, const Readiness& readi
                                   bool logged_in) {
   const Route* const found = route_of(request);
   if (found == nullptr || found->handler != nullptr) return std::nullopt;
-  if (found->path == "/" || found->path == "/ui/*/*") return serve_page(request);
+  if (found->path == "/") return serve_embedded_file(request, "ui/index.html");
+  if (found->path == "/ui/*/*")
+    return serve_embedded_file(request, fmt::format("ui/{}/{}", request.path[1], request.path[2]));
+  if (found->path == "/v1/openapi.yaml") return serve_embedded_file(request, "openapi.yaml");
   if (found->path == "/livez") return Reply{.type = "text/plain", .body = "ok\n"};
   Result<Reply> reply = serve_ready(request, readiness, logged_in);
   return reply ? *std::move(reply) : reply_to(reply.error());

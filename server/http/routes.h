@@ -129,8 +129,9 @@ using HandlerResult = Result<std::optional<Reply>>;
 // GET /metrics
 [[nodiscard]] HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange);
 
-// GET / and /ui/DIRECTORY/FILE. Runs on the I/O thread.
-[[nodiscard]] Reply serve_page(const Request& request);
+// GET /, /ui/DIRECTORY/FILE and /v1/openapi.yaml. `name` is the file's path below server/http; the
+// status is 404 if the binary does not contain it. Runs on the I/O thread.
+[[nodiscard]] Reply serve_embedded_file(const Request& request, std::string_view name);
 
 struct Route {
   std::string_view method;
@@ -165,7 +166,7 @@ void log_refusal(AccessLog& log, Exchange& exchange, const Error& error);
 // True if the request is a live tail.
 [[nodiscard]] bool is_follow(const Request& request);
 
-// Serves the web UI and the probes, and returns nothing for other requests. If `logged_in`, the
+// Serves embedded files and the probes, and returns nothing for other requests. If `logged_in`, the
 // caller may see why the node is not ready. Never blocks.
 [[nodiscard]] std::optional<Reply> serve_public(const Request& request, const Readiness& readiness,
                                                 bool logged_in);

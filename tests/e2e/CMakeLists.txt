@@ -146,6 +146,11 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 900 SKIP_RETURN_CODE 77)
     endforeach()
+    # Debian installs python3-jsonschema for its own interpreter, which may not be the first in PATH.
+    find_program(SYSTEM_PYTHON3 python3 HINTS /usr/bin)
+    add_test(NAME http_openapi COMMAND ${SYSTEM_PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/openapi_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(http_openapi PROPERTIES LABELS "http;e2e" TIMEOUT 300 SKIP_RETURN_CODE 77)
     add_test(NAME systemd_units COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/systemd_test.py)
     set_tests_properties(systemd_units PROPERTIES LABELS e2e TIMEOUT 180 SKIP_RETURN_CODE 77)
     # Those with a third-party program are skipped without it.

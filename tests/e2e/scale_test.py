@@ -71,6 +71,7 @@ WITHOUT_CASE = {
         "hello", "ping", "cancel", "set_log_level", "finalize", "audit", "section.offer_us", "users.log_out",
         "alerts.TEST_RECEIVER", 17, 18, 29, 36, 60, "GET /", "GET /ui/*/*", "GET /livez", "GET /readyz", "GET /es/**",
         "GET /v1/whoami", "POST /v1/logout", "GET /loki/api/v1/status/buildinfo", "GET /loki/api/v1/patterns",
+        "GET /v1/openapi.yaml",
         "GET /v1/sso", *(f"POST /v1/sso/*/{step}" for step in ("start", "code", "device", "token"))],
     "needs a second node": ["join", "remove_node", "drain_node", "PUT /v1/nodes/*/drain", "DELETE /v1/nodes/*/drain"],
     "is sent by the node itself in the cases of 'shards'": ["section.load", "section.command"],

@@ -1,4 +1,4 @@
-// Serves the files of the web UI (docs/design/0044-console.md).
+// Serves the files of the web UI (docs/design/0044-console.md), and the OpenAPI description.
 
 #include <fmt/format.h>
 
@@ -72,15 +72,14 @@ PageFiles read_page_archive(std::string_view archive) {
 const char* page_file_type(std::string_view name) {
   if (name.ends_with(".js")) return "text/javascript; charset=utf-8";
   if (name.ends_with(".css")) return "text/css; charset=utf-8";
+  if (name.ends_with(".yaml")) return "application/yaml";
   return name.ends_with(".svg") ? "image/svg+xml" : "text/html; charset=utf-8";
 }
 
 }  // namespace
 
-Reply serve_page(const Request& request) {
+Reply serve_embedded_file(const Request& request, std::string_view name) {
   static const PageFiles kFiles = read_page_archive({&lignum_page, &lignum_page_end});
-  const std::string name =
-      request.path.size() == 3 ? request.path[1] + "/" + request.path[2] : "index.html";
   const auto file = kFiles.find(name);
   if (file == kFiles.end()) return reply_to(Error(Errc::kNotFound, "the web UI has no such file"));
   const std::string tag = fmt::format("\"{}\"", file->second.hash);

@@ -83,7 +83,7 @@ TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
     }
     if (admit(route, "")) {
       EXPECT_TRUE(route.path == "/" || route.path == "/ui/*/*" || route.path == "/livez" ||
-                  route.path == "/readyz");
+                  route.path == "/readyz" || route.path == "/v1/openapi.yaml");
       ++open;
       // An unauthenticated client cannot consume memory by sending a body to an open route.
       const auto body = admit(route, "", "content-length");
@@ -100,7 +100,7 @@ TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
       EXPECT_EQ(user, "__anonymous");
     }
   }
-  EXPECT_EQ(open, 4);
+  EXPECT_EQ(open, 5);
   EXPECT_THAT(reply_to(admit(routes()[1], "").error()).headers.front().first, "WWW-Authenticate");
 }
 

@@ -233,6 +233,7 @@ std::vector<Attack> native_reads() {
       {"a missing document", "/v1/searches/x", 404},
       {"a missing document", "/v1/ingest_rules/x", 404},
       {"a missing document", "/v1/markers/users/x", 404},
+      {"a missing document", "/v1/markers/searches/x/x", 404},
       {"a large search", "/v1/searches/x/x", 413, repeated(" ", kMiB), std::string(kJsonType),
        "PUT"},
       {"the metrics from logs", "/metrics/logs"},
