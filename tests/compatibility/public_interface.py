@@ -13,7 +13,7 @@ import typing
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
-# docs/http.md marks these as unstable: they exist for the web UI.
+# docs/http-reference.md marks these as unstable: they exist for the web UI.
 UNSTABLE = {"http-route GET /v1/streams/*/hint", "http-route GET /ui/*/*"}
 UNSTABLE_PARAMETERS = {"derived", "names", "only", "progress", "resources"}
 # The values of other labels are the names or numbers of objects.

@@ -1,6 +1,7 @@
 #pragma once
 
-// The request bodies and replies of the administrative routes (docs/http.md, "Administration").
+// The request bodies and replies of the administrative routes (docs/http-reference.md,
+// "Administration").
 //
 // These handlers check no permissions. They send their requests through the AuthorizedClient, so
 // the services decide, and log the change, exactly as they do for `logctl`.

@@ -1,4 +1,4 @@
-// The routes below /v1/consumers (docs/http.md).
+// The routes below /v1/consumers (docs/http-reference.md).
 
 #include <fmt/format.h>
 

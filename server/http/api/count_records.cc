@@ -1,4 +1,4 @@
-// GET /v1/streams/NAMES/counts (docs/http.md).
+// GET /v1/streams/NAMES/counts (docs/http-reference.md).
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-// PUT and DELETE /v1/nodes/NODE/drain (docs/http.md).
+// PUT and DELETE /v1/nodes/NODE/drain (docs/http-reference.md).
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>

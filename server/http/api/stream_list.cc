@@ -1,4 +1,4 @@
-// GET /v1/streams (docs/http.md).
+// GET /v1/streams (docs/http-reference.md).
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

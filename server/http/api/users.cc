@@ -1,4 +1,4 @@
-// The routes below /v1/users and /v1/roles (docs/http.md).
+// The routes below /v1/users and /v1/roles (docs/http-reference.md).
 
 #include <fmt/format.h>
 
