@@ -21,6 +21,8 @@ Result<LogId> Core::State::propose(Entry entry) {
   const Leader* const leader = leading();
   if (leader == nullptr)
     return fail(Errc::kNotLeader, "this replica is not the leader of its group");
+  // The target of a transfer must have the whole log before it campaigns. New entries could keep it
+  // from ever catching up (thesis 3.10).
   if (leader->transferring()) return fail(Errc::kNotLeader, "leadership transfer is in progress");
   if (!leader->has_capacity(options, entry.payload.size())) {
     return fail(Errc::kOverloaded, "the group's limit on uncommitted bytes is reached; retry");
@@ -47,7 +49,8 @@ void Core::State::on_append_reply(const ReplicaId& from, const AppendEntriesRepl
   if (outcome == Leader::Reply::kIgnored) return;
   const bool match_advanced = outcome == Leader::Reply::kMatchAdvanced;
   if (match_advanced) maybe_commit();
-  // The leader may have committed its own removal and stepped down.
+  // The leader may have committed its own removal and stepped down. That destroys the Leader
+  // object, so no pointer to it may be held across maybe_commit().
   Leader* const leader = leading();
   if (leader == nullptr) return;
   leader->advance_transfer(context());
@@ -61,8 +64,10 @@ void Core::State::on_heartbeat_reply(const ReplicaId& from, const HeartbeatReply
   release_confirmed_reads();
 }
 
-// Only an entry of the current term is committed by counting replicas. All earlier entries are
-// committed with it (thesis 3.6.2).
+// Only an entry of the current term is committed by counting replicas. An older entry can be on a
+// majority and still be overwritten, because a replica that lacks it wins an election if its own
+// last entry has a higher term. An entry of the current term on a majority rules that out, and so
+// commits all earlier entries with it (thesis 3.6.2).
 void Core::State::maybe_commit() {
   Leader* const leader = leading();
   if (leader == nullptr) return;
@@ -71,7 +76,9 @@ void Core::State::maybe_commit() {
   commit = quorum_index;
   commit_advanced = true;
   leader->on_committed(commit);
+  // Reads may have been waiting for the first commit of this term.
   begin_read_index_round();
+  // This comes last because the leader may step down in it.
   on_membership_committed();
 }
 
@@ -97,6 +104,7 @@ Result<std::uint64_t> Core::State::read_index() {
 
 void Core::State::on_read_index_request(const ReplicaId& from, const ReadIndexRequest& request) {
   Leader* const leader = leading();
+  // No refusal is needed, because the follower fails a forwarded read after an election timeout.
   if (leader == nullptr || reads.size() >= options.reads_max) return;
   reads.add_request({.id = request.id, .from = from});
   leader->schedule_sends();
@@ -113,8 +121,11 @@ void Core::State::begin_read_index_round() {
   const Leader* const leader = leading();
   if (leader == nullptr || !reads.has_pending()) return;
   if (commit < leader->start()) return;
+  // Another leader may have been elected and have committed more. Only replies to heartbeats that
+  // were sent after the reads arrived can disprove that, so each round has a new sequence number.
   reads.begin_round(commit);
   leader->send_heartbeats(context());
+  // A sole voter is a quorum by itself, and may never get a reply.
   release_confirmed_reads();
 }
 

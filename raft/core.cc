@@ -104,6 +104,8 @@ Message Core::State::message_to(const ReplicaId& to, MessageBody body) const {
   return Message{.from = self, .to = to, .recovery = hard_state.recovery, .body = std::move(body)};
 }
 
+// Sends a message that promises nothing about the local log. It still waits until the term and the
+// recovery number are durable, so that no peer sees a value that a crash could take back.
 void Core::State::send(const ReplicaId& to, MessageBody body) {
   Message message = message_to(to, std::move(body));
   const HardState& durable = writes.durable_hard_state();
@@ -114,6 +116,8 @@ void Core::State::send(const ReplicaId& to, MessageBody body) {
   }
 }
 
+// Sends a message that does make a promise, such as a vote or an acknowledgment. It waits for all
+// writes so far, because the one that makes it true may belong to an earlier operation.
 void Core::State::send_when_durable(const ReplicaId& to, MessageBody body) {
   Message message = message_to(to, std::move(body));
   if (writes.idle()) {
@@ -178,12 +182,17 @@ void Core::tick() {
 void Core::step(Message message) {
   State& state = *state_;
   if (message.to != state.self || message.from == state.self) return;
+  // A corrupt log may lack entries that this replica has acknowledged. Its vote could then elect a
+  // leader without them (docs/design/0007-log-repair.md).
   if (state.corrupt) return;
   checked(*this, [&] {
     if (state.counts(message)) state.dispatch(message);
   });
 }
 
+// The recovery number takes precedence over the term. A recovery from a lost quorum replaces the
+// voters without the consent of a majority, so old and new quorums need not overlap, and their
+// terms say nothing about which leader is current.
 bool Core::State::counts(const Message& message) {
   if (message.recovery < hard_state.recovery) {
     // Notify the sender of the recovery. Otherwise it would keep campaigning, and could form a
@@ -213,6 +222,8 @@ void Core::State::dispatch(Message& message) {
     return;
   }
   const Term term = term_of(message);
+  // A voter does not adopt the term of a PreVote, so its grant may carry an older term than this
+  // replica's. It must not be discarded as stale; on_vote_reply() checks the candidacy instead.
   if (is_granted_pre_vote(message)) {
     dispatch_current(message);
     return;
@@ -261,6 +272,8 @@ void Core::State::dispatch_current(Message& message) {
 }
 
 Result<LogId> Core::propose(Entry entry) {
+  // A configuration that bypassed change_membership() would take effect on the followers but not on
+  // the leader, and they would disagree about the quorum.
   CHECK(entry.header.kind != EntryKind::kMembership);
   const Observation before = observe(*this);
   auto id = state_->propose(std::move(entry));
@@ -279,14 +292,19 @@ Result<LogId> Core::leave_joint_membership() {
 void Core::on_persisted(const WriteToken& token) {
   checked(*this, [&] {
     state_->writes.complete(token);
+    // If the log was truncated since the token was issued, the flushed entries may have been
+    // replaced by others at the same indexes. The log then ignores the token.
     state_->log.on_durable(token.truncation, token.last);
     state_->on_own_vote_durable();
+    // The leader counts toward the quorum only with its durable entries. It replicates while it
+    // flushes, so its own flush may be the one that completes the majority.
     state_->maybe_commit();
   });
 }
 
 void Core::supply(const Fetch& fetch, std::vector<Entry> entries) {
   Leader* const leader = state_->leading();
+  // Reading the entries may have taken longer than the leadership lasted.
   if (leader == nullptr) return;
   checked(*this, [&] { leader->supply(state_->context(), fetch, std::move(entries)); });
 }
@@ -302,6 +320,8 @@ void Core::on_snapshot_sent(const SendSnapshot& request, std::optional<LogId> se
 }
 
 void Core::on_compacted(LogId base) {
+  // on_append() accepts everything below the base without comparing it, which is correct only for
+  // committed entries.
   CHECK(base.index <= state_->commit);
   checked(*this, [&] {
     state_->log.compact(base);
@@ -369,6 +389,8 @@ void Core::take_output(Output& output) {
   State& state = *state_;
   output.fetch.clear();
   state.campaigned = false;
+  // Rounds and sends are planned here rather than at each input, so that all reads and proposals
+  // since the last output share their messages. Both steps add to what is taken below.
   state.begin_read_index_round();
   Leader* const leader = state.leading();
   if (leader != nullptr && leader->sends_due()) leader->plan_sends(state.context(), output.fetch);

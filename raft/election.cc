@@ -39,6 +39,8 @@ bool Core::State::may_campaign() const {
          (blocks_election || configs.is_voter_since(commit, self));
 }
 
+// The lease only protects a working leader from needless elections. No read relies on it, so clock
+// drift cannot make it unsafe.
 bool Core::State::in_leader_lease() const {
   if (leading() != nullptr) return true;
   return known_leader().has_value() && election_elapsed < options.election_ticks;
@@ -52,6 +54,8 @@ void Core::State::tick() {
     if (election_elapsed >= options.election_ticks) {
       election_elapsed = 0;
       const bool quorum_active = leader->check_quorum_active(context());
+      // A leader that cannot hear a majority commits nothing, but its heartbeats may still arrive
+      // and keep the followers from electing another (thesis 6.2).
       if (!quorum_active && options.check_quorum)
         return become_follower(hard_state.term, std::nullopt);
     }
@@ -70,12 +74,15 @@ void Core::State::become_follower(Term term, std::optional<ReplicaId> leader) {
   const bool was_leader = leading() != nullptr;
   const bool changed =
       role_name() != Role::kFollower || term > hard_state.term || known_leader() != leader;
-  // votedFor is reset only when the term changes.
+  // The vote is cleared only when the term changes. A replica that forgot it on stepping down could
+  // vote twice in one term, and so elect two leaders.
   if (term > hard_state.term) save_vote(term, std::nullopt);
   role = Follower{.leader = leader};
   blocks_election = false;
   if (was_leader) send_snapshot.clear();
   if (!changed) return;
+  // A higher term alone does not reset the timer. Otherwise a candidate whose log is too old to win
+  // could keep postponing the campaign of a replica that can.
   if (was_leader || leader.has_value()) reset_election_timer();
   fail_reads();
   record_role_change();
@@ -89,7 +96,8 @@ void Core::State::campaign(Campaign kind) {
   reset_election_timer();
   const bool is_pre_vote = kind == Campaign::kPreVote;
   role = Candidate{.kind = kind, .votes = {}};
-  // Increment the term and vote for this replica.
+  // A PreVote leaves the term unchanged, so that a partitioned replica does not return with a high
+  // term and depose a working leader (thesis 9.6).
   if (!is_pre_vote) save_vote(hard_state.term.next(), self);
   record_role_change();
   const Term candidacy = is_pre_vote ? hard_state.term.next() : hard_state.term;
@@ -111,9 +119,12 @@ void Core::State::campaign(Campaign kind) {
   }
 }
 
+// A candidate counts its own vote only once it is durable. Otherwise a sole voter could lead a
+// term, forget it in a crash, and lead it again with different entries at the same indexes.
 void Core::State::on_own_vote_durable() {
   const auto* const candidate = std::get_if<Candidate>(&role);
   if (candidate == nullptr || candidate->kind == Campaign::kPreVote) return;
+  // The write that has completed may be older than this campaign.
   if (writes.durable_hard_state() != hard_state) return;
   on_vote_reply(self, {.term = hard_state.term,
                        .candidacy = hard_state.term,
@@ -123,6 +134,8 @@ void Core::State::on_own_vote_durable() {
 
 void Core::State::on_vote_reply(const ReplicaId& from, const RequestVoteReply& reply) {
   auto* const candidate = std::get_if<Candidate>(&role);
+  // A granted PreVote is no promise: its sender has stored nothing and may vote for another
+  // replica. It must not count in the real election for the same term.
   if (candidate == nullptr || reply.kind != candidate->kind) return;
   const bool is_pre_vote = candidate->kind == Campaign::kPreVote;
   if (reply.candidacy != (is_pre_vote ? hard_state.term.next() : hard_state.term)) return;
@@ -173,9 +186,17 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
     return;
   }
   if (!is_pre_vote && request.term > hard_state.term) become_follower(request.term, std::nullopt);
+  // Repeating a vote for the same candidate is harmless. A PreVote for a later term is not bound by
+  // the vote of the current one.
   const bool free = hard_state.vote == from || (!hard_state.vote && !known_leader().has_value()) ||
                     (is_pre_vote && request.term > hard_state.term);
+  // Every committed entry is on at least one voter of any majority, and that voter refuses a
+  // candidate that lacks it (thesis 3.6.1). Terms are compared before indexes, because a longer log
+  // may end with uncommitted entries of a deposed leader. Entries that are still being flushed
+  // count too, since their acknowledgment is already queued.
   const bool up_to_date = request.last >= log.last();
+  // The candidate may regard this learner as a voter, because of a promotion that a later leader
+  // has overwritten. If it needs this vote, no voter can win, so the learner must campaign itself.
   if (!up_to_date && membership().is_learner(self) && !in_leader_lease()) blocks_election = true;
   const RequestVoteReply reply{.term = hard_state.term,
                                .candidacy = request.term,
@@ -187,6 +208,7 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
   }
   election_elapsed = 0;
   save_vote(hard_state.term, from);
+  // If a crash lost the vote after the reply was sent, this replica could vote again in this term.
   send_when_durable(from, reply);
 }
 

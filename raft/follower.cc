@@ -66,6 +66,8 @@ void Core::State::reply_to_stale_leader(const Message& message) {
 }
 
 void Core::State::on_append(const ReplicaId& from, AppendEntries& request) {
+  // The log and the write tracker assert these properties, and a bad message must not stop the
+  // node.
   if (!well_formed(request, hard_state.recovery)) return;
   AppendEntriesReply reply{.term = hard_state.term,
                            .session = request.session,
@@ -73,17 +75,22 @@ void Core::State::on_append(const ReplicaId& from, AppendEntries& request) {
                            .match = {},
                            .conflict = std::nullopt};
   const Index last = request.previous.index + request.entries.size();
-  // Entries below the log's first one are committed, so they match.
+  // The entries below the base have been compacted, so their terms cannot be compared. But they
+  // were committed, and every later leader has all committed entries (thesis 3.6).
   const bool matches = request.previous.index < log.base().index || log.has(request.previous);
   if (!matches) {
     reply.conflict = log.find_conflict_by_term(request.previous.index, request.previous.term);
+    // A rejection counts toward no quorum, so it need not wait for the log to be flushed.
     send(from, reply);
     return;
   }
   if (!accept_entries(request.entries)) return;
+  // The request proves that the logs agree only up to `last`. Later local entries may come from a
+  // deposed leader, so they are neither committed nor reported as matching.
   commit_to(std::min(request.commit, last));
-  // Not this log's last index: entries after the leader's last one are not verified.
   reply.match = last;
+  // The leader commits on the strength of this reply. Even a duplicate request that appended
+  // nothing must wait, because the flush of the original may still be running.
   send_when_durable(from, reply);
 }
 
@@ -102,7 +109,8 @@ bool Core::State::accept_entries(std::vector<Entry>& entries) {
     become_follower(hard_state.term, std::nullopt);
     return false;
   }
-  // Truncate only at a conflict: a delayed AppendEntries may end before the log does.
+  // Truncate only at a conflict. A delayed AppendEntries may end before the log does, and the
+  // entries after it may already have been acknowledged to the same leader.
   if (index <= log.last().index) {
     const Index retained(index.value() - 1);
     log.truncate_after(retained);
@@ -111,6 +119,8 @@ bool Core::State::accept_entries(std::vector<Entry>& entries) {
   }
   for (auto entry = first; entry != entries.end(); ++entry) {
     log.append(entry->header.id());
+    // A configuration takes effect when it is appended, not when it commits (thesis 4.1). That is
+    // why the truncation above also restores the earlier one.
     if (entry->header.kind == EntryKind::kMembership) {
       auto membership = decode_membership(entry->payload.bytes());
       CHECK(membership.has_value());  // checked by well_formed()
@@ -122,7 +132,8 @@ bool Core::State::accept_entries(std::vector<Entry>& entries) {
 }
 
 void Core::State::on_heartbeat(const ReplicaId& from, const Heartbeat& heartbeat) {
-  // The leader knows from this replica's replies that it has everything up to this index.
+  // A heartbeat has no previous entry to compare. Its commit index is safe nevertheless, because
+  // the leader limits it to what this replica has acknowledged.
   if (heartbeat.commit <= log.last().index) commit_to(heartbeat.commit);
   send(from, HeartbeatReply{.term = hard_state.term,
                             .session = heartbeat.session,
@@ -138,17 +149,22 @@ void Core::State::on_snapshot(const ReplicaId& from, const InstallSnapshot& inst
                            .match = snapshot.id.index,
                            .conflict = std::nullopt};
   if (snapshot.id.index <= commit) {
+    // Installing this snapshot would move the state backward. Committed entries are the same on
+    // every replica, so the leader can continue after them.
     reply.match = commit;
     send_when_durable(from, reply);
     return;
   }
   if (log.has(snapshot.id)) {
-    // The log contains the last entry of the snapshot. Keep it, and the entries after it.
+    // The log contains the last entry of the snapshot, and therefore agrees with all of it.
+    // Replacing the log would discard later entries that this replica may have acknowledged.
     commit_to(snapshot.id.index);
     send_when_durable(from, reply);
     return;
   }
-  // The snapshot's configuration may be older than the change that made this replica a member.
+  // The log ends before the snapshot or conflicts with it, so it has no committed entry that the
+  // snapshot lacks. The configuration is accepted even if it omits this replica, because it may be
+  // older than the change that made this replica a member.
   log.restore(snapshot.id);
   writes.restore(snapshot);
   configs.reset(snapshot.id.index, snapshot.membership);
