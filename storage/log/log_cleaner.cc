@@ -53,6 +53,7 @@ struct SegmentCopy {
 
 namespace {
 
+// Every batch ends at or below this offset, so a dropped shard is cleaned like a fully trimmed one.
 constexpr Offset kDroppedShardStart{std::numeric_limits<std::uint64_t>::max()};
 
 using ErasedOffsets = std::map<ShardKey, OffsetSet>;
@@ -103,6 +104,7 @@ Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& e
       Result<bool> tried = erase_records(entry, offsets->second);
       if (!tried && tried.error().code() == Errc::kTooLarge) {
         const auto start = starts.find(entry.header.shard);
+        // If the batch has been trimmed, the copy omits it and so needs no placeholders.
         if (start != starts.end() && offsets_of(entry.header).to <= start->second) return true;
         outcome = std::move(tried);
         continue;
@@ -142,6 +144,8 @@ class RewriteJob final : public IdleJob {
     if (!outcome && result_->builder) result_->builder->abandon();
     return outcome;
   }
+  // The copy enters the log through a CleanJob, after take_clean() has checked that it is still
+  // valid.
   Result<void> publish() override { return {}; }
 
   [[nodiscard]] std::shared_ptr<SegmentCopy> take_result() { return std::move(result_); }
@@ -167,15 +171,20 @@ class RewriteJob final : public IdleJob {
                                     [this] { return check_cancelled(); });
   }
 
+  // Entries other than batches are not copied. Only segments that a snapshot file covers are
+  // rewritten, so their effect is in that file and they are never replayed.
   [[nodiscard]] std::vector<Location> live_batches(const SegmentIndex& index) const {
     std::vector<Location> live;
     for (const auto& [key, batches] : index.shards()) {
       const auto start = plan_.starts.find(key);
       for (const ShardEntry& batch : batches) {
+        // A shard without a known start keeps everything. So does a batch that a trim has cut in
+        // two: its checksum covers all its records, and readers skip the deleted ones.
         if (start != plan_.starts.end() && batch.base + batch.count <= start->second) continue;
         live.push_back({.position = batch.position, .bytes = batch.bytes});
       }
     }
+    // The index groups the batches by shard, but the copy must be in log order.
     std::ranges::sort(live, {}, &Location::position);
     return live;
   }
@@ -192,10 +201,14 @@ class RewriteJob final : public IdleJob {
     Index last = source_.before.id.index;
     for (std::span<const Location> rest = live; !rest.empty();) {
       TRY(check_cancelled());
+      // A corrupt live batch fails the rewrite. Omitting it would turn corruption, which another
+      // replica can repair, into a hole that looks like a deletion.
       TRY_ASSIGN(entries, source.read_intact(rest, kCleanerReadBytes));
       rest = rest.subspan(entries.size());
       std::vector<RetainedItem> items;
       for (Entry& entry : entries) {
+        // A skip frame carries the hash chain across the omitted entries, so that the next entry
+        // can still be verified.
         if (std::exchange(last, entry.header.index).next() != entry.header.index) {
           TRY_ASSIGN(before, position_before(source, *index, entry.header));
           items.push_back({.skip_to = before, .entry = {}});
@@ -205,6 +218,7 @@ class RewriteJob final : public IdleJob {
       }
       TRY(builder.add(items));
     }
+    // The copy must end at the same position as the original, where the next segment continues.
     if (last == source_.after.id.index) return {};
     const RetainedItem hole{.skip_to = source_.after, .entry = {}};
     return builder.add({&hole, 1});
@@ -250,8 +264,9 @@ std::uint64_t disk_bytes_after_cleaning(const Segment& segment, std::uint64_t li
   return cleaned ? disk_share(segment, live) : segment.disk_bytes();
 }
 
-// False for a segment whose footer is still being flushed: the manifest does not list it as sealed
-// yet, even if all its entries are durable.
+// A restart may have to replay every entry after the snapshot file, so those must stay even if
+// their records are deleted (invariant D2). A segment whose footer is still being flushed must wait
+// too: the manifest does not list it as sealed yet, even if all its entries are durable.
 bool is_cleanable(const Segment& segment, Index durable_snapshot_file) {
   return segment.record().sealed && !segment.index_resident() &&
          segment.record().after.id.index <= durable_snapshot_file;
@@ -275,6 +290,7 @@ class CleanJob final : public FlushJob {
     if (copy) {
       TRY_ASSIGN(published, copy->builder->publish());
       replacement = std::move(published);
+      // The name of the copy must be durable before the manifest lists it in place of the original.
       TRY(directory_.sync());
     }
     reserved = false;
@@ -307,7 +323,9 @@ class CleanJob final : public FlushJob {
 
 void LogCleaner::set_shard_start(ShardKey shard, Offset start, Index at) {
   CHECK(start_updates_.empty() || start_updates_.back().at <= at);
-  // A dropped shard has been opened again, so its new records must not count as dead.
+  // A recovery of group 0 from a lost quorum can undo the deletion of a stream, and its shards are
+  // then opened again. Start offsets otherwise only rise, so every trace of the drop must be
+  // removed here, or the cleaner would delete the new records.
   if (const auto old = starts_.find(shard);
       old != starts_.end() && old->second == kDroppedShardStart && start != kDroppedShardStart) {
     starts_.erase(old);
@@ -457,8 +475,12 @@ std::uint64_t LogCleaner::sparse_percent() const {
   return short_of_space ? kSparsePercentAboveLimit : kSparsePercent;
 }
 
+// A trim frees space only once the snapshot file contains it. Otherwise a state that is loaded from
+// that file, after a crash or on another node, would refer to records that are gone.
 void LogCleaner::apply_start_updates(Index durable_snapshot_file) {
   const auto applies = [&](const StartUpdate& update) {
+    // A compaction trims records that live on in a copy later in the log. A follower that is
+    // receiving an earlier snapshot does not get that copy with it, so it needs the originals.
     const bool copied = compacted_.contains(update.shard) && update.start != kDroppedShardStart;
     return update.at <= (copied ? std::min(durable_snapshot_file, pinned_) : durable_snapshot_file);
   };
@@ -504,6 +526,8 @@ std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_fil
   for (const SegmentPtr& segment : contents_.segments) {
     if (!is_cleanable(*segment, std::min(durable_snapshot_file, pinned_))) break;
     const std::uint64_t live = live_bytes(*segment, cleanable_starts());
+    // The segment is deleted without being read. That is safe although `live` is an estimate,
+    // because the estimate is 0 only if no batch is live.
     if (live == 0) {
       dead.push_back(segment);
       continue;
@@ -541,9 +565,12 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
     } else {
       *at = clean.replacement;
       if (!clean.copy->fully_purged) continue;
+      // Only the erasures that the rewrite knew of count as done. One that was applied while it ran
+      // makes the copy due again.
       checked_[clean.copy->id] = count_erased(*clean.replacement, clean.copy->erased);
     }
   }
+  // The files are deleted only now that no durable manifest lists them (invariant B3).
   files_.discard(std::move(clean.targets));
   forget_dropped_shards();
   forget_purged();
@@ -562,6 +589,8 @@ std::unique_ptr<IdleJob> LogCleaner::take_rewrite(MonotonicTime now) {
   if (best == due_.end()) return nullptr;
   const SegmentPtr segment = best->segment;
   if (now < segment->extras().rewrite.retry_at) return nullptr;
+  // The job runs on another thread, so it gets its own copy of the start offsets. A trim that
+  // arrives meanwhile only means that it keeps more than necessary.
   return std::make_unique<RewriteJob>(files_, *segment,
                                       RewriteJob::Plan{.copy = spares_.take_id(),
                                                        .starts = cleanable_starts(),
@@ -613,6 +642,8 @@ SpaceAccounts LogCleaner::accounts_of(const Segment& segment, std::uint64_t live
   return accounts;
 }
 
+// A shard without a start offset counts as entirely live. If a dropped shard were forgotten while a
+// segment still has its batches, they would never be freed.
 void LogCleaner::forget_dropped_shards() {
   const std::vector<ShardKey> stored_shards = contents_.shards();
   std::set<ShardKey> needed(stored_shards.begin(), stored_shards.end());

@@ -86,6 +86,8 @@ Result<SegmentedLog::Opened> LogRecovery::run() {
   auto found = ManifestFile::load(directory_);
   if (!found) {
     if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
+    // The list cannot be rebuilt from the directory. A segment file may be left over from a
+    // truncation or an unfinished snapshot, and a missing last segment would go unnoticed.
     return fail(Errc::kCorrupt, fmt::format("{}: the file '{}' is missing, so the list of this "
                                             "group's segments is lost; nothing was changed",
                                             directory_.path(), kManifestName));
@@ -98,6 +100,8 @@ Result<SegmentedLog::Opened> LogRecovery::run() {
       std::unique_ptr<SegmentedLog>(new SegmentedLog(directory_, options_, std::move(loaded.file)));
   log_->truncation_ = manifest.truncation;
   log_->spares_.skip_to(manifest.next_segment);
+  // Orphans are deleted only after every listed segment has been checked. If the manifest does not
+  // fit the directory, the unlisted files may be the only copy of some records.
   TRY(open_segments(manifest));
   TRY(sync_file_names(manifest));
   return SegmentedLog::Opened{.log = std::move(log_), .report = std::move(report_)};
@@ -123,6 +127,8 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
     }
     const std::string name = segment_file_name(record.id);
     auto file = open_segment(directory_, name, options_.column_cache);
+    // A segment is durable before the manifest lists it, so no crash explains a missing or short
+    // file (invariant B3). Other errors may be transient, and must not be reported as corruption.
     if (!file && file.error().code() != Errc::kNotFound) return std::unexpected(file.error());
     if (!file) {
       return fail(Errc::kCorrupt, fmt::format("{}/{}: a segment of the log is missing: {}",
@@ -151,7 +157,8 @@ Result<void> LogRecovery::check_header(const Segment& segment) const {
                            .incarnation = options_.incarnation,
                            .segment = segment.id(),
                            .node = options_.node};
-  // If the header is unreadable, the frames still name the segment.
+  // An invalid header is tolerated, because a roll writes it only after the manifest lists the
+  // segment. The first frame also names the node, and is checked below.
   const auto header = decode_segment_header(block);
   if (header && *header != ours) {
     return fail(
@@ -176,6 +183,8 @@ Result<void> LogRecovery::check_header(const Segment& segment) const {
 Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
   const SegmentPtr& segment = log_->contents_.active();
   TRY(check_header(*segment));
+  // Only the footer is read, so that a restart need not scan the whole log. The entries are
+  // verified whenever they are read.
   TRY_ASSIGN(index, segment->load_index());
   segment->seal(record, index);
   segment->release();
@@ -197,8 +206,11 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
   std::vector<std::byte> bytes(size);
   TRY(segment->read_exactly(0, bytes));
   report_.scanned_bytes = size;
+  // The file is longer than the manifest says if an entry did not fit into the preallocated size.
   log_->capacity_ = std::max<std::size_t>(record.file_bytes, size);
   TailScan scan = scan_tail(bytes, record, options_.incarnation);
+  // The check must precede every write. Cutting a corrupt tail would destroy both the acknowledged
+  // entries in it and the proof that they existed.
   TRY(check_tail(scan));
   if (scan.torn()) TRY(cut(scan));
   const std::uint64_t end = scan.end;
@@ -223,9 +235,12 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
     }
   }
   TRY(write_again(*file, bytes, scan));
+  // Direct writes cover whole blocks, so the next flush writes the last partial block again. The
+  // writer needs its content, or it would overwrite acknowledged frames.
   const std::uint64_t block = end / kBlockBytes * kBlockBytes;
   log_->writer_ = std::make_unique<SegmentWriter>(std::move(file), end,
                                                   Bytes(bytes).subspan(block, end - block));
+  // New frames will state that the file is flushed up to here, which write_again() has made true.
   log_->flushed_end_ = end;
   return {};
 }
@@ -241,6 +256,7 @@ Result<void> LogRecovery::write_again(File& file, Bytes bytes, const TailScan& s
     const std::size_t retained = std::min<std::uint64_t>(kRewriteBytes, scan.end - at);
     const std::size_t whole = round_up_to_block(retained);
     std::ranges::copy(bytes.subspan(at, retained), buffer.span().begin());
+    // `bytes` was read before cut(), so copying the whole block would bring the torn tail back.
     std::ranges::fill(buffer.span().subspan(retained, whole - retained), std::byte{0});
     TRY(file.write_at(at, buffer.bytes().first(whole)));
     at += whole;
@@ -256,6 +272,8 @@ Result<void> LogRecovery::check_tail(const TailScan& scan) const {
                             "not a torn write; nothing was changed",
                             active_path_, scan.end, next.value(), scan.corruption));
   }
+  // Corruption of the very last frames leaves no later frame as proof. But only durable entries are
+  // applied (invariant C3), so a saved state also shows how far the log was flushed.
   if (evidence_.index < next) return {};
   return fail(Errc::kCorrupt,
               fmt::format("{}: byte {}: entry {} {}, but {} proves that entry {} was flushed: this "

@@ -103,6 +103,7 @@ Result<void> LogRepair::begin_rebuild(const LogPosition& state) {
   rebuild_target_ = state;
   state_ = state;
   const auto& segments = corruption_map_->segments();
+  // The search always succeeds, because the last segment is not sealed.
   const auto following = std::ranges::find_if(segments, [&](const ScannedSegment& each) {
     return !each.record.sealed || each.record.after.id.index > state.id.index;
   });
@@ -135,6 +136,8 @@ Index LogRepair::contained() const {
   return state_ ? std::max(state_->id.index, evidence_.index) : evidence_.index;
 }
 
+// Only a chain value that contradicts the snapshot proves a divergence. If the next frame is merely
+// unreadable, the entries after it may be committed, so they must be repaired and not dropped.
 bool LogRepair::diverges_from_state() const {
   const LogPosition& at = stage_->position();
   if (segment().record.before.id == at.id) return segment().record.before.chain != at.chain;
@@ -151,6 +154,8 @@ Result<std::optional<MissingRange>> LogRepair::advance_rebuild() {
                                                  .chain = rebuild_target_->chain}};
   }
   if (diverges_from_state()) {
+    // The snapshot is committed, so entries that continue a different history cannot be. All
+    // remaining segments are replaced, and the log ends at the snapshot.
     segment_at_ = corruption_map_->segments().size() - 1;
   } else {
     TRY_ASSIGN(missing, copy_frames());
@@ -180,6 +185,8 @@ Result<std::optional<MissingRange>> LogRepair::advance() {
       wanted_ = missing;
       return wanted_;
     }
+    // Each segment is replaced as soon as it is complete. The repair then needs space for only one,
+    // and a crash does not undo the earlier ones.
     TRY(replace_segments(segment_at_));
     ++segment_at_;
   }
@@ -193,6 +200,8 @@ Result<std::optional<MissingRange>> LogRepair::copy_frames() {
     const LogPosition& at = stage_->position();
     if (frame.first > at.id.index.next()) {
       if (ended_) break;
+      // The next intact frame records the chain value before it. Entries that lead to this value
+      // are the lost ones, so any member may supply them and no leader is needed.
       return MissingRange{.after = at,
                           .end = MissingRange::End{.index = Index(frame.first.value() - 1),
                                                    .chain = frame.chain_before}};
@@ -219,6 +228,8 @@ Result<void> LogRepair::copy(const IntactFrame& frame) {
   return put({&item, 1});
 }
 
+// A segment with a hole is never replayed. Entries that no durable state contains must therefore
+// start a new segment after a hole, or the replica could never apply them.
 Result<void> LogRepair::put(std::span<const RetainedItem> items) {
   const auto replayed = std::ranges::find_if(items, [this](const RetainedItem& item) {
     return !item.skip_to && item.entry.header.index > contained();
@@ -246,6 +257,8 @@ Result<std::optional<MissingRange>> LogRepair::missing_at_end() const {
     }
     if (at != record.after) return foreign(at.id.index);
   } else if (segment().open_ended && !ended_) {
+    // Acknowledged entries may have followed the last intact frame. If the log simply ended here,
+    // this replica could vote for a candidate that lacks them.
     return MissingRange{.after = at, .end = std::nullopt};
   }
   return std::nullopt;
@@ -273,6 +286,8 @@ std::optional<LogPosition> LogRepair::clipped(const LogPosition& hole) const {
     if (evidence_.position && evidence_.position->id.index < to.id.index) to = *evidence_.position;
     if (to.id.index < wanted_->end->index) return std::nullopt;
   }
+  // The entries in a hole can never be applied, so a durable state must already contain their
+  // effect.
   if (to.id.index > contained()) return std::nullopt;
   return to;
 }
@@ -295,6 +310,8 @@ bool is_after(const LogPosition& to, const LogPosition& at) {
 
 Result<LogRepair::Added> LogRepair::add(std::span<const RetainedItem> items) {
   CHECK(wanted_.has_value());
+  // All items are checked before any is written. A rejected reply then leaves the staged log
+  // unchanged, and the same range can be requested from another member.
   std::vector<RetainedItem> taken;
   LogPosition at = stage_->position();
   for (const RetainedItem& item : items) {
@@ -314,7 +331,8 @@ Result<LogRepair::Added> LogRepair::add(std::span<const RetainedItem> items) {
       taken.push_back(item);
     }
   }
-  // The loop stops at the end, if it reaches it.
+  // Entries can continue the chain and still be the wrong ones, because the source may have another
+  // leader's entries at these indexes. Only the chain value at the end of the range reveals that.
   if (!taken.empty() && wanted_->end && at.id.index == wanted_->end->index &&
       at.chain != wanted_->end->chain) {
     return Added::kForeign;
@@ -323,6 +341,7 @@ Result<LogRepair::Added> LogRepair::add(std::span<const RetainedItem> items) {
   return Added::kTaken;
 }
 
+// The manifest records where a sealed segment ends, so only the active one can end early.
 void LogRepair::end_here() { ended_ = !segment().record.sealed; }
 
 Result<SegmentRecord> LogRepair::make_active() {
@@ -347,6 +366,7 @@ Result<void> LogRepair::replace_segments(std::size_t from) {
   TRY(stage_->finish());
   std::vector<SegmentRecord> staged_segments = stage_->records();
   if (!segment().record.sealed) {
+    // Staged segments are all sealed, but recovery requires the last segment to be active.
     TRY_ASSIGN(active, make_active());
     staged_segments.push_back(active);
     TRY(directory_.sync());
@@ -368,7 +388,8 @@ Result<void> LogRepair::replace_segments(std::size_t from) {
   }
   // If the removal fails, the file is removed as an orphan at the next startup.
   for (std::size_t at = from; at <= segment_at_; ++at) {
-    // Its intact frames are still served to other replicas.
+    // The corruption map still serves this segment's intact frames to other replicas, which may
+    // need them for their own repair. An open descriptor keeps them readable after the removal.
     if (scanned[at].segment && !scanned[at].segment->hold_open()) continue;
     (void)directory_.remove(segment_file_name(scanned[at].record.id));
   }

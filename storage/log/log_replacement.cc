@@ -47,7 +47,8 @@ std::vector<IndexEntry>::const_iterator first_above(const SegmentIndex& index, I
       [](Index wanted, const IndexEntry& entry) { return wanted < entry.index; });
 }
 
-// Perform all fallible steps before changing anything.
+// The index has no hash chain values, so the last retained entry is read from disk. That can fail,
+// and must therefore happen before the truncation changes anything.
 Result<Cut> cut_point(const Segment& segment, const SegmentIndex& index, Index last_kept) {
   const auto first_removed = first_above(index, last_kept);
   CHECK(first_removed != index.entries().begin());
@@ -70,6 +71,8 @@ Result<Cut> sealed_cut_point(FooterCache& footers, const SegmentPtr& segment, In
   return cut;
 }
 
+// Returns a new Segment, because readers on other threads may be using the old one. The file and
+// its footer stay as they are; only the manifest records the new end.
 SegmentPtr shortened(const Segment& sealed, Cut cut, Directory& directory) {
   SegmentRecord record = sealed.record();
   record.after = cut.position;
@@ -84,8 +87,9 @@ bool stays(const SegmentRecord& record, Index after) {
   return record.sealed && record.after.id.index <= after;
 }
 
-// Creates the new active segment, replaces the manifest and removes the segments that are no longer
-// listed.
+// Creates the new active segment and replaces the manifest. That one edit is the switch: after a
+// crash, either the staged segments or the replaced ones are orphans, and the log is never a
+// mixture of both (invariant D3).
 class Restore final : public FlushJob {
  public:
   Restore(Directory& directory, std::shared_ptr<ManifestFile> manifest,
@@ -119,6 +123,8 @@ class Restore final : public FlushJob {
     std::ranges::copy(block.bytes(), bytes.span().begin());
     TRY(files.writer->write_at(0, bytes.bytes()));
     TRY(files.writer->sync());
+    // Recovery treats a listed file that is missing as corruption, so the name must be durable
+    // before the manifest is replaced.
     return directory_.sync();
   }
 
@@ -140,6 +146,8 @@ class Restore final : public FlushJob {
 Result<void> SegmentedLog::truncate_after(Index last_kept) {
   CHECK(last_kept <= contents_.position.id.index);
   if (last_kept == contents_.position.id.index) return {};
+  // A flush that completed after the truncation would report the removed indexes as durable,
+  // although other entries have them by then. cut_point() also needs its entry to be on disk.
   CHECK(flushes_in_flight_ == 0);
   CHECK(staged_ == nullptr);
   CHECK(!writer_->dirty());
@@ -160,6 +168,8 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
     point = std::move(found);
   }
   staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest, files_.remover);
+  // The replacements will reuse the indexes and offsets of the removed batches, so the cache would
+  // serve records that were never committed.
   contents_.cache.clear();
   contents_.durable = std::min(contents_.durable, last_kept);
   ++truncation_;
@@ -184,6 +194,8 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
       cut = contents_.active()->record();
     }
   }
+  // The replacements go into a new segment. If they overwrote the removed frames, a crash could
+  // leave old frames after a torn new one, and recovery would take those for proof of corruption.
   begin_segment([cut, dropped, truncation = truncation_](Manifest& manifest) {
     manifest.truncation = truncation;
     std::erase_if(manifest.segments, [&dropped](const SegmentRecord& record) {
@@ -193,6 +205,8 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
       if (cut && listed.id == cut->id) listed = *cut;
     }
   });
+  // The files are removed after the manifest edit, so that a crash leaves orphans rather than a
+  // list with missing segments.
   for (SegmentPtr& segment : removed) staged_->remove(std::move(segment));
   return {};
 }
@@ -227,6 +241,7 @@ std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<StagedLog> 
   CHECK(flushes_in_flight_ == 0);
   CHECK(staged_ == nullptr);
   CHECK(!writer_->dirty());
+  // A cleaning job expects to find its segments in the manifest, and this job may remove them.
   CHECK(!cleaner_.busy());
   cleaner_.suspend();
   const SegmentId number = spares_.take_id();
@@ -245,6 +260,8 @@ std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<StagedLog> 
   return job;
 }
 
+// The log in memory changes only here, on the reactor. Reads that were planned while the job ran
+// still used the old segments, which is why the job does not delete them.
 void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
   CHECK(flushes_in_flight_ == 1);
   --flushes_in_flight_;

@@ -87,12 +87,14 @@ class Get {
   std::size_t at_ = 0;
 };
 
+// Each copy is padded to whole blocks, so that one bad block cannot affect both.
 std::size_t copy_bytes(const Manifest& manifest) {
   return round_up_to_block(kCopyHeaderBytes + kBodyFixedBytes +
                            manifest.segments.size() * kRecordBytes);
 }
 
-// Returns both copies.
+// Returns both copies. They are equal on purpose: if the fallback were the previous version,
+// recovery would delete the segments that were added since as orphans.
 AlignedBuffer encode(const Manifest& manifest) {
   const std::size_t size = copy_bytes(manifest);
   AlignedBuffer buffer(2 * size);
@@ -136,6 +138,7 @@ std::optional<DecodedCopy> decode(Bytes in) {
     return std::nullopt;
   }
   const std::size_t body = load_le<std::uint32_t>(in, 12);
+  // The checksum cannot be verified without this length, so the length is bounded first.
   if (body < kBodyFixedBytes || body > in.size() - kCopyHeaderBytes) return std::nullopt;
   if (load_le<std::uint32_t>(in, 4) !=
       crc32c(in.subspan(kManifestCrcFrom, kCopyHeaderBytes - kManifestCrcFrom + body))) {
@@ -148,6 +151,7 @@ std::optional<DecodedCopy> decode(Bytes in) {
   manifest.truncation = get.u64();
   manifest.next_segment = SegmentId(get.u64());
   const std::uint64_t count = get.u64();
+  // Every log has an active segment. An empty list would make orphans of all files.
   if (count == 0 || body != kBodyFixedBytes + count * kRecordBytes) return std::nullopt;
   for (std::uint64_t i = 0; i < count; ++i) {
     SegmentRecord record;
@@ -193,6 +197,7 @@ std::string scratch_file_name(SegmentId id) {
 }
 
 bool is_orphan_file(const std::string& name, const Manifest& manifest) {
+  // Recovery deletes orphans, so a file with a suffix that the log does not use is never one.
   if (!name.ends_with(kSegmentSuffix) && !name.ends_with(kSearchIndexSuffix)) {
     return name == kManifestSpareName || name.ends_with(kUnfinishedSuffix);
   }
@@ -235,6 +240,7 @@ Result<ManifestFile::Loaded> ManifestFile::load(Directory& directory) {
       .file = std::unique_ptr<ManifestFile>(new ManifestFile(directory, std::move(found.manifest))),
       .warning = std::nullopt};
   if (found.good.size() < 2) {
+    // Restore the redundancy now, because the next bad block would cost the whole replica.
     const auto healed = loaded.file->edit([](Manifest&) {});
     // One copy is enough to open the log on a full disk. The next edit writes both.
     if (!healed && healed.error().code() != Errc::kNoSpace) return std::unexpected(healed.error());
@@ -258,7 +264,11 @@ Manifest ManifestFile::current() const {
 }
 
 Result<void> ManifestFile::edit(const std::function<void(Manifest&)>& change) {
+  // The lock is held during the I/O. A flush and the cleaner edit from different threads, and if
+  // both started from the same version, the second would undo the change of the first.
   const MutexLock lock(mutex_);
+  // The change is made to a copy, so that an edit that lacked disk space can be repeated without
+  // being applied twice.
   Manifest next = manifest_;
   change(next);
   TRY(store(next));
@@ -275,6 +285,8 @@ Result<void> ManifestFile::prepare(std::size_t bytes) {
   if (spare_ != nullptr && spare_bytes_ >= bytes) return {};
   spare_.reset();
   TRY_ASSIGN(file, make_spare(directory_));
+  // Setting the size alone would allocate no blocks. Zeros that remain after the two copies are
+  // harmless, because read_manifest() skips blocks that begin no valid copy.
   const AlignedBuffer zeros(bytes);
   TRY(file->write_at(0, zeros.bytes()));
   TRY(file->sync());
@@ -284,15 +296,21 @@ Result<void> ManifestFile::prepare(std::size_t bytes) {
 }
 
 Result<void> ManifestFile::store(const Manifest& manifest) {
-  // The next start will look for the manifest at this path.
+  // An open directory stays writable after it has been moved. The edit would succeed, but the next
+  // start would look for the manifest at the original path and not find it.
   TRY(directory_.check_path());
   const AlignedBuffer bytes = encode(manifest);
+  // The prepared file is given up even if this attempt fails, since it may then contain parts of a
+  // manifest that never took effect.
   std::unique_ptr<File> file = std::move(spare_);
   if (file == nullptr || spare_bytes_ < bytes.size()) {
     TRY_ASSIGN(made, make_spare(directory_));
     file = std::move(made);
   }
   TRY(file->write_at(0, bytes.bytes()));
+  // Without the first sync, a power failure could leave the name on a file without content. Without
+  // the second, it could bring back the old list after the caller has acknowledged entries in a new
+  // segment, or deleted an old one.
   TRY(file->sync());
   TRY(directory_.rename(kManifestSpareName, kManifestName));
   return directory_.sync();

@@ -120,7 +120,8 @@ class ManifestFile {
 
   [[nodiscard]] Manifest current() const EXCLUDES(mutex_);
   // Applies `change` to a copy of the manifest, makes it durable and then makes it current. After
-  // an error the manifest is unchanged, in the file and in current().
+  // an error, current() is unchanged. So is the file, unless the sync of the directory failed: the
+  // next start may then find either version, so the caller must keep the segments of both.
   Result<void> edit(const std::function<void(Manifest&)>& change) EXCLUDES(mutex_);
   // Preallocates the file (kManifestSpareName) that the next edit() writes, so that the edit needs
   // no more disk space: a full disk must not stop the log from starting its next segment. Fails

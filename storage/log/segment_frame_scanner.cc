@@ -37,6 +37,8 @@ std::optional<LaterFrame> evidence_after(Bytes bytes, SegmentId segment, std::ui
   const SegmentFrameScanner frames{.file = bytes, .segment = segment};
   // The rest of the file is zeros.
   const std::uint64_t last = content_end(bytes, after);
+  // The length of a bad frame cannot be trusted, so later frames are found by searching. Their
+  // payloads need not be intact: the flushed position was true before their write began.
   for (std::uint64_t at = frames.next(after, last); at < last; at = frames.next(at, last)) {
     const auto frame = decode_frame(bytes.subspan(at), segment, at);
     CHECK(frame.has_value());
@@ -50,9 +52,12 @@ std::optional<LaterFrame> evidence_after(Bytes bytes, SegmentId segment, std::ui
 // Takes all frames up to the first bad position.
 void take_frames(TailScan& scan, const SegmentFrameScanner& frames, GroupIncarnation incarnation) {
   while (const auto found = frames.at(scan.end, frames.file.size())) {
-    // Frames of an earlier, removed tail do not continue the chain.
+    // A valid checksum does not make a frame part of this log. It may belong to another group's
+    // segment of the same number, or to a tail that was removed earlier.
     if (group_of(found->frame) != incarnation || !found->follows(scan.position)) return;
     if (const EntryHeader* const header = found->entry()) {
+      // The blocks of one write can reach the disk in any order, so a valid header says nothing
+      // about the payload.
       if (!found->intact()) return;
       scan.index.add(*header, static_cast<std::uint32_t>(scan.end),
                      static_cast<std::uint32_t>(found->frame.bytes));
@@ -96,6 +101,8 @@ std::uint64_t SegmentFrameScanner::next(std::uint64_t position, std::uint64_t en
   for (std::uint64_t at = (position / kFrameAlignment + 1) * kFrameAlignment;
        at < end && at + kEnvelopeBytes <= file.size(); at += kFrameAlignment) {
     if (load_le<std::uint32_t>(file, at) != kFrameMagic) continue;
+    // A payload may contain the magic number, or even a copy of a frame. A frame is valid only in
+    // the segment and at the position that its envelope names.
     if (decode_frame(file.subspan(at), segment, at)) return at;
   }
   return end;
@@ -103,6 +110,9 @@ std::uint64_t SegmentFrameScanner::next(std::uint64_t position, std::uint64_t en
 
 std::string proof_of_flush(Bytes bytes, SegmentId segment, std::uint64_t position) {
   const auto later = evidence_after(bytes, segment, position);
+  // A valid frame after a bad one is no proof by itself, because both may belong to the flush that
+  // the crash interrupted. It is proof if it was encoded after a flush of the bad frame had
+  // completed, or if it is further away than one flush can reach.
   const bool flushed_past = later && later->flushed > position;
   const bool too_far = later && later->position - position > kInFlightWindowMax;
   if (flushed_past)
@@ -131,6 +141,8 @@ TailScan scan_tail(Bytes bytes, const SegmentRecord& record, GroupIncarnation in
   scan.flushed = kFramesStart;
   take_frames(scan, {.file = bytes, .segment = record.id}, incarnation);
   scan.content_end = content_end(bytes, scan.end);
+  // Look for proof even if the frames end with zeros, because a write that the disk has lost leaves
+  // the zeros of the preallocated file.
   scan.corruption = proof_of_flush(bytes, record.id, scan.end);
   return scan;
 }

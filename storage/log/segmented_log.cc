@@ -193,6 +193,7 @@ Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOption
 }
 
 std::size_t SegmentedLog::active_space(std::size_t reserve) const {
+  // The footer must fit too. It starts at a block boundary, which can cost up to one more block.
   const std::size_t used =
       writer_->end() + contents_.active_index.encoded_bytes() + kBlockBytes + reserve;
   return used < capacity_ ? capacity_ - used : 0;
@@ -209,6 +210,9 @@ SpaceStatus SegmentedLog::space(std::size_t bytes) {
   return spares_.space(bytes + kEntryOverhead, demand());
 }
 
+// Deleting records requires a log entry, so a full disk could never be emptied if those entries
+// were refused like appends. They may use half of the reserve. The other half is left for sync
+// markers and for a new leader's no-op, without which no trim would be admitted.
 SpaceStatus SegmentedLog::housekeeping_space(std::size_t bytes) {
   const bool small = bytes + kEntryOverhead <= kSmallEntryBytes;
   const bool in_reserve = active_space(kSegmentReserve / 2) >= bytes + kEntryOverhead;
@@ -231,6 +235,8 @@ std::size_t SegmentedLog::space_in_segment() const {
   return active_space(kSegmentReserve + kEntryOverhead);
 }
 
+// Recovery takes a bad frame below `flushed` for corruption (invariant B4). The field therefore
+// counts only completed flushes; otherwise an ordinary torn write would halt the group.
 Envelope SegmentedLog::envelope(FrameKind kind) const {
   return {.kind = kind,
           .node = files_.options.node,
@@ -251,11 +257,15 @@ void SegmentedLog::append(std::span<const Entry> entries) {
 }
 
 void SegmentedLog::append_one(const Entry& entry) {
+  // Recovery stops at the first frame that does not continue the log, so such an entry would make
+  // itself and all later ones unreadable.
   CHECK(entry.header.index == contents_.position.id.index.next());
   CHECK(entry.header.previous_chain == contents_.position.chain);
   CHECK(entry.header.term >= contents_.position.id.term);
   const std::size_t frame = frame_bytes(kEntryHeaderBytes, entry.payload.size());
-  // Ordinary entries leave the reserve for entries that must not fail.
+  // The core has already accepted this entry, so it cannot be refused. If no spare segment is
+  // ready, a small entry uses the reserve, because creating a segment may be impossible on a full
+  // disk.
   const bool small = frame <= kSmallEntryBytes;
   const bool has_headroom = active_space(kSegmentReserve) >= frame + kFooterBytesPerEntry;
   const bool early = requested_roll_is_due() || (spares_.ready() && writer_->end() > kFramesStart &&
@@ -320,6 +330,8 @@ bool SegmentedLog::requested_roll_is_due() const { return roll_requested_ && spa
 
 void SegmentedLog::roll() {
   const SegmentRecord sealed = seal_active(writer_->end());
+  // The edit runs later, on the flush thread. The cleaner may have changed the list by then, so the
+  // edit finds the segment by its ID instead of storing a list that was computed here.
   begin_segment([sealed](Manifest& manifest) {
     for (SegmentRecord& listed : manifest.segments) {
       if (listed.id == sealed.id) listed = sealed;
@@ -338,6 +350,9 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
   record.after = contents_.position;
   record.frames_end = frames_end;
   record.cut = frames_end < writer_->end();
+  // The footer follows everything that was written, even frames that a truncation removes. Until
+  // the manifest is replaced, a crash must find the old log intact (invariant B3). Recovery then
+  // discards the footer as a torn tail.
   record.footer_at = round_up_to_block(writer_->end());
   record.footer_bytes = footer.size();
   AlignedBuffer block(footer.size());
@@ -349,6 +364,8 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
                   .position = record.footer_at,
                   .buffer = std::move(block),
                   .bytes = footer_bytes});
+  // This sync must precede the manifest edit, because recovery tolerates no torn write in a sealed
+  // segment. It is also the only sync of the last frames: take_flush() syncs just the active file.
   staged_->sync(writer_->file());
   sealed->seal(record, std::move(index));
   staged_->sealed.push_back(sealed);
@@ -374,6 +391,9 @@ void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {
   std::optional<SpareSegments::Spare> ready = spares_.take();
   SpareSegments::Spare spare = ready ? *std::move(ready) : unprepared_segment();
   const SegmentRecord next{.id = spare.id, .before = contents_.position, .file_bytes = spare.bytes};
+  // One edit ends the old segment and lists the new one, so that every manifest has exactly one
+  // active segment. It precedes the new entries in the same flush, since recovery would delete an
+  // unlisted file together with its acknowledged entries.
   staged_->edit(
       [change = std::move(change), next, upcoming = spares_.next_id()](Manifest& manifest) {
         change(manifest);
@@ -404,9 +424,12 @@ void SegmentedLog::activate(const SegmentRecord& record, SpareSegments::Spare fi
 std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
   if (staged_ == nullptr && !writer_->dirty()) return nullptr;
   if (flushes_in_flight_ == kFlushesInFlightMax) return nullptr;
+  // A second flush is queued only if it is large. That keeps the disk busy under load, while small
+  // appends still accumulate and share one sync.
   const bool early = writer_->pending() >= files_.options.early_flush_bytes ||
                      buggify(Buggify::kStorageEarlyFlush);
   if (flushes_in_flight_ != 0 && !early) return nullptr;
+  // The steps of a pending roll or truncation must run before the writes to the new segment.
   auto job = staged_ != nullptr
                  ? std::move(staged_)
                  : std::make_unique<LogFlush>(files_.directory, files_.manifest, files_.remover);
@@ -416,6 +439,7 @@ std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
     job->write(writer_->take());
     job->sync(writer_->file());
   }
+  // Appends continue while the job runs, so the job records how much of the log it covers.
   job->durable = contents_.position.id.index;
   job->active = contents_.active()->id();
   job->flushed_end = writer_->end();
@@ -429,12 +453,18 @@ void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
   --flushes_in_flight_;
   auto& flush = dynamic_cast<LogFlush&>(*job);
   contents_.durable = flush.durable;
+  // After a roll, the job's position refers to the previous file. Applying it to the new one would
+  // declare bytes flushed that are not.
   if (flush.active == contents_.active()->id()) flushed_end_ = flush.flushed_end;
+  // The footers are on disk only now. Until here, readers needed the indexes in memory.
   for (const SegmentPtr& segment : flush.sealed) segment->release();
   writer_->give_back(flush.take_buffer());
   spares_.on_flushed(demand());
 }
 
+// The last entries of an idle log have no later frame to prove that they were flushed. If they
+// became corrupt, recovery would discard them as a torn tail. The marker is that later frame, and
+// it proves all of them only if it is encoded after their flush has completed.
 bool SegmentedLog::stage_sync_marker() {
   if (flushes_in_flight_ != 0 || staged_ != nullptr || writer_->dirty()) return false;
   // This also applies if no marker is needed, because the marker's own flush returns a buffer.

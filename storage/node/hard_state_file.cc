@@ -37,6 +37,8 @@ struct Slot {
 
   [[nodiscard]] std::uint64_t sequence() const { return best ? best->sequence : 0; }
   void add(const HardStateBlock& block, std::size_t copy) {
+    // The copies differ if a crash interrupted a store(). Adopting a vote that was never sent is
+    // harmless, whereas forgetting one that was sent is not, so the newer copy wins.
     if (!best || block.sequence > best->sequence) {
       best = block;
       holds_best.fill(false);
@@ -59,7 +61,8 @@ std::string corruption_at(std::uint64_t position, GroupId group,
          (unread ? "cannot be read" : "are corrupt");
 }
 
-// Writes the empty blocks of the groups [from, to). Does not sync.
+// Writes the empty blocks of the groups [from, to). Does not sync. An empty state has a checksum
+// like any other, so that a zeroed block cannot pass for a group that has never voted.
 Result<void> write_empty_groups(File& file, std::uint32_t from, std::uint32_t to) {
   AlignedBuffer buffer((to - from) * kHardStateGroupBytes);
   std::size_t number = 0;
@@ -108,6 +111,8 @@ Result<std::unique_ptr<HardStateFile>> HardStateFile::create(Directory& director
     TRY(write_empty_groups(*file, 0, groups));
     TRY(write_headers(*file, groups));
   }
+  // The file gets its name only when it is complete and synced. A crash during its creation would
+  // otherwise look like the loss of votes.
   TRY(directory.rename(kHardStateTemporaryName, kHardStateFileName));
   TRY(directory.sync());
   return open(directory);
@@ -178,6 +183,8 @@ Result<HardStateFile::GoodHeaders> HardStateFile::read_header() {
   GoodHeaders good{};
   for (std::size_t copy = 0; copy < kHardStateHeaderCopies; ++copy) {
     const auto header = decode_hard_state_header(block_of(buffer, copy));
+    // The headers differ after a crash in grow(). The higher count is safe, because the blocks of
+    // the new groups were synced before either header was written.
     if (header && (!best || header->groups > best->groups)) {
       best = header;
       good.fill(false);
@@ -222,6 +229,8 @@ Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) cons
   for (std::size_t slot = 0; slot < kHardStateSlots; ++slot) {
     for (std::size_t copy = 0; copy < kHardStateSlotCopies; ++copy) {
       auto block = decode_hard_state(block_of(buffer, slot * kHardStateSlotCopies + copy));
+      // A misdirected write leaves a block with a valid checksum in the wrong place, so the block
+      // must also name this group and slot.
       if (block && block->group == group && block->sequence % kHardStateSlots == slot) {
         slots.at(slot).add(*block, copy);
         continue;
@@ -232,6 +241,8 @@ Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) cons
       record.loaded.corruption.push_back(path_ + ": " + corruption_at(position, group, refused));
     }
   }
+  // A slot without a good copy may hold the newest vote in a block that the disk will read later.
+  // Falling back to the other slot could make this replica vote twice in one term.
   record.hidden = !refused.empty() && (!slots[0].best || !slots[1].best);
   if (record.hidden) return record;
   const std::size_t number = slots[1].sequence() > slots[0].sequence() ? 1 : 0;
@@ -239,12 +250,15 @@ Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) cons
   const Slot& other = slots.at(1 - number);
   record.sequence = newest.sequence();
   record.loaded.torn = other.unreadable == kHardStateSlotCopies;
+  // An interrupted store() damages only one slot. If the other has a bad copy too, the disk is
+  // corrupting data, and the destroyed slot may have held a vote that was sent.
   record.lost = !newest.best || (record.loaded.torn && newest.unreadable != 0);
   if (record.lost) {
     return record;
   }
   record.loaded.state = newest.best->state;
-  // Fills a slot that has no good copy with the same state under the previous number.
+  // A slot without a good copy is filled with the same state under the previous number. The file
+  // then has its full redundancy again, and the next store() still chooses that slot.
   const HardStateBlock before{
       .group = group, .sequence = record.sequence - 1, .state = newest.best->state};
   for (std::size_t copy = 0; copy < kHardStateSlotCopies; ++copy) {
@@ -294,6 +308,7 @@ Result<void> HardStateFile::reread_unreadable_group(GroupId group) {
     while (flushing_) changed_.wait(mutex_);
     const auto found = groups_.find(group);
     if (found == groups_.end() || !found->second.hidden) return {};
+    // The flag gives this thread the file, so that the I/O below need not hold the mutex.
     flushing_ = true;
   }
   auto record = read_group(group);
@@ -319,7 +334,8 @@ Result<void> HardStateFile::make_space(GroupId group) {
   const MutexLock lock(mutex_);
   flushing_ = false;
   changed_.notify_all();
-  // No header counts the blocks that could not be written.
+  // A lack of space is not fatal: no header counts the blocks that could not be written, so the
+  // next attempt simply writes them again.
   if (!grown && grown.error().code() != Errc::kNoSpace) failure_ = grown.error();
   return grown;
 }
@@ -345,6 +361,8 @@ Result<void> HardStateFile::store(GroupId group, const raft::HardState& state) {
     return std::unexpected(now.error());
   }
   const std::uint64_t ticket = enqueue(group, state);
+  // When a node fails, many groups vote at once. One caller writes all waiting requests, so that
+  // they share a sync instead of queuing for one each.
   while (const auto batch = wait_turn(ticket)) {
     finish(*batch, write_requests(batch->requests));
   }
@@ -356,6 +374,8 @@ std::uint64_t HardStateFile::enqueue(GroupId group, const raft::HardState& state
   const auto found = groups_.find(group);
   const bool known = found != groups_.end();
   const std::uint64_t newest = known ? found->second.sequence : kEmptySequences[0];
+  // Two requests of one group would get the same sequence number, and recovery could not order
+  // them.
   CHECK(std::ranges::none_of(waiting_, [&](const auto& other) { return other.group == group; }));
   waiting_.push_back({.group = group,
                       .state = state,
@@ -386,6 +406,8 @@ void HardStateFile::finish(const Batch& batch, const Result<void>& result) {
       groups_[request.group] = {.sequence = request.sequence, .loaded = {.state = request.state}};
     }
   } else {
+    // The failure is permanent. After a failed sync the kernel may have marked the pages clean, so
+    // a later sync could succeed without writing them.
     failure_ = result.error();
   }
   changed_.notify_all();
@@ -408,6 +430,8 @@ Result<void> HardStateFile::write_requests(const std::vector<Request>& requests)
     TRY(grow(needed));
   }
   for (const Request& request : requests) {
+    // Normally only one slot is written, so that the previous state survives a torn write. A lost
+    // state has nothing to preserve, and its bad blocks must not be found again at the next start.
     for (std::size_t back = 0; back < (request.all_copies ? kHardStateSlots : 1); ++back) {
       const HardStateBlock block{
           .group = request.group, .sequence = request.sequence - back, .state = request.state};
@@ -426,6 +450,8 @@ Result<void> HardStateFile::grow(std::uint32_t groups) {
   for (std::uint32_t from = capacity_; from < target; from += kHardStateGroupStep) {
     TRY(write_empty_groups(*file_, from, std::min(from + kHardStateGroupStep, target)));
   }
+  // If a header reached the disk before the blocks that it counts, a crash would make the states of
+  // the new groups appear lost.
   TRY(file_->sync());
   TRY(write_headers(*file_, target));
   capacity_ = target;
