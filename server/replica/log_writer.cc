@@ -42,6 +42,8 @@ LogWriter::LogWriter(Deps deps, Events& events)
 void LogWriter::stage(raft::PersistOp operation, std::optional<Term> own) {
   if (broken_) return;
   Held held{.operation = std::move(operation), .own = own};
+  // No operation may overtake a held one. Its entries continue the log as it will be after the held
+  // truncation or snapshot, and the core expects completions in order (invariant C2).
   if (held_.empty() && may_put(held.operation)) return put(std::move(held));
   held_.push_back(std::move(held));
 }
@@ -49,6 +51,8 @@ void LogWriter::stage(raft::PersistOp operation, std::optional<Term> own) {
 bool LogWriter::may_put(const raft::PersistOp& operation) const {
   if (restoring()) return false;
   if (!operation.truncate_after && !operation.restore) return true;
+  // Earlier writes must finish before the end of the log is replaced. A flush that completed
+  // afterwards would mark indexes as durable that now belong to other entries.
   if (!flushes_.empty() || !staged_.empty()) return false;
   return !operation.restore || events_.may_restore();
 }
@@ -86,6 +90,8 @@ void LogWriter::put_restore(Held held) {
   auto restore = std::make_shared<Restore>(events_.begin_restore());
   const std::optional<raft::HardState> hard_state =
       std::exchange(held.operation.hard_state, std::nullopt);
+  // flushed() stages the rest of the operation as an ordinary one. Its entries then follow the
+  // snapshot, and its acknowledgment is sent only when both are durable.
   held.operation.restore.reset();
   storage::FlushJob* const job = restore->job.get();
   flushes_.push_back(
@@ -99,6 +105,8 @@ void LogWriter::put_restore(Held held) {
   env_.run(
       Pool::kFlush,
       [this, hard_state, install, transient_error]() -> Result<void> {
+        // The snapshot may end with an entry of the new term, so the term is stored first
+        // (invariant B9).
         if (hard_state) TRY(save_hard_state_(*hard_state));
         auto outcome = install();
         if (outcome || !is_shortage(outcome.error())) return outcome;
@@ -124,6 +132,8 @@ bool LogWriter::put_entry(Entry& entry, std::optional<Term> own) {
     header.previous_chain = log_.last_chain();
   } else if (header.previous_chain != log_.last_chain() ||
              header.append_time <= log_.last_append_time()) {
+    // Raft compares only terms and indexes. The chain also detects logs that agree in those but
+    // differ in content, which an acknowledgment of this entry would conceal.
     broken_ = true;
     events_.on_divergence(
         fmt::format("entry {} of term {} from the leader does not continue this log, which ends "
@@ -152,12 +162,16 @@ void LogWriter::launch() {
   if (broken_ || flushes_.size() == storage::Log::kFlushesInFlightMax) return;
   if (waiting_ > 0 || (!flushes_.empty() && flushes_.front().truncates)) return;
   PendingFlush pending{.job = log_.take_flush(), .operations = {}};
-  // Staged operations complete with the flush that writes their bytes, or with the next one.
+  // While a flush runs, the log may withhold a job although it has unwritten bytes. The staged
+  // operations must then wait, or they would be acknowledged without having been written. If no
+  // flush runs, the lack of a job means that the log has nothing to write.
   if (pending.job == nullptr && (staged_.empty() || !flushes_.empty())) return;
   pending.operations = std::exchange(staged_, {});
   sync_marker_at_.reset();
   idle_at_.reset();
   for (const raft::PersistOp& operation : pending.operations) {
+    // Only the last hard state needs to be stored. It has either the same vote as an earlier one or
+    // a higher term, and a replica never votes in a term that it has left.
     if (operation.hard_state) pending.hard_state = operation.hard_state;
     if (operation.truncate_after) pending.truncates = true;
   }
@@ -166,7 +180,8 @@ void LogWriter::launch() {
     flush(flushes_.back());
     return;
   }
-  // These operations write nothing, so there is no flush to wait for.
+  // These operations write nothing, so there is no flush to wait for. The completion is posted,
+  // because it calls back into the replica, which is the caller here.
   env_.post(lifetime_.guard([this] { flushed({}); }));
 }
 
@@ -178,6 +193,8 @@ void LogWriter::flush(const PendingFlush& pending) {
       Pool::kFlush,
       [this, hard_state = pending.hard_state, job = pending.job.get(), shortage,
        blocked = blocked_]() -> Result<void> {
+        // This flush may have been queued before the previous one ran out of space. Running it
+        // would leave a gap in the log, and its completion would be credited to the previous flush.
         if (*blocked) {
           *shortage = Error(Errc::kUnavailable, "an earlier flush is blocked");
           return {};
@@ -185,6 +202,8 @@ void LogWriter::flush(const PendingFlush& pending) {
         // Vote and term are durable before any entry of that term (invariant B9).
         if (hard_state) TRY(save_hard_state_(*hard_state));
         auto outcome = job == nullptr ? Result<void>{} : job->run();
+        // An error that is returned from this pool ends the process, so a shortage is passed on
+        // separately. The job remembers the step that failed, and resumes there.
         if (outcome || !is_shortage(outcome.error())) return outcome;
         *shortage = outcome.error();
         *blocked = true;
@@ -217,7 +236,9 @@ void LogWriter::flush_again() {
 
 void LogWriter::flushed(const Result<void>& outcome) {
   if (!outcome) {
-    // The state of the written bytes is unknown, so neither acknowledge nor retry.
+    // The state of the written bytes is unknown, so they cannot be acknowledged. A retry would
+    // prove nothing: the kernel reports a failed write-back once, and the next sync succeeds
+    // (invariant B8).
     broken_ = true;
     env_.disk_failed(fmt::format("group {}: {}", group_.value(), outcome.error().describe()));
     events_.on_disk_failed();
@@ -240,6 +261,8 @@ void LogWriter::flushed(const Result<void>& outcome) {
   events_.on_flushed();
   if (flushes_.empty() && !broken_) {
     const MonotonicTime now = env_.now().monotonic;
+    // The marker is delayed because it costs a sync. In a busy log, the next entry arrives first
+    // and records the flushed position just as well (invariant B4).
     sync_marker_at_ = buggify(Buggify::kServerMarkerNow) ? now : now + kSyncMarkerDelay;
     idle_at_ = now + kIdle;
     events_.wake_by(*sync_marker_at_);

@@ -55,6 +55,8 @@ namespace lignum::server {
 // ---------------------------------------------------------------- inputs
 
 void Replica::receive(net::PeerMessage received) {
+  // An earlier group with the same ID has unrelated terms and indexes, which the core cannot tell
+  // from this group's.
   if (quiet() || !corruption_.empty() || received.incarnation != incarnation_) return;
   observe_time(received);
   if (auto* const message = std::get_if<raft::Message>(&received.body)) {
@@ -191,6 +193,8 @@ void Replica::make_room(const StatePairs& pairs, const net::SnapshotOffer& offer
 
 // ---------------------------------------------------------------- the order of durability
 
+// The pump is posted rather than run, so that the proposals and messages that the reactor handles
+// before it share one flush.
 void Replica::schedule_pump() {
   if (pump_posted_) return;
   pump_posted_ = true;
@@ -205,6 +209,7 @@ void Replica::pump() {
   // Launch before applying, so that the disk works while the reactor hashes and replies.
   if (!buggify(Buggify::kServerLateLaunch)) writer_.launch();
   apply_committed();
+  // The callbacks of applied entries may have staged further operations.
   writer_.launch();
   count_time();
   continue_hand_over();
@@ -224,7 +229,9 @@ void Replica::drain() {
   draining_ = false;
 }
 
-// The order of durability: raft/output.h.
+// Follows the order that raft/output.h prescribes. The role change comes first, because stage()
+// needs led_ to recognize a new leader's no-op. Staging precedes the fetches, which may ask for the
+// entries of this same output.
 void Replica::execute(raft::Output& output) {
   if (output.divergence) {
     return halt(
@@ -234,6 +241,7 @@ void Replica::execute(raft::Output& output) {
   }
   if (output.role_change) on_role_change(*output.role_change);
   if (output.persist) stage(std::move(*output.persist));
+  // Staging halts the replica if an entry does not continue the hash chain.
   if (!corruption_.empty()) return;
   for (const raft::Fetch& fetch : output.fetch) {
     if (follower_space_.is_stuck(fetch.to) || sender_.takes_over(fetch)) {
@@ -299,6 +307,8 @@ void Replica::send(raft::Message message) {
   env_.send(std::move(sent));
 }
 
+// An AppendEntries without entries is held back briefly, because the next one with entries carries
+// the commit index too. That is safe, since Raft tolerates delayed and lost messages.
 void Replica::send_or_defer(raft::Message message) {
   const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
   // Metadata commits are never deferred, because every node waits for them.
@@ -352,6 +362,7 @@ void Replica::supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entrie
   if (entries) {
     core_.supply(fetch, std::move(*entries));
   } else if (entries.error().code() == Errc::kTrimmed) {
+    // The cleaner has removed these entries. That is no corruption: the follower needs a snapshot.
     core_.on_fetch_failed(fetch);
   } else {
     return halt_unreadable(entries.error());
@@ -364,6 +375,7 @@ void Replica::on_staged(const Entry& entry, const Hash128& chain) { recent_.appe
 void Replica::on_truncated(Index last_kept) { recent_.truncate_after(last_kept); }
 
 void Replica::on_persisted(raft::PersistOp operation) {
+  // The replica may have halted during the flush, and can then no longer vouch for its log.
   if (!corruption_.empty()) return;
   for (raft::Message& message : operation.send_after_persist) send(std::move(message));
   core_.on_persisted(operation.token);
@@ -381,6 +393,8 @@ void Replica::on_role_change(const raft::RoleChange& change) {
   owner_.on_leader(change.leader);
   leadership_.on_role_change(change);
   const bool leads = change.role == raft::Role::kLeader;
+  // A leader of a new term must also discard its admission state, because another leader may have
+  // replaced the entries that were in flight (invariant A2).
   if (leads && led_ == change.term) return;
   if (admitting_) {
     admitting_ = false;
@@ -401,6 +415,8 @@ void Replica::on_role_change(const raft::RoleChange& change) {
 void Replica::apply_committed() {
   // Entries after a snapshot must be applied to the snapshot's state.
   if (receiver_.installing()) return;
+  // The followers can commit an entry before the local flush completes. If it were applied then, a
+  // checkpoint could get ahead of the log, which a restart takes for lost entries (invariant C3).
   const Index target = std::min(core_.commit(), core_.durable());
   while (applied_.id.index < target && corruption_.empty()) {
     const Index next = applied_.id.index.next();
@@ -411,11 +427,15 @@ void Replica::apply_committed() {
       if (!replay(until)) return;
       continue;
     }
+    // The item is copied, because the callbacks of apply_one() may stage entries and change
+    // recent_.
     const RecentEntries::Item item = *found;
     if (!apply_one(item.entry, item.chain)) return;
   }
   const bool none = alone() || buggify(Buggify::kServerRecentForgotten);
   recent_.release(applied_.id.index, none ? 0 : kRecentBytes);
+  // Until its no-op is applied, a new leader's state may lack batches of earlier terms. It would
+  // assign their offsets again, and would not recognize their retries (invariant A2).
   const auto own_no_op = core_.leadership_start();
   const bool opened = own_no_op && applied_.id.index >= *own_no_op;
   if (!admitting_ && opened && corruption_.empty()) {
@@ -428,6 +448,8 @@ void Replica::apply_committed() {
 bool Replica::apply_one(const Entry& entry, const Hash128& chain) {
   const Result<void> outcome = machine_.apply(entry);
   if (!outcome) {
+    // Skipping the entry would let this replica's state differ silently from the others' (invariant
+    // A1).
     halt(fmt::format("entry {} contradicts the state: {}", entry.header.index.value(),
                      outcome.error().message()));
     return false;
@@ -447,6 +469,7 @@ bool Replica::replay(Index to) {
       const auto scope = storage::ReadScope::exception(storage::ReactorRead::kReplay);
       return plan->run();
     }();
+    // A shortage says nothing about the log, so the read is retried instead of starting a repair.
     if (!entries && is_shortage(entries.error())) {
       apply_waits_ = true;
       wake_by(env_.now().monotonic + tick_);
@@ -483,6 +506,8 @@ void Replica::on_restored() {
                                            group_.value(), applied_.id.index.value()));
   // Notify the owner first, because the waiters read what it derives from the new state.
   owner_.on_restored();
+  // The snapshot does not show whether it contains a waiter's entry or another leader's at the same
+  // index, so those outcomes are unknown (invariant A4).
   waiters_.skipped_to(applied_.id.index);
   reads_.applied(applied_.id.index);
   housekeeper_.checkpoint();
@@ -700,6 +725,9 @@ std::optional<NodeId> Replica::other_leader() const {
   return leader->node;
 }
 
+// The reply lets the sender delete its replica, so no quorum may still depend on it. A deposed
+// leader might not know that the sender has been added again, hence the ReadIndex. An uncommitted
+// configuration is already in effect, so it is checked too.
 void Replica::on_leave_request(const net::LeaveRequest& request) {
   const auto on_read_ready = [this, request](const Result<void>& current) {
     const raft::Membership& committed = machine_.config().membership;
@@ -808,6 +836,8 @@ ReplicaStatus Replica::status() const {
                                            : std::string()};
 }
 
+// A failed directory sync is fatal even if only a background job saw it. The kernel reports the
+// failure once, and it may have affected the name of a segment with new entries.
 bool Replica::directory_sync_failed() {
   auto error = log_->sync_error();
   if (!error) error = housekeeper_.checkpoints().snapshot_files().sync_error();
@@ -851,6 +881,7 @@ void Replica::halt(std::string why) {
     housekeeper_.halt();
   }
   if (std::exchange(admitting_, false)) owner_.on_leadership_lost();
+  // The other replicas may still commit these entries, so their outcome is unknown (invariant A4).
   waiters_.fail_all();
   reads_.fail_all(refusal());
   owner_.on_halted();
@@ -910,6 +941,8 @@ void Replica::advance_stop() {
     housekeeper_.checkpoint();
     return;
   }
+  // Without the marker, the next start would take corruption of the last entries for a torn write,
+  // unless a checkpoint covers them (invariant B4).
   if (intact && writer_.write_sync_marker()) return;
   waiters_.fail_all();
   reads_.fail_all(refusal());

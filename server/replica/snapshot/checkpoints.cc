@@ -129,8 +129,9 @@ Result<storage::LogEvidence> Checkpoints::evidence() const {
   for (const std::string& name : names) {
     const auto info = storage::read_snapshot_file_info(*snapshot_files_, name);
     TRY(tolerate_corruption(info));
-    // A file with a read error may be intact and readable later. Until then, trust the index in its
-    // name.
+    // A file with a read error may be intact, and may be the only proof of how far the log reached.
+    // Trust the index in its name, or recovery could discard corrupt entries that were acknowledged
+    // as a torn tail.
     if (!info && info.error().code() != Errc::kCorrupt &&
         storage::snapshot_file_index(name) > found.index) {
       found = {.index = storage::snapshot_file_index(name),
@@ -156,6 +157,9 @@ std::vector<ReplicaId> Checkpoints::members() const {
   return found;
 }
 
+// A state is usable only if the log continues it without a gap. The empty state therefore requires
+// a log that still has its first entry. A snapshot file that is not usable must not count as one of
+// the two retained ones either, because those determine what the cleaner deletes (invariant D2).
 Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index log_floor,
                                                    Index log_last) {
   Restored restored;
@@ -170,6 +174,8 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
   auto from_store = restore_from_store(machine);
   TRY(tolerate_corruption(from_store));
   if (!from_store && is_shortage(from_store.error())) {
+    // A shortage says nothing about the store's content. All groups share the store, so it is not
+    // declared corrupt; this group starts from a snapshot file instead.
     add_warning(restored.warning, from_store.error().message());
     rewrite_ = true;
   } else if (!from_store) {
@@ -190,6 +196,8 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
                             "entries that were flushed are missing",
                             log_last.value(), position->id.index.value()));
   } else if (position) {
+    // The checkpoint is not used even if the log continues it. The newer file may have come from a
+    // leader, with a log that lacks records which the checkpoint still lists as readable.
     add_warning(restored.warning,
                 fmt::format("the checkpoint at entry {} is older than the newest snapshot file",
                             position->id.index.value()));
@@ -201,6 +209,7 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
     const auto position = restore_from_snapshot_file(machine, name);
     if (position && fits(*position)) {
       restored.position = *position;
+      // The store does not hold this state, so writing only the later changes would corrupt it.
       rewrite_ = true;
       return restored;
     }
@@ -240,6 +249,7 @@ Result<std::optional<AppliedPosition>> Checkpoints::restore_from_store(
         return machine.restore(key.substr(1), value);
       });
   if (!scanned) {
+    // The scan may have loaded some of the pairs before it failed.
     machine.reset();
     if (is_shortage(scanned.error())) return std::unexpected(scanned.error());
     return fail(Errc::kCorrupt, fmt::format("state store: {}", scanned.error().message()));
@@ -277,6 +287,7 @@ void Checkpoints::restored(Index index) {
   CHECK(!busy_);
   retained_ = {index};
   checkpoint_ = Index(0);
+  // The store still has the state from before the snapshot, including keys that no longer exist.
   rewrite_ = true;
 }
 
@@ -299,6 +310,8 @@ void Checkpoints::begin(const AppliedPosition& position, StateMachine& machine,
   plan->stored = checkpoint_;
   // A rewrite drops the store first, and the state must survive a crash in between.
   plan->snapshot_file = snapshot_file == SnapshotFile::kNeeded || plan->rewrite;
+  // The changes are copied here, on the reactor, so that they match `position` exactly while later
+  // entries are applied. A rewrite takes them too, in order to reset the machine's list of changes.
   plan->batch = machine.take_changes();
   if (plan->rewrite) {
     plan->batch.clear();
@@ -307,6 +320,8 @@ void Checkpoints::begin(const AppliedPosition& position, StateMachine& machine,
     });
   }
   for (storage::StateWrite& change : plan->batch) change.key.insert(0, prefix_ + kStateKey);
+  // The position is part of the same atomic batch. If a crash could separate it from the pairs, the
+  // restart would skip entries or apply them twice.
   plan->batch.push_back({.key = prefix_ + std::string(kPositionKey),
                          .value = encode_position(position, incarnation_)});
   env_.run(
@@ -320,6 +335,8 @@ Result<void> Checkpoints::write(Plan& plan) const {
   // Write the snapshot file first. It proves how far the log reached if the store is lost.
   if (plan.snapshot_file) TRY(write_snapshot_file(plan));
   auto stored = write_store(plan);
+  // A full disk must not prevent a checkpoint, because the cleaner frees space only after one. A
+  // snapshot file is enough for a restart, so it substitutes for the batch.
   plan.store_stale = !stored && stored.error().code() == Errc::kNoSpace;
   if (!plan.store_stale) return stored;
   return std::exchange(plan.snapshot_file, true) ? Result<void>() : write_snapshot_file(plan);
@@ -352,7 +369,10 @@ Result<void> Checkpoints::write_snapshot_file(const Plan& plan) const {
   };
   if (!plan.rewrite) {
     TRY(store_.scan(prefix_, add_stored));
-    // A batch that failed for lack of space may have been written nevertheless.
+    // The merge is correct only if the store holds the state to which the changes refer. Otherwise
+    // the file would have valid checksums but wrong content, and the log would be cleaned on the
+    // strength of it. The new position is valid too, because a batch that failed for lack of space
+    // may have been written nevertheless.
     if (stored != plan.stored && stored != plan.info.applied.index) {
       return fail(Errc::kCorrupt, fmt::format("the state store is at entry {}, expected entry {}",
                                               stored.value(), plan.stored.value()));
@@ -371,14 +391,18 @@ void Checkpoints::completed(const Plan& plan, const Result<void>& outcome, WorkD
   busy_ = false;
   if (outcome) {
     checkpoint_ = plan.info.applied.index;
+    // A second file at the same index replaces the first, so it must not count as another copy.
     if (plan.snapshot_file && newest_snapshot_file() < checkpoint_)
       retained_.push_back(checkpoint_);
     while (retained_.size() > storage::kSnapshotFilesRetained) retained_.erase(retained_.begin());
   }
+  // begin() took the changes out of the machine, so the next batch of changes would lack them.
   if (!outcome || plan.store_stale) rewrite_ = true;
   done(outcome);
 }
 
+// The log is kept from the older file on, so that the replica can still start if the newer file
+// turns out to be corrupt (invariant D2).
 Index Checkpoints::durable_snapshot_file() const {
   return retained_.size() < storage::kSnapshotFilesRetained ? Index(0) : retained_.front();
 }

@@ -75,6 +75,7 @@ std::unexpected<Error> snapshot_mismatch() {
 SnapshotReceiver::SnapshotReceiver(Deps deps) : deps_(std::move(deps)) {}
 
 void SnapshotReceiver::receive(net::PeerMessage message, Term term, Index commit) {
+  // A new transfer would overwrite the staged snapshot file that the installation is about to read.
   if (installing()) return;
   if (const auto* const offer = std::get_if<net::SnapshotOffer>(&message.body)) {
     if (offer->term >= term) on_offer(*offer, commit);
@@ -87,6 +88,7 @@ void SnapshotReceiver::receive(net::PeerMessage message, Term term, Index commit
 
 void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
   if (stopped_) return;
+  // The leader repeats its offer, and a repetition must not restart the transfer.
   if (offer_ && age_of(offer) <= age_of(*offer_)) return;
   if (offer.last.id.index <= commit) {
     // The snapshot is not needed, which the core reports to the leader.
@@ -94,6 +96,7 @@ void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
     return;
   }
   if (busy_) {
+    // A worker is using the staged files, so the offer waits until run() completes.
     if (!next_offer_ || age_of(*next_offer_) < age_of(offer)) next_offer_ = offer;
     return;
   }
@@ -102,6 +105,9 @@ void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
   space_retries_ = 0;
   positioned_ = false;
   idle_ticks_ = 0;
+  // The bytes of another snapshot file are useless. The staged log can be continued, even by
+  // another leader, because it has only committed entries. It must not extend beyond the snapshot,
+  // though (invariant D3).
   drop_snapshot_file();
   if (staged_->log && staged_->log->position().id.index > offer.last.id.index) drop_log();
   // The staged log may lack records that a compaction between the two snapshots has copied. A
@@ -171,6 +177,8 @@ void SnapshotReceiver::on_log(net::SnapshotLogChunk chunk) {
     if (chunk.items.empty() && !chunk.file) begin_at(chunk.after);
     return;
   }
+  // Pulls are retried, so chunks can be duplicated or late. Only the one that continues the staged
+  // log is accepted, and tick() requests a missing one again.
   if (wants_snapshot_file() || chunk.after != staged_->log->position()) return;
   CHECK(offer_.has_value());
   if (chunk.file && chunk.file->last <= offer_->last.id.index) return on_column_file(*chunk.file);
@@ -279,6 +287,7 @@ void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
                 lifetime_.guard([this, then = std::move(then)](const Result<void>& outcome) {
                   busy_ = false;
                   idle_ticks_ = 0;
+                  // stop() could not remove the files while the worker was using them.
                   if (stopped_) return drop_all();
                   if (outcome) {
                     // A column file can still be refused after its last part.
@@ -298,6 +307,8 @@ void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
 void SnapshotReceiver::make_room() {
   CHECK(offer_.has_value());
   auto pairs = std::make_shared<StatePairs>();
+  // Local records are about to be deleted according to this file's start offsets, so it is verified
+  // as strictly as for an installation.
   run([this, staged = staged_, offer = *offer_,
        pairs] { return check_snapshot_file(*staged, deps_, offer, pairs.get()); },
       [this, pairs, offer = *offer_, shared = staged_->log->after().id] {
@@ -308,6 +319,8 @@ void SnapshotReceiver::make_room() {
       });
 }
 
+// Everything is synced and verified before the core sees the snapshot. Once the core has accepted
+// it, the core has discarded its view of the old log and cannot go back.
 void SnapshotReceiver::verify() {
   CHECK(offer_.has_value());
   run(
@@ -335,6 +348,8 @@ Result<void> SnapshotReceiver::check_snapshot_file(Staged& staged, const Deps& d
   TRY_ASSIGN(info, staged.snapshot_file->finish(visit));
   const storage::LogPosition end{
       .id = info.applied, .chain = info.chain, .append_time = info.append_time};
+  // Checksums show only that the file is intact. The core takes the position and the members from
+  // the offer, whereas a restart takes them from the file, so the two must agree.
   if (info.group != deps.group || info.incarnation != deps.incarnation || end != offer.last ||
       !config || config->membership != offer.snapshot.membership) {
     return snapshot_mismatch();
@@ -349,6 +364,7 @@ void SnapshotReceiver::verified() {
   // The leader repeats its offer.
   next_offer_.reset();
   positioned_ = false;
+  // This only closes the file. The installation reads it again by its name.
   drop_snapshot_file();
   // A truncation may meanwhile have removed the segment after which the staged log begins. A
   // committed one can only have been freed by the cleaner, which leaves an ordinary hole.
@@ -409,7 +425,7 @@ void SnapshotReceiver::tick(Index commit) {
     return;
   }
   if (!offer_) {
-    // The log has advanced past the staged entries.
+    // The log has caught up by replication, so no later offer can use the staged entries.
     if (staged_->log && staged_->log->position().id.index <= commit) drop_log();
     return;
   }
@@ -436,6 +452,7 @@ void SnapshotReceiver::offer_to_core(const net::SnapshotOffer& offer) {
   installing_ = std::make_shared<Installing>();
   installing_->position = {
       .id = offer.last.id, .append_time = offer.last.append_time, .chain = offer.last.chain};
+  // If the core wants the snapshot, accept() is called before this returns.
   deps_.ready(offer);
   // The core rejected the snapshot: it is from an earlier term, or the log has caught up.
   if (installing() && !installing_->accepted) installing_.reset();
@@ -448,6 +465,10 @@ void SnapshotReceiver::accept(LogId last) {
   installing_->stage = std::move(staged_->log);
 }
 
+// The state is read first, so that a read error leaves the old log in place. The file is renamed
+// last: under its final name it proves that the log reached its entry, so a crash would make the
+// old log appear corrupt. After a crash between the switch and the rename,
+// Checkpoints::recover_snapshot_install() completes the installation.
 LogWriter::Restore SnapshotReceiver::restore_work() {
   storage::Directory& snapshot_files = deps_.checkpoints.snapshot_files();
   const std::shared_ptr<Installing> installing = installing_;
