@@ -86,6 +86,7 @@ std::optional<PersistOp> WriteTracker::take(LogId last, std::uint64_t truncation
   CHECK(pending_last_index().value_or(last.index) == last.index);
   PersistOp op = *std::move(pending_op_);
   pending_op_.reset();
+  CHECK(!op.restore || !op.truncate_after);
   // The token describes the log and the hard state as they are now. By the time the flush
   // completes, both may have changed in ways that it does not cover.
   op.token = {.sequence = ++last_sequence_,

@@ -87,6 +87,7 @@ void LogWriter::cannot_truncate(const Error& error) {
 }
 
 void LogWriter::put_restore(Held held) {
+  CHECK(flushes_.empty() && staged_.empty());
   auto restore = std::make_shared<Restore>(events_.begin_restore());
   const std::optional<raft::HardState> hard_state =
       std::exchange(held.operation.hard_state, std::nullopt);

@@ -288,6 +288,7 @@ class CleanJob final : public FlushJob {
 
   Result<void> run() override {
     if (copy) {
+      CHECK(targets.size() == 1);
       TRY_ASSIGN(published, copy->builder->publish());
       replacement = std::move(published);
       // The name of the copy must be durable before the manifest lists it in place of the original.
@@ -511,6 +512,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   }
   if (job->copy == nullptr) job->targets = find_due_segments(durable_snapshot_file);
   if (job->targets.empty()) return nullptr;
+  CHECK(job->targets.back() != contents_.active());
   clean_in_flight_ = true;
   return job;
 }

@@ -344,6 +344,8 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
     staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest, files_.remover);
   const SegmentPtr sealed = contents_.active();
   SegmentRecord record = sealed->record();
+  CHECK(!record.sealed);
+  CHECK(frames_end <= writer_->end());
   auto index = std::make_shared<const SegmentIndex>(std::exchange(contents_.active_index, {}));
   const std::vector<std::byte> footer = index->encode(files_.options.incarnation, record.id);
   record.sealed = true;
@@ -388,6 +390,7 @@ SpareSegments::Spare SegmentedLog::unprepared_segment() {
 }
 
 void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {
+  CHECK(staged_ != nullptr);
   std::optional<SpareSegments::Spare> ready = spares_.take();
   SpareSegments::Spare spare = ready ? *std::move(ready) : unprepared_segment();
   const SegmentRecord next{.id = spare.id, .before = contents_.position, .file_bytes = spare.bytes};
@@ -452,6 +455,7 @@ void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
   CHECK(flushes_in_flight_ != 0);
   --flushes_in_flight_;
   auto& flush = dynamic_cast<LogFlush&>(*job);
+  CHECK(flush.durable <= contents_.position.id.index);
   contents_.durable = flush.durable;
   // After a roll, the job's position refers to the previous file. Applying it to the new one would
   // declare bytes flushed that are not.

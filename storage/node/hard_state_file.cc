@@ -399,6 +399,7 @@ std::optional<HardStateFile::Batch> HardStateFile::wait_turn(std::uint64_t ticke
 
 void HardStateFile::finish(const Batch& batch, const Result<void>& result) {
   const MutexLock lock(mutex_);
+  CHECK(flushing_);
   flushing_ = false;
   if (result) {
     done_ticket_ = batch.last_ticket;
@@ -445,6 +446,7 @@ Result<void> HardStateFile::write_requests(const std::vector<Request>& requests)
 }
 
 Result<void> HardStateFile::grow(std::uint32_t groups) {
+  CHECK(groups > capacity_);
   const std::uint32_t target =
       (groups + kHardStateGroupStep - 1) / kHardStateGroupStep * kHardStateGroupStep;
   for (std::uint32_t from = capacity_; from < target; from += kHardStateGroupStep) {

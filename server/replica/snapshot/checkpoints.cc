@@ -388,6 +388,7 @@ Result<void> Checkpoints::write_store(const Plan& plan) const {
 }
 
 void Checkpoints::completed(const Plan& plan, const Result<void>& outcome, WorkDone done) {
+  CHECK(busy_);
   busy_ = false;
   if (outcome) {
     checkpoint_ = plan.info.applied.index;
