@@ -188,8 +188,9 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
   if (!is_pre_vote && request.term > hard_state.term) become_follower(request.term, std::nullopt);
   // Repeating a vote for the same candidate is harmless. A PreVote for a later term is not bound by
   // the vote of the current one.
-  const bool free = hard_state.vote == from || (!hard_state.vote && !known_leader().has_value()) ||
-                    (is_pre_vote && request.term > hard_state.term);
+  const bool can_vote = hard_state.vote == from ||
+                        (!hard_state.vote && !known_leader().has_value()) ||
+                        (is_pre_vote && request.term > hard_state.term);
   // Every committed entry is on at least one voter of any majority, and that voter refuses a
   // candidate that lacks it (thesis 3.6.1). Terms are compared before indexes, because a longer log
   // may end with uncommitted entries of a deposed leader. Entries that are still being flushed
@@ -201,7 +202,7 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
   const RequestVoteReply reply{.term = hard_state.term,
                                .candidacy = request.term,
                                .kind = request.kind,
-                               .granted = free && up_to_date};
+                               .granted = can_vote && up_to_date};
   if (is_pre_vote || !reply.granted) {
     send(from, reply);
     return;

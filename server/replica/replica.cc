@@ -432,13 +432,13 @@ void Replica::apply_committed() {
     const RecentEntries::Item item = *found;
     if (!apply_one(item.entry, item.chain)) return;
   }
-  const bool none = alone() || buggify(Buggify::kServerRecentForgotten);
-  recent_.release(applied_.id.index, none ? 0 : kRecentBytes);
+  const bool keep_none = alone() || buggify(Buggify::kServerRecentForgotten);
+  recent_.release(applied_.id.index, keep_none ? 0 : kRecentBytes);
   // Until its no-op is applied, a new leader's state may lack batches of earlier terms. It would
   // assign their offsets again, and would not recognize their retries (invariant A2).
   const auto own_no_op = core_.leadership_start();
-  const bool opened = own_no_op && applied_.id.index >= *own_no_op;
-  if (!admitting_ && opened && corruption_.empty()) {
+  const bool no_op_applied = own_no_op && applied_.id.index >= *own_no_op;
+  if (!admitting_ && no_op_applied && corruption_.empty()) {
     admitting_ = true;
     owner_.on_admitting();
   }
@@ -904,8 +904,8 @@ void Replica::stop(Task done) {
 // The transfer is complete when another leader is known and all local proposals are decided.
 void Replica::continue_hand_over() {
   if (!leadership_.handing_over()) return;
-  const bool given = other_leader().has_value() && waiters_.empty();
-  if (given || !corruption_.empty()) leadership_.end_hand_over();
+  const bool transferred = other_leader().has_value() && waiters_.empty();
+  if (transferred || !corruption_.empty()) leadership_.end_hand_over();
   leadership_.continue_hand_over();
   if (!leadership_.handing_over()) go_quiet();
 }

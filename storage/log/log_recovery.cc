@@ -153,14 +153,14 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
 Result<void> LogRecovery::check_header(const Segment& segment) const {
   std::vector<std::byte> block(kBlockBytes);
   TRY(segment.read_exactly(0, block));
-  const SegmentHeader ours{.group = options_.group,
-                           .incarnation = options_.incarnation,
-                           .segment = segment.id(),
-                           .node = options_.node};
+  const SegmentHeader expected_header{.group = options_.group,
+                                      .incarnation = options_.incarnation,
+                                      .segment = segment.id(),
+                                      .node = options_.node};
   // An invalid header is tolerated, because a roll writes it only after the manifest lists the
   // segment. The first frame also names the node, and is checked below.
   const auto header = decode_segment_header(block);
-  if (header && *header != ours) {
+  if (header && *header != expected_header) {
     return fail(
         Errc::kCorrupt,
         fmt::format("{}: byte 0: this is segment {:016x} of group {} of incarnation {:x} of "
@@ -253,13 +253,14 @@ Result<void> LogRecovery::write_again(File& file, Bytes bytes, const TailScan& s
   const std::uint64_t left = scan.end - std::min(at, scan.end);
   AlignedBuffer buffer = AlignedBuffer::for_overwrite(std::min<std::uint64_t>(kRewriteBytes, left));
   while (at < scan.end) {
-    const std::size_t retained = std::min<std::uint64_t>(kRewriteBytes, scan.end - at);
-    const std::size_t whole = round_up_to_block(retained);
-    std::ranges::copy(bytes.subspan(at, retained), buffer.span().begin());
+    const std::size_t content_bytes = std::min<std::uint64_t>(kRewriteBytes, scan.end - at);
+    const std::size_t padded_bytes = round_up_to_block(content_bytes);
+    std::ranges::copy(bytes.subspan(at, content_bytes), buffer.span().begin());
     // `bytes` was read before cut(), so copying the whole block would bring the torn tail back.
-    std::ranges::fill(buffer.span().subspan(retained, whole - retained), std::byte{0});
-    TRY(file.write_at(at, buffer.bytes().first(whole)));
-    at += whole;
+    std::ranges::fill(buffer.span().subspan(content_bytes, padded_bytes - content_bytes),
+                      std::byte{0});
+    TRY(file.write_at(at, buffer.bytes().first(padded_bytes)));
+    at += padded_bytes;
   }
   return file.sync();
 }

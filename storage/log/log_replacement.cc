@@ -174,7 +174,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   contents_.durable = std::min(contents_.durable, last_kept);
   ++truncation_;
   std::optional<SegmentRecord> cut;
-  std::vector<SegmentId> dropped;
+  std::vector<SegmentId> removed_ids;
   std::vector<SegmentPtr> removed;
   if (in_active) {
     contents_.active_index.truncate_after(last_kept);
@@ -183,7 +183,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   } else {
     const LogPosition end = (*first_removed)->record().before;
     removed.assign(first_removed, contents_.segments.end());
-    for (const SegmentPtr& segment : removed) dropped.push_back(segment->id());
+    for (const SegmentPtr& segment : removed) removed_ids.push_back(segment->id());
     contents_.segments.erase(first_removed, contents_.segments.end());
     contents_.active_index = {};
     contents_.position = in_sealed ? point.position : end;
@@ -196,10 +196,10 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   }
   // The replacements go into a new segment. If they overwrote the removed frames, a crash could
   // leave old frames after a torn new one, and recovery would take those for proof of corruption.
-  begin_segment([cut, dropped, truncation = truncation_](Manifest& manifest) {
+  begin_segment([cut, removed_ids, truncation = truncation_](Manifest& manifest) {
     manifest.truncation = truncation;
-    std::erase_if(manifest.segments, [&dropped](const SegmentRecord& record) {
-      return std::find(dropped.begin(), dropped.end(), record.id) != dropped.end();
+    std::erase_if(manifest.segments, [&removed_ids](const SegmentRecord& record) {
+      return std::find(removed_ids.begin(), removed_ids.end(), record.id) != removed_ids.end();
     });
     for (SegmentRecord& listed : manifest.segments) {
       if (cut && listed.id == cut->id) listed = *cut;
@@ -266,12 +266,12 @@ void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
   CHECK(flushes_in_flight_ == 1);
   --flushes_in_flight_;
   auto& restore = dynamic_cast<Restore&>(*job);
-  const auto dropped =
+  const auto first_removed =
       std::ranges::partition_point(contents_.segments, [&](const SegmentPtr& segment) {
         return stays(segment->record(), restore.stage->after().id.index);
       });
-  std::vector<SegmentPtr> removed(dropped, contents_.segments.end());
-  contents_.segments.erase(dropped, contents_.segments.end());
+  std::vector<SegmentPtr> removed(first_removed, contents_.segments.end());
+  contents_.segments.erase(first_removed, contents_.segments.end());
   files_.discard(std::move(removed));
   contents_.segments.insert(contents_.segments.end(), restore.stage->segments().begin(),
                             restore.stage->segments().end());

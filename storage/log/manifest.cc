@@ -213,7 +213,7 @@ Result<ManifestRead> read_manifest(Directory& directory) {
   constexpr std::uint64_t kBytesMax = std::uint64_t{256} << 20;
   std::vector<std::byte> bytes(std::min(size, kBytesMax));
   // Both copies are equal and were synced before the file was renamed, so either can be used.
-  TRY_ASSIGN(refused, read_readable_blocks(*file, 0, bytes));
+  TRY_ASSIGN(unreadable, read_readable_blocks(*file, 0, bytes));
   ManifestRead found;
   found.file_bytes = size;
   // Search for the second copy: its position depends on the length of the first, which may be
@@ -225,7 +225,7 @@ Result<ManifestRead> read_manifest(Directory& directory) {
     found.good.push_back({.position = at, .bytes = copy->bytes});
   }
   // The disk may be able to read the block later, so the manifest is not lost yet.
-  if (found.good.empty() && !refused.empty()) return std::unexpected(refused.front().error);
+  if (found.good.empty() && !unreadable.empty()) return std::unexpected(unreadable.front().error);
   if (found.good.empty()) {
     return fail(Errc::kCorrupt,
                 fmt::format("{}/{}: byte 0: both copies of the manifest fail their checksums",

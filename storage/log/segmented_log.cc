@@ -221,9 +221,9 @@ SpaceStatus SegmentedLog::housekeeping_space(std::size_t bytes) {
   if (small && !in_reserve && spares_.error()) {
     return spares_.space(bytes + kEntryOverhead, {.use = SpaceUse::kTrims});
   }
-  const SpaceStatus usual = space(bytes);
-  if (usual == SpaceStatus::kReady || !small) return usual;
-  return in_reserve ? SpaceStatus::kReady : usual;
+  const SpaceStatus append_status = space(bytes);
+  if (append_status == SpaceStatus::kReady || !small) return append_status;
+  return in_reserve ? SpaceStatus::kReady : append_status;
 }
 
 void SegmentedLog::expect(std::size_t bytes, SpaceUse use) {
@@ -377,16 +377,16 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
 SpareSegments::Spare SegmentedLog::unprepared_segment() {
   // Reached only by the node's own mandatory writes when no segment could be preallocated. They use
   // the space that preallocation leaves free.
-  SpareSegments::Spare made{.id = spares_.take_id(), .bytes = files_.options.segment_bytes_min};
-  made.writer = std::make_shared<LateFile>(files_.directory, segment_file_name(made.id));
-  staged_->write({.file = made.writer,
+  SpareSegments::Spare spare{.id = spares_.take_id(), .bytes = files_.options.segment_bytes_min};
+  spare.writer = std::make_shared<LateFile>(files_.directory, segment_file_name(spare.id));
+  staged_->write({.file = spare.writer,
                   .position = 0,
-                  .buffer = AlignedBuffer(made.bytes),
-                  .bytes = made.bytes});
+                  .buffer = AlignedBuffer(spare.bytes),
+                  .bytes = spare.bytes});
   // The file must be durable before the manifest lists it.
-  staged_->sync(made.writer);
+  staged_->sync(spare.writer);
   staged_->sync_directory();
-  return made;
+  return spare;
 }
 
 void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {

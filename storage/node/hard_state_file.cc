@@ -33,7 +33,7 @@ constexpr std::array<std::uint64_t, kHardStateSlots> kEmptySequences = {2, 1};
 struct Slot {
   std::optional<HardStateBlock> best;
   std::array<bool, kHardStateSlotCopies> holds_best{};
-  std::size_t unreadable = 0;
+  std::size_t bad_copies = 0;
 
   [[nodiscard]] std::uint64_t sequence() const { return best ? best->sequence : 0; }
   void add(const HardStateBlock& block, std::size_t copy) {
@@ -53,9 +53,9 @@ std::span<std::byte> block_of(AlignedBuffer& buffer, std::size_t number) {
 }
 
 std::string corruption_at(std::uint64_t position, GroupId group,
-                          const std::vector<UnreadableBlock>& refused) {
+                          const std::vector<UnreadableBlock>& unreadable) {
   const bool unread =
-      std::ranges::find(refused, position, &UnreadableBlock::position) != refused.end();
+      std::ranges::find(unreadable, position, &UnreadableBlock::position) != unreadable.end();
   return "bytes " + std::to_string(position) + " to " + std::to_string(position + kBlockBytes - 1) +
          " (group " + std::to_string(group.value()) + ") " +
          (unread ? "cannot be read" : "are corrupt");
@@ -178,7 +178,7 @@ Result<HardStateFile::Loaded> HardStateFile::peek(Directory& directory, GroupId 
 
 Result<HardStateFile::GoodHeaders> HardStateFile::read_header() {
   AlignedBuffer buffer(kHardStateHeaderCopies * kBlockBytes);
-  TRY_ASSIGN(refused, read_readable_blocks(*file_, 0, buffer.span()));
+  TRY_ASSIGN(unreadable, read_readable_blocks(*file_, 0, buffer.span()));
   std::optional<HardStateHeaderBlock> best;
   GoodHeaders good{};
   for (std::size_t copy = 0; copy < kHardStateHeaderCopies; ++copy) {
@@ -191,7 +191,7 @@ Result<HardStateFile::GoodHeaders> HardStateFile::read_header() {
     }
     good.at(copy) = header && header->groups == best->groups;
   }
-  if (!best && !refused.empty()) return std::unexpected(refused.front().error);
+  if (!best && !unreadable.empty()) return std::unexpected(unreadable.front().error);
   if (!best) {
     return fail(Errc::kCorrupt,
                 path_ + ": both copies of the header (bytes 0 to 8191) are corrupt");
@@ -205,7 +205,7 @@ Result<HardStateFile::GoodHeaders> HardStateFile::read_header() {
     return fail(Errc::kCorrupt, path_ + ": the header names " + std::to_string(best->groups) +
                                     " groups, which exceeds the maximum");
   }
-  if (!refused.empty()) TRY(check_groups_proven(best->groups, refused.front().error));
+  if (!unreadable.empty()) TRY(check_groups_proven(best->groups, unreadable.front().error));
   capacity_ = best->groups;
   return good;
 }
@@ -223,7 +223,7 @@ Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) cons
   AlignedBuffer buffer(kHardStateGroupBytes);
   // If the file was truncated, the missing blocks read as zeros, which have no valid checksum.
   const auto begin = hard_state_position(group, 0, 0);
-  TRY_ASSIGN(refused, read_readable_blocks(*file_, begin, buffer.span()));
+  TRY_ASSIGN(unreadable, read_readable_blocks(*file_, begin, buffer.span()));
   GroupRecord record;
   std::array<Slot, kHardStateSlots> slots;
   for (std::size_t slot = 0; slot < kHardStateSlots; ++slot) {
@@ -235,24 +235,24 @@ Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) cons
         slots.at(slot).add(*block, copy);
         continue;
       }
-      ++slots.at(slot).unreadable;
+      ++slots.at(slot).bad_copies;
       const auto position = hard_state_position(group, slot, copy);
       record.bad.push_back(position);
-      record.loaded.corruption.push_back(path_ + ": " + corruption_at(position, group, refused));
+      record.loaded.corruption.push_back(path_ + ": " + corruption_at(position, group, unreadable));
     }
   }
   // A slot without a good copy may hold the newest vote in a block that the disk will read later.
   // Falling back to the other slot could make this replica vote twice in one term.
-  record.hidden = !refused.empty() && (!slots[0].best || !slots[1].best);
+  record.hidden = !unreadable.empty() && (!slots[0].best || !slots[1].best);
   if (record.hidden) return record;
   const std::size_t number = slots[1].sequence() > slots[0].sequence() ? 1 : 0;
   const Slot& newest = slots.at(number);
   const Slot& other = slots.at(1 - number);
   record.sequence = newest.sequence();
-  record.loaded.torn = other.unreadable == kHardStateSlotCopies;
+  record.loaded.torn = other.bad_copies == kHardStateSlotCopies;
   // An interrupted store() damages only one slot. If the other has a bad copy too, the disk is
   // corrupting data, and the destroyed slot may have held a vote that was sent.
-  record.lost = !newest.best || (record.loaded.torn && newest.unreadable != 0);
+  record.lost = !newest.best || (record.loaded.torn && newest.bad_copies != 0);
   if (record.lost) {
     return record;
   }
@@ -357,8 +357,8 @@ Result<void> HardStateFile::store(GroupId group, const raft::HardState& state) {
                                             std::to_string(kHardStateGroupsMax) + " groups");
   }
   // The hidden blocks may contain a vote and must not be overwritten.
-  if (const auto now = load(group); !now && now.error().code() == Errc::kIo) {
-    return std::unexpected(now.error());
+  if (const auto current = load(group); !current && current.error().code() == Errc::kIo) {
+    return std::unexpected(current.error());
   }
   const std::uint64_t ticket = enqueue(group, state);
   // When a node fails, many groups vote at once. One caller writes all waiting requests, so that

@@ -276,8 +276,8 @@ Result<AppliedPosition> Checkpoints::restore_from_snapshot_file(StateMachine& ma
 }
 
 Result<std::string> Checkpoints::recover_snapshot_install(const storage::EntryLookup& id_at) {
-  TRY_ASSIGN(left, snapshot_files_->exists(storage::kSnapshotFilePartName));
-  if (!left) return std::string();
+  TRY_ASSIGN(has_staged_file, snapshot_files_->exists(storage::kSnapshotFilePartName));
+  if (!has_staged_file) return std::string();
   TRY_ASSIGN(index, storage::settle_staged_snapshot_file(*snapshot_files_, incarnation_, id_at));
   return index ? fmt::format("kept the fully received snapshot file at entry {}", index->value())
                : std::string("discarded a partially received snapshot");

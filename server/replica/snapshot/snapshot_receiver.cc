@@ -219,8 +219,8 @@ void SnapshotReceiver::on_column_file(const storage::ColumnFilePart& part) {
 }
 
 void SnapshotReceiver::begin_at(const storage::LogPosition& after) {
-  const bool goes_on = staged_->log && staged_->log->position() == after;
-  if (!goes_on) {
+  const bool continues_stage = staged_->log && staged_->log->position() == after;
+  if (!continues_stage) {
     const std::vector<storage::LogPosition> own_boundaries =
         deps_.log.boundaries(net::kSnapshotKnownMax);
     // Ignore a reply to an earlier request: the segment is gone, or was never proposed.
