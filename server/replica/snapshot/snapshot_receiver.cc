@@ -335,6 +335,8 @@ void SnapshotReceiver::verify() {
 Result<void> SnapshotReceiver::check_snapshot_file(Staged& staged, const Deps& deps,
                                                    const net::SnapshotOffer& offer,
                                                    StatePairs* pairs) {
+  // The first chunk creates the file, so there is none if a faulty leader has offered 0 bytes.
+  if (!staged.snapshot_file) return snapshot_mismatch();
   std::optional<raft::ConfigAt> config;
   const auto visit = [&](std::string_view key, std::string_view value) -> Result<void> {
     if (key == ConfiguredState::kKey) {

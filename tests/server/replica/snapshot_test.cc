@@ -836,7 +836,7 @@ TEST(SnapshotTest, TransfersProducerState) {
   EXPECT_EQ(trial.append(1, 10, later), second);
 }
 
-enum class SnapshotDefect : std::uint8_t { kSnapshotFile, kChain, kMembership };
+enum class SnapshotDefect : std::uint8_t { kSnapshotFile, kChain, kMembership, kEmptyFile };
 
 // Injects the defect into `message`. Returns false if it is the wrong kind of message.
 bool spoil(net::PeerMessage& message, SnapshotDefect wrong) {
@@ -852,6 +852,8 @@ bool spoil(net::PeerMessage& message, SnapshotDefect wrong) {
   if (offer == nullptr || wrong == SnapshotDefect::kSnapshotFile) return false;
   if (wrong == SnapshotDefect::kChain) {
     offer->last.chain.low ^= 1;
+  } else if (wrong == SnapshotDefect::kEmptyFile) {
+    offer->snapshot_file_bytes = 0;
   } else {
     offer->snapshot.membership.voters.pop_back();
   }
@@ -860,8 +862,8 @@ bool spoil(net::PeerMessage& message, SnapshotDefect wrong) {
 
 // Message checksums cannot detect defects that precede their computation.
 TEST(SnapshotTest, DoesNotInstallInvalidSnapshot) {
-  for (const SnapshotDefect wrong :
-       {SnapshotDefect::kSnapshotFile, SnapshotDefect::kChain, SnapshotDefect::kMembership}) {
+  for (const SnapshotDefect wrong : {SnapshotDefect::kSnapshotFile, SnapshotDefect::kChain,
+                                     SnapshotDefect::kMembership, SnapshotDefect::kEmptyFile}) {
     SCOPED_TRACE(static_cast<int>(wrong));
     SnapshotScenario trial;
     ASSERT_NO_FATAL_FAILURE(trial.prepare());
