@@ -309,6 +309,9 @@ Result<void> LogRecovery::sync_file_names(const Manifest& manifest) {
   // list. Remove them first only if the disk is full.
   auto manifest_written = rewrite_manifest();
   if (!manifest_written && !is_full(manifest_written)) return manifest_written;
+  // A killed process may have renamed this manifest without syncing the directory. A power failure
+  // could then keep the removals but bring back the previous list. The sync needs no space.
+  if (is_full(manifest_written)) TRY(directory_.sync());
   TRY(remove_orphan_files(manifest));
   if (is_full(manifest_written)) manifest_written = rewrite_manifest();
   if (!is_full(manifest_written)) return manifest_written;

@@ -257,6 +257,36 @@ TEST(LogCrash, PowerLossAfterAKilledProcess) {
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
 }
 
+// The process is killed before a new manifest is durable, and the next one has no space to write it
+// again. The power fails while that one removes the segments that only the old manifest lists.
+TEST(LogCrash, SurvivesPowerLossDuringRecoveryOnFullDisk) {
+  const ScriptRun intact = run_until(0, InjectedBug::kNone);
+  const auto& calls = intact.disk->calls();
+  Tally tally;
+  for (std::uint64_t at = intact.made_at; at + 1 < calls.size(); ++at) {
+    if (calls[at].op != jepsen::DiskOp::kRename) continue;
+    // Calls are numbered from 1, so this is the directory sync after the rename.
+    const ScriptRun run = run_until(at - intact.made_at + 2, InjectedBug::kNone);
+    run.disk->restart();
+    const auto recover = [](jepsen::SimDisk& disk) {
+      disk.fail({.op = jepsen::DiskOp::kCreate,
+                 .error = Errc::kNoSpace,
+                 .span = jepsen::FaultSpan::kUntilCleared});
+      return LogFixture(directory_of(disk, InjectedBug::kNone), 11).open().has_value();
+    };
+    // A trial run finds the last call of the recovery, which is its final directory sync.
+    const auto trial = run.disk->clone();
+    const std::uint64_t calls_before = trial->operations();
+    ASSERT_TRUE(recover(*trial));
+    run.disk->crash_at(run.disk->operations() + trial->operations() - calls_before);
+    ASSERT_FALSE(recover(*run.disk));
+    ++tally.points;
+    check_crash_images(*run.disk, run, tally, "call " + std::to_string(at));
+  }
+  EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
+  EXPECT_GT(tally.points, 5U);
+}
+
 // A sync fails and the process exits. The kernel has marked the pages clean, so the next process
 // reads data that no later sync will persist. It builds on that data, and then the power fails.
 Tally power_loss_after_failed_syncs(const jepsen::DiskFault& kind) {
