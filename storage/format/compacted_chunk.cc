@@ -19,6 +19,7 @@
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compression.h"
+#include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/format/record_codec.h"
@@ -26,6 +27,15 @@
 namespace lignum {
 
 namespace {
+
+bool is_later_part(RecordCursor headers) {
+  HeaderView header;
+  while (!headers.at_end() && !parse_header(headers, header)) {
+    if (header.key != "partial_ordinal" || !header.value) continue;
+    if (header.value->size() != 1 || header.value->front() != std::byte{'1'}) return true;
+  }
+  return false;
+}
 
 // Calls `visit` with each record, its decoded fields and its bytes. `reader` must be at its first
 // record.
@@ -44,7 +54,8 @@ Result<void> visit_raw_records(
     visit({.offset = base + static_cast<std::uint64_t>(fields.offset_delta),
            .key = fields.key,
            .tombstone = fields.key && !fields.value,
-           .placeholder = fields.placeholder},
+           .placeholder = fields.placeholder,
+           .continues_value = fields.value && is_later_part(fields.headers)},
           fields, rest.first(rest.size() - records.remaining().size()));
   }
   return {};

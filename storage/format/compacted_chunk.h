@@ -45,6 +45,9 @@ struct KeyedRecord {
   bool tombstone = false;
   // True if it stands for an erased record (record_erasure.h).
   bool placeholder = false;
+  // True if it is the second or a later part of a value that was too large for one record
+  // (net/ingest/record_builder.h).
+  bool continues_value = false;
 };
 
 // Calls `visit` for each record of a batch, placeholders included. Fails like BatchReader.

@@ -78,6 +78,14 @@ class CompactionCase(NodeCase):
 
 
 class Readers(CompactionCase):
+    def test_all_parts_of_the_newest_value_remain(self):
+        self.create()
+        for value in "a" * 2_500_000, "b" * 1_500_000, "c":
+            self.logctl("append", self.stream, "--key", "k", stdin=value + "\n")
+            self.compact()
+            stored = "".join(record["msg"] for record in self.read())
+            self.assertEqual((len(stored), set(stored)), (len(value), set(value)))
+
     def test_every_reader_gets_the_remaining_records_as_they_were(self):
         self.create(shards=3)
         self.write_rounds()

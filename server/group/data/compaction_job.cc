@@ -54,7 +54,9 @@ Result<void> CompactionJob::scan(std::span<const Entry> batches) {
     }
     if (at_end()) break;
     TRY(visit_keys(batch.payload.bytes(), [this](const KeyedRecord& record) {
-      if (record.key) newest_.put(key_hash(*record.key), record.offset);
+      // All parts of a value have its key. Only the first one supersedes earlier records, or the
+      // last part would delete the rest of its own value.
+      if (record.key && !record.continues_value) newest_.put(key_hash(*record.key), record.offset);
       if (record.tombstone) range_.has_new_tombstones = true;
     }));
     position_ = header.base_offset + header.record_count;
