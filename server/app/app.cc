@@ -619,6 +619,7 @@ AuditLog::Options App::Impl::audit_options() {
   return {.enabled = options.audit_mode != "off",
           .without_users = options.audit_mode == "on",
           .retention_ms = options.audit_retention ? options.audit_retention->count() : -1,
+          .retention_is_default = !settings_.sources.contains("audit.retention"),
           .seed = generate_number(),
           .sanitize = [this](std::string_view text) { return logging_.sanitized(text); },
           .warn = [this](const std::string& text) { logging_.write(Severity::kWarn, text); }};

@@ -316,7 +316,10 @@ void AuditCopier::start(MetaGroup& meta) {
   }
   const auto table = router_.table();
   const net::StreamRoute* const stream = table->find(kAuditStream);
-  if (pending_ == 0 && (stream == nullptr || stream->retention_ms == options_.retention_ms)) return;
+  // A new node that merely lacks the setting must not delete years of events once it leads.
+  const bool changes_retention = stream != nullptr && !options_.retention_is_default &&
+                                 stream->retention_ms != options_.retention_ms;
+  if (pending_ == 0 && !changes_retention) return;
   const auto round = std::make_shared<Round>(*this);
   round_ = round;
   round->begin(meta);

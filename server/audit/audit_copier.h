@@ -27,6 +27,8 @@ class AuditCopier {
   struct Options {
     // The retention of the audit stream; -1: no limit.
     std::int64_t retention_ms = -1;
+    // True if the operator has not set that. It then applies only to a new stream.
+    bool retention_is_default = false;
     // Writes a warning to the node's log.
     std::function<void(const std::string&)> warn;
   };

@@ -150,7 +150,9 @@ std::string withheld_reason(Errc code) {
 AuditLog::AuditLog(const Router& router, Options options)
     : router_(router),
       options_(std::move(options)),
-      copier_(router, {.retention_ms = options_.retention_ms, .warn = options_.warn}),
+      copier_(router, {.retention_ms = options_.retention_ms,
+                       .retention_is_default = options_.retention_is_default,
+                       .warn = options_.warn}),
       ids_(options_.seed) {}
 
 bool AuditLog::is_active() const {

@@ -85,6 +85,8 @@ class AuditLog {
     bool without_users = false;
     // The retention of the audit stream; -1: no limit.
     std::int64_t retention_ms = -1;
+    // True if the operator has not set that. It then applies only to a new stream.
+    bool retention_is_default = false;
     // A random number.
     std::uint64_t seed = 0;
     // Escapes control characters, and redacts keys and the token.

@@ -254,6 +254,18 @@ class Events(Case):
         self.assertEqual(event["detail"], "retention=90d (was 365d)")
         self.assertIn("not recorded", node.run("audit").stderr)
 
+    def test_node_without_the_setting_keeps_the_retention(self):
+        node = self.start("first", "--audit-retention", "2000d")
+        node.add_user("ada", "--admin")
+        self.verified_head(node)
+        node.stop()
+        node.flags = ()
+        self.assertTrue(node.start())
+        for name in "bob", "eve":
+            node.add_user(name, "--admin")
+            self.verified_head(node)
+        self.assertIn("kept 2000d", node.logctl("streams", "describe", "__audit"))
+
 
 class Protection(Case):
     def test_no_client_modifies_the_internal_streams(self):
