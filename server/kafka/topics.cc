@@ -105,9 +105,9 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
   TRY_ASSIGN(changes, changes_in(topic.settings));
   TRY(check_new_tiering(exchange, changes));
   settings.config = std::move(changes);
-  settings =
-      with_defaults(with_policies(settings, *exchange.router().documents()->policies, topic.name),
-                    exchange.broker().defaults, false);
+  settings = with_defaults(with_policies(settings, *exchange.router().documents()->policies,
+                                         topic.name, exchange.broker().defaults),
+                           exchange.broker().defaults, false);
   auto stream = update_stream(
       {.id = {}, .name = topic.name, .shards = std::vector<GroupId>(settings.shards.value_or(1))},
       settings);
@@ -122,17 +122,13 @@ net::StreamDefaults topic_defaults(const Exchange& exchange, const net::StreamRo
   const bool holds_state =
       requires_keys(stream) ||
       (cleanup != changes.end() && cleanup->second.value_or("").contains("compact"));
-  const auto choose = [holds_state](std::optional<std::int64_t> of_policy, std::int64_t of_node) {
-    const std::int64_t limit = of_policy.value_or(of_node);
-    if (!holds_state) return limit;
-    // As at its creation, a policy must not make a topic with compact,delete keep less.
-    return std::min(limit, of_node) < 0 ? -1 : std::max(limit, of_node);
-  };
+  net::StreamSettings unset;
+  if (holds_state) unset.config.emplace(kCleanupPolicy, "compact,delete");
   net::StreamDefaults defaults = exchange.broker().defaults;
   const net::StreamSettings policy =
-      with_policies({}, *exchange.router().documents()->policies, stream.name);
-  defaults.retention_ms = choose(policy.retention_ms, defaults.retention_ms);
-  defaults.retention_bytes = choose(policy.retention_bytes, defaults.retention_bytes);
+      with_policies(unset, *exchange.router().documents()->policies, stream.name, defaults);
+  defaults.retention_ms = policy.retention_ms.value_or(defaults.retention_ms);
+  defaults.retention_bytes = policy.retention_bytes.value_or(defaults.retention_bytes);
   if (policy.local_retention_ms) defaults.local_retention_ms = policy.local_retention_ms;
   return defaults;
 }

@@ -71,13 +71,15 @@ class WithoutUsers(AlertsCase):
     def test_policy_never_shortens_the_retention_of_a_topic_with_state(self):
         kafka = Admin(self.node.endpoint)
         self.logctl("policies", "add", "state-*", "--retention", "1d", "--retention-bytes", "1GiB")
-        self.logctl("policies", "add", "state-long", "--retention", "30d")
+        self.logctl("policies", "add", "state-long*", "--retention", "30d")
         both = {"cleanup.policy": "compact,delete"}
         for topic, initial, days in ("state-short", both, 7), ("state-later", {}, 7), ("state-long", both, 30):
             kafka.create(topic, initial | {"retention.ms": "-1", "retention.bytes": "-1"})
             self.assertEqual(kafka.replace(topic, both)[0], 0)
             self.assertEqual(self.settings(topic), (1, days * DAY_MS), topic)
             self.assertEqual(kafka.settings(topic)["retention.bytes"][0], "-1", topic)
+            kafka.create(topic + "-new", both)
+            self.assertEqual(self.settings(topic + "-new"), (1, days * DAY_MS), topic)
 
     def test_documents_survive_a_restart_and_a_restore(self):
         self.logctl("policies", "add", "kept*", "--shards", "3")

@@ -6,6 +6,7 @@
 #include <array>
 #include <bitset>
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
@@ -74,6 +75,28 @@ Result<void> check_rules_on_streams(const schema::Document& added, const Documen
   return {};
 }
 
+void complete_from_policy(net::StreamSettings& settings, const net::StreamSettings& policy,
+                          const net::StreamDefaults& of_node) {
+  if (!settings.shards) settings.shards = policy.shards;
+  const auto found = settings.config.find("cleanup.policy");
+  const std::string cleanup = found == settings.config.end() ? "" : found->second.value_or("");
+  const bool holds_state = cleanup.contains("compact");
+  if (holds_state && !cleanup.contains("delete")) return;
+  // A policy for logs must not make state expire sooner. But neither may the node's default delete
+  // what a policy keeps.
+  const auto limit = [holds_state](std::optional<std::int64_t> of_policy, std::int64_t fallback) {
+    const bool is_lower = of_policy >= 0 && (fallback < 0 || of_policy < fallback);
+    return holds_state && is_lower ? fallback : of_policy;
+  };
+  if (!settings.retention_ms)
+    settings.retention_ms = limit(policy.retention_ms, of_node.retention_ms);
+  if (!settings.retention_bytes)
+    settings.retention_bytes = limit(policy.retention_bytes, of_node.retention_bytes);
+  if (holds_state) return;
+  if (!settings.evict_after_ms) settings.evict_after_ms = policy.evict_after_ms;
+  if (takes_default_tiering(settings)) settings.local_retention_ms = policy.local_retention_ms;
+}
+
 }  // namespace
 
 std::optional<schema::Document::Kind> document_kind_of(std::string_view list) {
@@ -117,23 +140,12 @@ bool applies_to(const schema::Document& rule, std::string_view stream) {
 }
 
 net::StreamSettings with_policies(net::StreamSettings settings, const Documents& policies,
-                                  std::string_view name) {
+                                  std::string_view name, const net::StreamDefaults& of_node) {
   if (policies.empty() || is_internal_stream(name) || !check_stream_name(name)) return settings;
-  // A compacted stream holds state instead of logs, so only its creator may have its records
-  // expire.
-  const auto cleanup = settings.config.find("cleanup.policy");
-  const bool compacted =
-      cleanup != settings.config.end() && cleanup->second.value_or("").contains("compact");
   const auto complete = [&](std::string_view pattern) {
     const auto policy = policies.find(pattern);
-    if (policy == policies.end()) return;
-    const net::StreamSettings defaults = net::settings_of(policy->second->settings());
-    if (!settings.shards) settings.shards = defaults.shards;
-    if (compacted) return;
-    if (!settings.retention_ms) settings.retention_ms = defaults.retention_ms;
-    if (!settings.retention_bytes) settings.retention_bytes = defaults.retention_bytes;
-    if (!settings.evict_after_ms) settings.evict_after_ms = defaults.evict_after_ms;
-    if (takes_default_tiering(settings)) settings.local_retention_ms = defaults.local_retention_ms;
+    if (policy != policies.end())
+      complete_from_policy(settings, net::settings_of(policy->second->settings()), of_node);
   };
   complete(name);
   for (std::size_t cut = 0; cut <= name.size(); ++cut) {

@@ -91,9 +91,11 @@ struct MarkedObject {
 [[nodiscard]] bool applies_to(const schema::Document& rule, std::string_view stream);
 
 // Completes the `settings` of a request for the new stream `name`. Each missing one comes from the
-// most specific policy that has it, and stays missing if there is none.
+// most specific policy that has it, and stays missing if there is none. A policy can only raise
+// the limits of a topic with cleanup.policy=compact,delete above the defaults `of_node`.
 [[nodiscard]] net::StreamSettings with_policies(net::StreamSettings settings,
-                                                const Documents& policies, std::string_view name);
+                                                const Documents& policies, std::string_view name,
+                                                const net::StreamDefaults& of_node = {});
 
 // Checks the size of `document`, and that `others`, which have its kind, leave room for it. Fails
 // with kInvalidArgument.
