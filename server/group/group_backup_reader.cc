@@ -63,6 +63,11 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   }
 }
 
+void add_shard_of_key(const ShardState& shards, std::string_view key, schema::GroupState& state) {
+  const auto parsed = parse_state_key(key);
+  if (parsed && !net::is_compacted_log(parsed->shard)) add_shard(shards, parsed->shard, state);
+}
+
 }  // namespace
 
 std::optional<std::string> backup_value(std::string_view key, std::string_view value) {
@@ -106,18 +111,26 @@ void GroupBackupReader::state(const std::string& after_key, MonotonicTime deadli
   closed_time(deadline, [this, after_key, reply = std::move(reply)](
                             const std::expected<WallTime, Refusal>& closed) mutable {
     if (!closed) return reply(std::unexpected(closed.error()));
-    reply(page_after(after_key));
+    if (!unread_pages_.contains(after_key)) unread_pages_ = pages_after(after_key);
+    last_page_at_ = env_.now().monotonic;
+    reply(std::move(unread_pages_.extract(after_key).mapped()));
   });
 }
 
-GroupStatePage GroupBackupReader::page_after(const std::string& after_key) const {
-  GroupStatePage page;
-  page.state.set_group(replica_.group().value());
-  page.applied = replica_.applied().index;
-  page.closed_time = replica_.closed_time();
+void GroupBackupReader::expire_pages(MonotonicTime now) {
+  if (now > last_page_at_ + kMinute) unread_pages_.clear();
+}
+
+GroupBackupReader::Pages GroupBackupReader::pages_after(const std::string& after_key) const {
+  GroupStatePage empty;
+  empty.state.set_group(replica_.group().value());
+  empty.applied = replica_.applied().index;
+  empty.closed_time = replica_.closed_time();
+  Pages pages{{after_key, empty}};
+  GroupStatePage* page = &pages.at(after_key);
   std::size_t bytes = 0;
   machine_.for_each([&](std::string_view key, std::string_view value) {
-    if (page.more || key <= after_key) return;
+    if (page->more || key <= after_key) return;
     // A restore builds the tier from the backup's list, which is newer.
     if (shards_ != nullptr && TierTable::owns_key(key)) return;
     auto retained = backup_value(key, value);
@@ -125,21 +138,20 @@ GroupStatePage GroupBackupReader::page_after(const std::string& after_key) const
     // The ShardEnd of a shard repeats its erased offsets.
     const std::size_t copies = shards_ != nullptr && key.starts_with('s') ? 2 : 1;
     if (bytes > 0 && bytes + key.size() + copies * retained->size() > kBytesMax) {
-      page.more = true;
-      return;
+      page->more = true;
+      if (shards_ != nullptr) return;
+      page = &pages.emplace(page->state.pairs().rbegin()->key(), empty).first->second;
+      bytes = 0;
     }
     // Allows for the framing of the pair and the ShardEnd that may accompany it.
     constexpr std::size_t kBesidePair = 80;
     bytes += key.size() + copies * retained->size() + kBesidePair;
-    schema::StatePair& pair = *page.state.add_pairs();
+    schema::StatePair& pair = *page->state.add_pairs();
     pair.set_key(std::string(key));
     pair.set_value(*std::move(retained));
-    if (shards_ == nullptr) return;
-    const auto parsed = parse_state_key(key);
-    if (parsed && !net::is_compacted_log(parsed->shard))
-      add_shard(*shards_, parsed->shard, page.state);
+    if (shards_ != nullptr) add_shard_of_key(*shards_, key, page->state);
   });
-  return page;
+  return pages;
 }
 
 void GroupBackupReader::batches(const GroupBatchesRequest& request, Reply<GroupBatches> reply) {

@@ -6,6 +6,7 @@
 // later entries have later times. A closed-time entry has no records and only advances that time.
 
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -71,8 +72,11 @@ class GroupBackupReader {
   // Replies with the closed time, after everything that was committed before this call was applied.
   void closed_time(MonotonicTime deadline, Reply<WallTime> reply);
   // Like closed_time(), and also returns a page of the pairs that belong in a backup and whose keys
-  // are greater than `after_key`.
+  // are greater than `after_key`. The later pages of the metadata are taken together with the
+  // first, so they can be older than the call; the caller must compare their `applied`.
   void state(const std::string& after_key, MonotonicTime deadline, Reply<GroupStatePage> reply);
+  // Frees those pages if none was requested for a minute. The metadata group calls this regularly.
+  void expire_pages(MonotonicTime now);
   // Replies when no later record can get an append time up to `until`; the leader commits a
   // closed-time entry if necessary. Omits trimmed and offloaded batches. Erased
   // records may still be in the batches: the caller replaces them, using the offsets in the state.
@@ -91,7 +95,10 @@ class GroupBackupReader {
              storage::FooterSet footers = {});
   void finish(const GroupBatchesRequest& request, Result<std::vector<storage::RetainedItem>> items,
               Index to, Reply<GroupBatches> reply);
-  [[nodiscard]] GroupStatePage page_after(const std::string& after_key) const;
+  // Each page is stored under the key after which it begins.
+  using Pages = std::map<std::string, GroupStatePage>;
+  // Returns one page of a data group, or all remaining pages of the metadata group.
+  [[nodiscard]] Pages pages_after(const std::string& after_key) const;
 
   Replica& replica_;
   Env& env_;
@@ -99,6 +106,10 @@ class GroupBackupReader {
   // `machine_` as a ShardState. Null for the metadata group.
   const ShardState* const shards_;
   FooterLoader footer_loader_{replica_, env_};
+  // A backup needs the metadata as of one index. If each page were read anew, a large state that
+  // changes a few times a second could never be copied.
+  Pages unread_pages_;
+  MonotonicTime last_page_at_;
   Lifetime lifetime_;
 };
 

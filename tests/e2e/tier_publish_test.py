@@ -3,15 +3,17 @@
 Usage: tier_publish_test.py PROGRAMS [TEST...]
 """
 
+import concurrent.futures
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
 import unittest
 
 import secrets_test
-from secrets_test import wait_for
+from secrets_test import decode, wait_for
 
 LINES = "".join(f"line {n}\n" for n in range(100))
 UNHEALTHY = 10
@@ -82,6 +84,31 @@ class Publishing(secrets_test.Case):
         self.offload()
         self.assertEqual(self.node.run("read", "app", "-o", "raw", "--skip-gaps").stdout, "later\n")
         wait_for(lambda: "gave up 100 lost records" in self.node.logctl("audit", "-o", "json"))
+
+
+class LargeMetadata(secrets_test.Case):
+    def test_pages_belong_together_although_the_metadata_changes(self):
+        read_group, more, applied = 32, 2, 3
+        node = self.start()
+
+        def save(start):
+            searches = [{"name": f"s{n}", "streams": ["*"], "query": "x" * 3900} for n in range(start, start + 100)]
+            node.logctl("apply", "-f", "-", stdin=json.dumps({"searches": searches}))
+
+        with concurrent.futures.ThreadPoolExecutor(11) as pool:
+            list(pool.map(save, range(1000, 2100, 100)))
+        connection = node.native(node.add_user("ada", "--admin"))
+
+        def page(after):
+            """Returns the ReadGroupReply, and the key of the last search in the payload."""
+            response, state = connection.ask({read_group: {2: {1: after}}})
+            return decode(decode(response)[read_group]), re.findall(rb"\n\x07(..s\d{4})\x12", state)[-1]
+
+        first, key = page(b"")
+        self.assertTrue(first[more])
+        node.logctl("streams", "create", "meanwhile")
+        self.assertEqual(page(key)[0][applied], first[applied])
+        self.assertGreater(page(b"")[0][applied], first[applied])
 
 
 if __name__ == "__main__":

@@ -338,6 +338,7 @@ void MetaGroup::when_changed(EpochWaiters::Waiter waiter) {
 
 std::optional<MonotonicTime> MetaGroup::on_timer(const Now& now) {
   epoch_waiters_.expire(now.monotonic);
+  group_reader().expire_pages(now.monotonic);
   record_token(now);
   report_unavailable(now);
   if (hello_unrecorded_ && replica_.admitting()) note_nodes_again();
