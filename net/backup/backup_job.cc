@@ -10,7 +10,6 @@
 #include <memory>
 #include <optional>
 #include <set>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,12 +24,10 @@
 #include "net/backup/sublist.h"
 #include "net/backup/tiered_group_backup.h"
 #include "net/proto/backup.pb.h"
-#include "net/proto/commands.pb.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/format/byte_order.h"
 #include "storage/format/feature_level.h"
 #include "storage/object/object_store.h"
 #include "storage/text/units.h"
@@ -64,7 +61,7 @@ class BackupJob {
                     {.clusters = {info_.key}, .encryption = options.keys}) {}
 
   // kNotFound if something that the backup needs has disappeared. On the last attempt, a deleted
-  // stream makes the backup incomplete instead.
+  // stream is left out instead.
   Result<BackupResult> run(int attempt);
 
  private:
@@ -145,6 +142,8 @@ class BackupJob {
   [[nodiscard]] Result<void> lock_objects(Duration period);
   // Advances the closed time of all groups to the cutoff, then copies the cluster metadata.
   [[nodiscard]] Result<void> copy_metadata();
+  // Removes deleted streams from that copy, so that a restore does not return a part of them.
+  [[nodiscard]] Result<void> omit_streams(const std::set<StreamId>& deleted);
   // Records the other keys that the needed objects use, and warns about them.
   void note_other_keys();
   // Writes the backup's own file.
@@ -529,7 +528,7 @@ void BackupJob::read_states() {
     // The tier is read first, so that the state knows all its shards and erasures.
     auto tier = is_tiered() ? cluster_.tier(group) : schema::BundleList();
     auto state = tier ? cluster_.state(group) : std::unexpected(tier.error());
-    if (state && state->has_compacted_shards) {
+    if (state && (state->has_compacted_shards || attempt_ == kAttempts)) {
       pauses_.pause(group);
       // A compaction may have ended just before the pause.
       state = cluster_.state(group);
@@ -742,6 +741,8 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
   if (publishes()) TRY(publish(source, *copied));
   // A backup must not have a cutoff time at which the deleted stream or records still existed.
   if (copied->overtaken && attempt_ < kAttempts) return fail(Errc::kNotFound, copied->missing);
+  // If this made the backup incomplete, a user who keeps deleting streams would spoil all backups.
+  if (!copied->deleted.empty()) TRY(omit_streams(copied->deleted));
   superseded_.insert(source.open.begin(), source.open.end());
   std::ranges::move(copied->warnings, std::back_inserter(outcome_.warnings));
   schema::GroupBackup backup;
@@ -822,16 +823,25 @@ Result<void> BackupJob::copy_metadata() {
   backup.set_cutoff_us(to_micros(moment_));
   if (moment_ <= last_order_) backup.set_order_us(to_micros(last_order_ + Duration(1)));
   for (const schema::StatePair& pair : metadata.state.pairs()) {
-    // The key of a stream is 't' and its ID (server/state/meta/meta_state.h).
-    if (!pair.key().starts_with('t')) continue;
-    backup.set_streams(backup.streams() + 1);
-    schema::StreamRecord stream;
-    if (pair.key().size() > sizeof(std::uint64_t) && stream.ParseFromString(pair.value()))
-      stream_names_[load_be<std::uint64_t>(std::as_bytes(std::span(pair.key())), 1)] =
-          stream.name();
+    if (const auto stream = stream_in(pair)) stream_names_[stream->id.value()] = stream->name;
   }
+  backup.set_streams(static_cast<std::uint32_t>(stream_names_.size()));
   backup.add_groups()->set_group(kMetaGroup.value());
   *backup.mutable_groups(0)->mutable_state() = state;
+  return {};
+}
+
+Result<void> BackupJob::omit_streams(const std::set<StreamId>& deleted) {
+  schema::BackupRecord& backup = outcome_.backup;
+  TRY_ASSIGN(metadata, repository_.state(backup.groups(0)));
+  const std::vector<std::string> names = remove_streams(metadata, deleted);
+  if (names.empty()) return {};
+  TRY_ASSIGN(state, repository_.put_state(metadata));
+  *backup.mutable_groups(0)->mutable_state() = state;
+  backup.set_streams(backup.streams() - static_cast<std::uint32_t>(names.size()));
+  outcome_.warnings.push_back(
+      fmt::format("streams that were deleted during the backup are left out: {}, such as '{}'",
+                  names.size(), names.front()));
   return {};
 }
 

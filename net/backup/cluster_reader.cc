@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <expected>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,6 +24,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
 
@@ -278,6 +281,30 @@ Result<void> ClusterReader::probe(const schema::BundleRecord& sublist) {
     failure = Error(Errc::kUnavailable, fmt::format("node {}: {}", reply.node(), reply.error()));
     if (2 * ++failed >= reply.nodes()) return std::unexpected(*failure);
   }
+}
+
+std::optional<NamedStream> stream_in(const schema::StatePair& pair) {
+  // The key of a stream is 't' and its ID (server/state/meta/meta_state.h).
+  const std::string& key = pair.key();
+  schema::StreamRecord stream;
+  if (!key.starts_with('t') || key.size() <= sizeof(std::uint64_t) ||
+      !stream.ParseFromString(pair.value()))
+    return std::nullopt;
+  return NamedStream{.id = StreamId(load_be<std::uint64_t>(std::as_bytes(std::span(key)), 1)),
+                     .name = stream.name()};
+}
+
+std::vector<std::string> remove_streams(schema::GroupState& metadata,
+                                        const std::set<StreamId>& ids) {
+  std::vector<std::string> names;
+  for (schema::StatePair& pair : std::exchange(*metadata.mutable_pairs(), {})) {
+    if (const auto stream = stream_in(pair); stream && ids.contains(stream->id)) {
+      names.push_back(stream->name);
+    } else {
+      *metadata.add_pairs() = std::move(pair);
+    }
+  }
+  return names;
 }
 
 }  // namespace lignum::net

@@ -6,6 +6,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -105,5 +107,16 @@ class ClusterReader {
 
   const SendRequest send_request_;
 };
+
+struct NamedStream {
+  StreamId id;
+  std::string name;
+};
+// Returns the stream that a pair of the cluster metadata describes, if it describes one.
+[[nodiscard]] std::optional<NamedStream> stream_in(const schema::StatePair& pair);
+// Removes these streams from a copy of the cluster metadata. Returns the names of those that it
+// had.
+std::vector<std::string> remove_streams(schema::GroupState& metadata,
+                                        const std::set<StreamId>& ids);
 
 }  // namespace lignum::net

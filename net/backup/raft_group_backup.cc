@@ -473,10 +473,11 @@ Result<void> RaftGroupBackup::settle(Copied& copied) {
     // Records, or entire streams, may have been deleted during the copy.
     TRY(read_starts());
     const auto is_gone = [&](const auto& each) {
-      return !starts_.contains(each.first) && !is_fully_covered(each);
+      if (starts_.contains(each.first) || is_fully_covered(each)) return false;
+      copied.deleted.insert(each.first.stream);
+      return true;
     };
     copied.overtaken = std::erase_if(ends, is_gone) > 0;
-    if (copied.overtaken) copied.missing = "a stream was deleted before its records were copied";
     // Unlike retention, compaction deletes records whose replacements the backup needs.
     if (std::ranges::any_of(ends, [&](const auto& each) {
           return lost_to_compaction(each.first, each.second, is_fully_covered(each));

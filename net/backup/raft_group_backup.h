@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -117,11 +118,12 @@ class RaftGroupBackup {
     // Describes records that neither the cluster nor the last backup has. An empty string if there
     // are none.
     std::string missing;
-    // True if a stream was deleted or compacted before its records were copied, as reported in
-    // `missing`.
+    // True if a stream was deleted or compacted before its records were copied. A compaction is
+    // reported in `missing`, and a deletion in `deleted`.
     bool overtaken = false;
     // Messages for the operator.
     std::vector<std::string> warnings;
+    std::set<StreamId> deleted{};
   };
   // Copies everything up to the cutoff time `moment`. `now` is the group's state, and must have
   // been read before the cutoff. Fails with kOtherHistory if the group has diverged from the last

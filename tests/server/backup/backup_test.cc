@@ -617,6 +617,29 @@ TEST_F(BackupTest, ConcurrentStreamDeletionAdvancesBackupTime) {
   EXPECT_GT(wall_time(outcome->backup.cutoff_us()), deleted);
 }
 
+TEST_F(BackupTest, CompletesAlthoughEachAttemptLosesAStream) {
+  const auto create = [&] {
+    stream = ask_any(create_request("job")).response.create_stream().stream().id();
+    EXPECT_TRUE(append(1));
+  };
+  create();
+  wire::Request remove;
+  remove.mutable_delete_stream()->set_name("job");
+  store.fault = [&](StoreCall call, const std::string& name) {
+    if (call != StoreCall::kPut || !name.contains("/open/")) return Fault::kNone;
+    EXPECT_TRUE(ask_any(remove).response.has_delete_stream());
+    cluster.advance(kSecond);
+    create();
+    return Fault::kNone;
+  };
+  const auto outcome = back_up();
+  ASSERT_TRUE(outcome) << outcome.error().message();
+  EXPECT_TRUE(outcome->complete());
+  EXPECT_EQ(outcome->backup.streams(), 1U);
+  EXPECT_THAT(outcome->warnings, ::testing::Contains(::testing::HasSubstr("'job'")));
+  expect_intact();
+}
+
 TEST_F(BackupTest, LatestBackupSortsFirstDespiteClockSkew) {
   const auto first = back_up();
   ASSERT_TRUE(first);
