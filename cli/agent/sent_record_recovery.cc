@@ -20,6 +20,7 @@
 #include "cli/agent/followed_file.h"
 #include "net/client/client.h"
 #include "net/client/tail/reverse_tail.h"
+#include "net/client/tail/tail_cursor.h"
 #include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -120,6 +121,17 @@ std::string cluster_bytes(std::string_view hex) {
   return bytes;
 }
 
+// Like has_record(), for an offset that a read has skipped. An erased record keeps its append time,
+// so a lookup by time tells it from a lost one. The agent must not send an erased line again.
+Result<bool> was_erased(Client& client, const std::string& stream, const Anchor& anchor) {
+  TRY_ASSIGN(later, client.tail({.streams = {stream},
+                                 .shard = ShardNumber(anchor.location.shard),
+                                 .start = {.kind = TailStart::Kind::kTime,
+                                           .time = anchor.append_time + Duration(1)}}));
+  TRY_ASSIGN(positions, net::parse_cursor(later->cursor()));
+  return !positions.empty() && positions.begin()->second.offset > Offset(anchor.location.offset);
+}
+
 // True unless the offset of the anchor is missing, or holds a later record.
 Result<bool> has_record(Client& client, const std::string& stream, const Anchor& anchor) {
   constexpr std::chrono::milliseconds kWait{100};
@@ -130,10 +142,11 @@ Result<bool> has_record(Client& client, const std::string& stream, const Anchor&
                                 .skip_gaps = true}));
   for (;;) {
     TRY_ASSIGN(item, tail->next(kWait));
-    if (const auto* record = std::get_if<ReadRecord>(&item))
-      return record->append_time <= anchor.append_time;
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    if (record != nullptr && record->append_time <= anchor.append_time) return true;
     if (const auto* gap = std::get_if<Gap>(&item)) return gap->reason == Errc::kTrimmed;
-    if (std::holds_alternative<Tail::End>(item)) return false;
+    if (record != nullptr || std::holds_alternative<Tail::End>(item))
+      return was_erased(client, stream, anchor);
   }
 }
 

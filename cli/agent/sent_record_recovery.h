@@ -72,7 +72,7 @@ inline constexpr std::size_t kSearchedMax = 2'000'000;
 
 // The result of check_anchor().
 enum class AnchorStatus : std::uint8_t {
-  kPresent,      // or deleted by retention
+  kPresent,      // or erased, or deleted by retention
   kLost,         // in a restore, a recovery from a lost quorum, or a rollback of all nodes
   kOtherStream,  // the stream was deleted and created again, or belongs to an unrelated cluster
 };

@@ -135,6 +135,20 @@ class Erase(NodeCase):
         self.expect_erased(3)
 
 
+class Agent(NodeCase):
+    def test_restarted_agent_does_not_send_an_erased_line_again(self):
+        file = self.directory / "app.log"
+        file.write_text(f"kept\n{SECRET}\n")
+        self.logctl("streams", "create", "app", "--shards", "1")
+        follow = "follow", file, "app", "--once", "--state-file", self.directory / "state"
+        self.logctl(*follow)
+        self.logctl("erase", "app", "--text", SECRET, "--yes")
+        self.logctl(*follow)
+        self.logctl("append", "app", stdin="later\n")
+        self.logctl(*follow)
+        self.assertEqual(self.logctl("read", "app", "-o", "raw"), "kept\nlater\n")
+
+
 class Selection(NodeCase):
     def test_text_finds_a_secret_wherever_it_is(self):
         secret = '-pa$$ "wörd'
