@@ -1,6 +1,7 @@
 #include "storage/query/pipeline/message_pattern.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -252,6 +253,32 @@ std::string generalized(std::string_view pattern, std::string_view encoded) {
   return result;
 }
 
+// The query of a pattern skips a header up to its ending: a closing bracket, a separator, the colon
+// and two spaces of PostgreSQL, or one of these levels. If any colon or word in capitals counted,
+// hiding the pattern "connected" would also hide "cache: connected" and "NOT connected". A header
+// with another ending remains in the template.
+constexpr auto kHeaderLevels =
+    std::to_array<std::string_view>({"TRACE", "DEBUG", "INFO", "NOTICE", "WARN", "WARNING", "ERROR",
+                                     "CRITICAL", "FATAL", "DBG", "INF", "WRN", "ERR"});
+
+std::string header_regex() {
+  return fmt::format(R"((?:.*(?:\]|:\s|\s[-|:]|\s(?:{}):?)\s)?)", fmt::join(kHeaderLevels, "|"));
+}
+
+// True only if header_regex() skips `header`, which includes the spaces after it.
+bool has_known_ending(std::string_view header) {
+  if (!header.ends_with(' ')) return false;
+  if (header.ends_with(":  ")) return true;
+  header = strip_right(header, " ");
+  if (header.ends_with(']')) return true;
+  const std::size_t space = header.rfind(' ');
+  if (space == std::string_view::npos) return false;
+  std::string_view word = header.substr(space + 1);
+  if (word == "-" || word == "|" || word == ":") return true;
+  if (word.ends_with(':')) word.remove_suffix(1);
+  return std::ranges::find(kHeaderLevels, word) != kHeaderLevels.end();
+}
+
 std::string regex_of_tokens(std::string_view encoded) {
   std::string regex;
   for (const char c : encoded) {
@@ -312,13 +339,8 @@ LineTemplate line_template(std::string_view line) {
             .is_request = true};
   }
   const std::size_t length = formatted ? formatted->header_bytes : storage::header_bytes(line);
-  const std::string_view header = strip_right(line.substr(0, length), kRegexSpace);
-  // A query recognizes the end of a header by its punctuation or its level in capitals. Otherwise,
-  // hiding the pattern "connected" would also hide "not connected".
   const bool has_header =
-      !header.empty() && header.size() < length &&
-      (is_punctuation(header.back()) || (header.back() >= 'A' && header.back() <= 'Z')) &&
-      !strip(line.substr(length), kRegexSpace).empty();
+      has_known_ending(line.substr(0, length)) && !strip(line.substr(length), kRegexSpace).empty();
   return {.encoded = message_template(line.substr(has_header ? length : 0)),
           .has_header = has_header};
 }
@@ -384,7 +406,7 @@ std::string PatternClusterer::regex(std::size_t pattern, bool has_header) const 
                        regex_of_tokens(encoded), continues ? R"(\x22?)" : R"([?\s])",
                        regex_of_tokens(status));
   }
-  const std::string_view before = has_header ? R"((?:.*[^a-z\d\s]\s)?)" : "";
+  const std::string before = has_header ? header_regex() : "";
   return fmt::format(R"((?-i)^{}\s*{}{})", before, regex_of_tokens(encoded),
                      continues ? "" : R"(\s*$)");
 }

@@ -121,9 +121,11 @@ TEST(PatternsStage, HeaderDoesNotMakeMessagesSimilar) {
 }
 
 TEST(PatternsStage, QueryDoesNotTakeTheStartOfAMessageForAHeader) {
-  expect_exact_queries(
-      with_messages({"10:00:01 INFO connected", "10:00:02 INFO disconnected",
-                     "10:00:03 INFO not connected", "10:00:04 INFO re-connected"}));
+  expect_exact_queries(with_messages(
+      {"10:00:01 INFO connected", "10:00:02 INFO disconnected", "10:00:03 INFO not connected",
+       "10:00:04 INFO re-connected", "10:00:05 INFO DB connected", "10:00:06 [INFO] NOT connected",
+       "10:00:07 INFO cache: connected", "10:00:08 INFO failed, connected",
+       "10:00:09 INFO: connected", "10:00:10 | INFO | connected", "10:00:11 FINE connected"}));
 }
 
 TEST(PatternsStage, ReducesRequestToMethodPathAndStatus) {
