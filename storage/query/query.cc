@@ -103,7 +103,8 @@ void collect_fields(const Node& node, bool excluded, std::vector<QueriedField>& 
                       .value = node.value,
                       .excluded = excluded,
                       .equality = node.equality,
-                      .is_duration = node.condition.unit() == MeasureUnit::kSeconds});
+                      .is_duration = node.condition.unit() == MeasureUnit::kSeconds,
+                      .is_number = node.condition.range() != nullptr});
   }
   if (node.kind == Node::Kind::kText && !excluded && begins_like_a_time(node.value)) {
     fields.push_back({.name = "_time", .value = node.value});

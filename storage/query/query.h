@@ -49,6 +49,8 @@ struct QueriedField {
   bool equality = false;
   // The value is compared with a duration.
   bool is_duration = false;
+  // The value is compared with a range of plain numbers.
+  bool is_number = false;
 };
 
 // A parsed query. Immutable and thread-safe; copies share the tree.

@@ -75,6 +75,11 @@ class Fields(NodeCase):
         self.store("slow", {"msg": "took=750"})
         self.assertIn("took=750, without a unit", self.run_logctl("read", "slow", "took>500ms").stderr)
 
+    def test_plain_number_against_units_gets_a_hint(self):
+        self.store("units", {"msg": "took=750ms size=2MB"})
+        self.assertIn("as in took>500ms", self.run_logctl("read", "units", "took>100").stderr)
+        self.assertIn("as in size>1MiB", self.run_logctl("read", "units", "size>100").stderr)
+
     def test_context_of_the_same_source_omits_other_pods(self):
         lines = [("checkout", "charging"), ("search", "one"), ("search", "two"), ("checkout", "failed"),
                  ("search", "three"), ("checkout", "retrying")]

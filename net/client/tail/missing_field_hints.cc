@@ -23,6 +23,7 @@
 #include "storage/query/count_aggregation.h"
 #include "storage/query/matching.h"
 #include "storage/query/query.h"
+#include "storage/text/measure.h"
 #include "storage/text/spelling.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -105,7 +106,7 @@ struct Sample {
   bool is_all = false;
   Names names;
   // A hint about a value that has the requested one as its prefix, such as ssh.service or
-  // web1.example.com, or that lacks the requested unit.
+  // web1.example.com, or about a unit that only the query or only the value has.
   std::optional<std::string> value_hint;
 };
 
@@ -130,6 +131,18 @@ std::optional<std::string> missing_unit(const FieldView& field,
                      visible(field.name), field.value);
 }
 
+std::optional<std::string> unexpected_unit(const FieldView& field,
+                                           const std::vector<query::QueriedField>& wanted) {
+  const bool wants_number = std::ranges::any_of(wanted, [&](const query::QueriedField& one) {
+    return one.is_number && one.name == field.name;
+  });
+  if (!wants_number || measure(field.value, MeasureUnit::kNone)) return std::nullopt;
+  const bool is_duration = measure(field.value, MeasureUnit::kSeconds).has_value();
+  if (!is_duration && !measure(field.value, MeasureUnit::kBytes)) return std::nullopt;
+  return fmt::format("some records have {0}={1}; compare it with a unit, as in {0}>{2}",
+                     visible(field.name), visible(field.value), is_duration ? "500ms" : "1MiB");
+}
+
 void add_to_sample(const ReadRecord& record, const std::vector<query::QueriedField>& wanted,
                    Sample& found) {
   ++found.records;
@@ -138,6 +151,8 @@ void add_to_sample(const ReadRecord& record, const std::vector<query::QueriedFie
     if (found.names.size() < kNamesMax) found.names.emplace(name.substr(0, kNameBytesMax));
     if (!found.value_hint) found.value_hint = longer_value({.name = name, .value = value}, wanted);
     if (!found.value_hint) found.value_hint = missing_unit({.name = name, .value = value}, wanted);
+    if (!found.value_hint)
+      found.value_hint = unexpected_unit({.name = name, .value = value}, wanted);
   });
 }
 
