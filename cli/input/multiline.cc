@@ -72,6 +72,8 @@ LineRelation StackTrace::judge(std::string_view line) {
 }
 
 LineRelation StackTrace::judge_blank() {
+  // If the message of an exception ends with a newline, two blank lines precede the next traceback.
+  if (state_ == State::kPythonEnded && after_blank_) return LineRelation::kContinues;
   const bool in_trace =
       state_ == State::kPythonEnded || state_ == State::kPythonLinked || state_ == State::kGo;
   after_blank_ = in_trace && !after_blank_;
@@ -106,6 +108,11 @@ bool StackTrace::continues_state(std::string_view line) {
   }
   if (state_ == State::kPython && kLetters.find(line.front()) != std::string_view::npos) {
     state_ = State::kPythonEnded;
+    return true;
+  }
+  // The exceptions of psycopg include the further lines of PostgreSQL's message.
+  if (state_ == State::kPythonEnded &&
+      begins_with_any(line, {"LINE ", "DETAIL:  ", "HINT:  ", "QUERY:  ", "CONTEXT:  "})) {
     return true;
   }
   if (state_ == State::kGo) {

@@ -102,6 +102,23 @@ TEST(Join, JoinsChainedPythonTracebacks) {
   EXPECT_THAT(records(alone + "\n" + alone), ElementsAre(alone, alone));
 }
 
+TEST(Join, JoinsPythonExceptionWithTheLinesOfADatabaseError) {
+  const std::string trace =
+      "ERROR:root:failed\n"
+      "Traceback (most recent call last):\n"
+      "  File \"a.py\", line 1, in <module>\n"
+      "psycopg2.errors.LockNotAvailable: canceling statement due to lock timeout\n"
+      "LINE 1: INSERT INTO orders (id)\n"
+      "                    ^\n"
+      "\n\n"
+      "The above exception was the direct cause of the following exception:\n"
+      "\n"
+      "Traceback (most recent call last):\n"
+      "  File \"a.py\", line 3, in <module>\n"
+      "RuntimeError: order was not saved";
+  EXPECT_THAT(records(trace + "\nINFO:root:next"), ElementsAre(trace, "INFO:root:next"));
+}
+
 TEST(Join, JoinsGoPanicWithAllGoroutines) {
   const std::string panic =
       "panic: index out of range [5] with length 3\n"
