@@ -228,12 +228,15 @@ Result<std::unique_ptr<Tail>> FakeClient::tail(TailOptions options) {
     }
   }
   std::ranges::sort(entries, {}, [](const auto& entry) { return entry.stored.append_time; });
+  const auto vanishes = [&](const auto& entry) {
+    return Offset(entry.stored.offset) == vanishing_offset;
+  };
+  if (has_vanished) std::erase_if(entries, vanishes);
   if (options.start.kind == TailStart::Kind::kLast && entries.size() > options.start.count) {
     entries.erase(entries.begin(),
                   entries.end() - static_cast<std::ptrdiff_t>(options.start.count));
   }
-  std::erase_if(entries,
-                [&](const auto& entry) { return Offset(entry.stored.offset) == vanishing_offset; });
+  if (std::erase_if(entries, vanishes) > 0) has_vanished = true;
   if (options.start.kind == TailStart::Kind::kLatest) entries.clear();
   if (options.start.kind == TailStart::Kind::kCursor) {
     calls.push_back("cursor " + options.start.cursor);

@@ -196,6 +196,14 @@ TEST_F(SearchTest, ReverseReachesItsLimitIfRecordsAreErasedMeanwhile) {
   EXPECT_EQ(print({"read", "app", "-r", "-n", "2", "--skip-gaps"}), "d\nb\n");
 }
 
+TEST_F(SearchTest, ReverseFindsOlderRecordsIfAllChosenOnesAreErasedMeanwhile) {
+  for (const std::string_view value : {"x a", "x b", "x c"}) add(value);
+  client_.vanishing_offset = Offset(2);
+  EXPECT_EQ(print({"read", "app", "-r", "-n", "1", "--skip-gaps"}), "x b\n");
+  client_.has_vanished = false;
+  EXPECT_EQ(print({"read", "app", "-r", "--query", "x"}), "x b\nx a\n");
+}
+
 TEST_F(SearchTest, SortOfTheNewestRowsAcceptsQueryNearTheSizeLimit) {
   client_.make("app");
   ASSERT_TRUE(client_.append_wait("app", Record{.value = to_bytes("found")}));
