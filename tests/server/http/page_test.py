@@ -313,6 +313,39 @@ def check_a_failed_read_is_neither_a_record_nor_an_empty_result(page):
         page.expect_texts("#nothing-text", ["The search has failed: no store"])
 
 
+def check_a_missing_stream_among_others_is_not_an_empty_result(page):
+    for view, place in (PAST, "#nothing-text"), ("", "#rows .note"), ("&tab=patterns", "#result-status"):
+        page.show(f"#streams=web,gone{view}")
+        page.expect(f"/gone/.test(texts('{place}')) || texts('{place}')")
+
+
+def check_a_gap_stays_in_view_and_is_reported_for_downloads(page):
+    gap = json.dumps({"gap": {"stream": "shop", "shard": 0, "from": 2, "to": 9, "reason": "lost"}})
+    text = "Offsets 2 to 8 of shop/0 cannot be read"
+    page.show(f"#streams=shop{PAST}")
+    page.run("""window.fetch = (real => async (path, options) => {
+          const reply = await real(path, options);
+          return path.includes('/records?') && state.query ? new Response('%s\\n' + await reply.text()) : reply;
+        })(fetch);
+        go({query: 'request'})""" % gap)
+    for extent in "first", "last":
+        page.run(f"$('extent').{extent}ElementChild.click()")
+        page.download("txt")
+        page.expect_texts("#toast", [f"Downloaded 2 records. {text}"])
+    page.expect_texts("#progress", [text])
+    page.run("go({query: ''})")
+    page.expect_texts("#progress", [])
+
+
+def check_the_live_chart_counts_late_records(page):
+    late = {"level": "error", "msg": "late", "time": time.strftime("%FT%TZ", time.gmtime(time.time() - 120))}
+    append(page.node, "backlog", [late])
+    page.show("#streams=backlog")
+    page.expect("$('bars').ariaLabel", "Records over time: 1 record")
+    append(page.node, "backlog", [late] * 50)
+    page.expect("$('bars').ariaLabel", "Records over time: 51 records")
+
+
 def check_too_many_fields_are_marked(page):
     append(page.node, "broad", [{"time": "2026-12-01T10:00:00Z", "msg": " ".join(f"f{n}=1" for n in range(301))}])
     page.show(f"#streams=broad{PAST}")

@@ -8,7 +8,7 @@ import {
 } from '../lib/time.js';
 import {groupOf, timeOf, valuesOf} from './records.js';
 import {rejectQuery} from './rows.js';
-import {changed, isLive, kStopped, recordQuery, state} from './state.js';
+import {changed, isEmptySelection, isLive, kStopped, recordQuery, state} from './state.js';
 
 // A bar maps keys to counts. A key is a group of levels; or the value of a field, null for records
 // without the field, or kOthers.
@@ -25,6 +25,7 @@ export const chart = {
   values: null, // values with their own series; null until the server responds
   hasOthers: false,
   liveSince: Infinity, // later records are counted as they arrive, not by the server
+  countedAt: Infinity, // when the server's counts arrived
   center: null, // time of the record that `state.at` names
   isBusy: true, // the old bars are dimmed until the new counts arrive
   isComplete: true,
@@ -67,7 +68,9 @@ export function countLive(record) {
   const time = timeOf(record);
   const key =
     state.by === 'level' ? groupOf(record.level) : (valuesOf(record, state.by)[0] ?? null);
-  if (time >= chart.liveSince) chart.add(time, key, 1);
+  // An agent that catches up sends records for bars that the server has already counted.
+  const isLate = time >= chart.from && Date.parse(record.append_time) >= chart.countedAt;
+  if (time >= chart.liveSince || isLate) chart.add(time, key, 1);
 }
 
 // Called before the view changes.
@@ -113,6 +116,7 @@ export async function readCounts() {
   Object.assign(chart, {
     request,
     liveSince,
+    countedAt: Infinity,
     bars: new Map(),
     values: null,
     isBusy: true,
@@ -144,13 +148,13 @@ export async function readCounts() {
       markZoneUnknown();
       if (!request.signal.aborted) readCounts();
     } else if (error.status === 400) rejectQuery(error.message);
-    else if (![401, 403, 404].includes(error.status))
+    else if (![401, 403].includes(error.status) && !isEmptySelection(error))
       text = `Not counted: ${errorMessageOf(error)}`;
   }
   clearTimeout(progressTimer);
   if (request.signal.aborted) return;
   mergeCounts(counts);
   chart.note = text;
-  Object.assign(chart, {isBusy: false, isComplete: counts.complete});
+  Object.assign(chart, {isBusy: false, isComplete: counts.complete, countedAt: now()});
   changed('counts');
 }

@@ -7,16 +7,16 @@ import {second} from '../lib/format.js';
 import {isoTime, now} from '../lib/time.js';
 import {chart, countLive, invalidateCounts, readCounts, stopCounts} from './counts.js';
 import {invalidateValues, sampleFields, stopFacets} from './fields.js';
-import {parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
+import {gapText, parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
 import {invalidateResults, results} from './results.js';
 import {
   appendRows, choose, clearRows, following, invalidateRows, isFull, isStale, kPage, kRowsMax,
-  kRowsReadMax, note, prependRows, reach, receive, rejectQuery, rows, waiting,
+  kRowsReadMax, note, prependRows, reach, receive, rejectQuery, rows, waiting, warnings,
 } from './rows.js';
 import {recordRecentQuery} from './searches.js';
 import {
-  changed, filterTerms, hasResult, isByEventTime, isLive, isStopped, recordQuery, setDenied,
-  setQueryError, setStopped, state,
+  changed, filterTerms, hasResult, isByEventTime, isEmptySelection, isLive, isStopped, recordQuery,
+  setDenied, setQueryError, setStopped, state,
 } from './state.js';
 import {isTierChosen} from './streams.js';
 import {findWords} from './words.js';
@@ -134,7 +134,11 @@ async function follow(after = '') {
     if (error.status === 403) deny(error.message);
     else if (!error.status) setConnected(false);
     // A stream that does not exist yet may be created.
-    else if (error.status !== 404) note(error.message, 'bad');
+    else if (!isEmptySelection(error)) {
+      note(error.message, 'bad');
+      // The chart and the other tabs would otherwise wait for the tail without saying why.
+      if (error.status === 404 && !after) readCounts();
+    }
   }
   if (tail !== source) return;
   tail.isOpen = false;
@@ -158,12 +162,8 @@ function handleEvent({event, data}) {
   }
   const payload = parse(data[0]);
   if (event === 'gap') {
-    const {stream, shard, from, to, reason} = payload;
-    note(
-      `Records of ${stream}/${shard} were deleted before they could be shown: ` +
-        `offsets ${from} to ${to}${reason ? `, ${reason}` : ''}`,
-      'bad',
-    );
+    warnings.add(gapText(payload));
+    note(gapText(payload), 'bad');
   } else if (event === 'waiting') {
     if (payload.reason) note(`Waiting: ${payload.reason}`, 'bad');
     else note('Live tail resumed');
@@ -202,7 +202,7 @@ async function reading(side, read) {
     if (signal.aborted) return;
     if (error.status === 400) rejectQuery(error.message);
     else if (error.status === 403) deny(error.message);
-    else if (error.status !== 404 && error.status !== 401) reach.error = errorMessageOf(error);
+    else if (!isEmptySelection(error) && error.status !== 401) reach.error = errorMessageOf(error);
     if (reach.error) showToast(reach.error);
   }
   if (signal.aborted) return;
@@ -214,8 +214,10 @@ async function reading(side, read) {
 }
 
 const readPage = (parameters, signal, take) =>
-  readRecords(state.streams, parameters, signal, take, progress => {
-    if (!signal.aborted) reach.progress = progress;
+  readRecords(state.streams, parameters, signal, {
+    take,
+    warn: text => signal.aborted || warnings.add(text),
+    onProgress: progress => signal.aborted || (reach.progress = progress),
   });
 
 // Returns a server timestamp plus one microsecond, formatted as a request parameter.
@@ -320,7 +322,7 @@ async function showAround() {
   await reading('bottom', async () => {
     if (!stream) return 'end';
     const take = read => (record = read[0].record);
-    await readRecords(stream, {shard, from: offset, limit: 1}, signal, take);
+    await readRecords(stream, {shard, from: offset, limit: 1}, signal, {take, warn: showToast});
     return record?.offset === Number(offset) ? '' : 'end';
   });
   if (signal.aborted) return;

@@ -1,8 +1,7 @@
 // Reads records, with the fields that the server has found in them.
 
 import {get, HttpError, pathOf} from '../lib/api.js';
-import {showToast} from '../lib/dom.js';
-import {second, stripAnsi} from '../lib/format.js';
+import {plural, second, stripAnsi} from '../lib/format.js';
 
 export function parse(line) {
   try {
@@ -23,9 +22,14 @@ export const gapText = ({stream, shard, from, to, reason}) =>
   `Offsets ${from} to ${to - 1} of ${stream}/${shard} ` +
   (reason === 'trimmed' ? 'were deleted' : 'cannot be read');
 
+// Summarizes a Set of the warnings of a read. There can be one for every shard.
+export const warningsText = ([first, ...others]) =>
+  first ? first + (others.length ? ` (and ${plural(others.length, 'more warning')})` : '') : '';
+
 // Reads records and passes their rows to `take` as they arrive. Returns the cursor to resume from.
-// The optional `onProgress` is told how far a slow search has come.
-export async function readRecords(names, parameters, signal, take, onProgress) {
+// `warn` receives a sentence for each gap or warning. The optional `onProgress` is told how far a
+// slow search has come.
+export async function readRecords(names, parameters, signal, {take, warn, onProgress}) {
   parameters = {derived: true, progress: Boolean(onProgress), ...parameters};
   const response = await get(pathOf(names, 'records', parameters), signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -38,7 +42,7 @@ export async function readRecords(names, parameters, signal, take, onProgress) {
     const isNotice = line => /^\{"(gap|warning|progress)":/.test(line);
     for (const {gap, warning, progress} of lines.filter(isNotice).map(parse)) {
       if (progress) onProgress(progress);
-      else showToast(gap ? gapText(gap) : warning.message);
+      else warn(gap ? gapText(gap) : warning.message);
     }
     const found = rowsOf(lines.filter(line => !isNotice(line)));
     if (found.at(-1)?.record.cursor) cursor = found.pop().record.cursor;

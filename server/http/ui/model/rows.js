@@ -26,6 +26,7 @@ export let isDetailOpen = false; // whether all of the selected record is shown
 // 'range': only the time range was searched. `error` says why the last page could not be read.
 // `progress` is the server's latest report on the page that is being read.
 export const reach = {top: '', bottom: '', cursor: null, since: null, error: '', progress: null};
+export const warnings = new Set(); // why the list may lack records
 
 export function clearRows() {
   isStale = false;
@@ -39,6 +40,7 @@ export function clearRows() {
 // Called before the view changes. The old rows remain for up to 400 ms to avoid flicker.
 export function invalidateRows() {
   following = isLive();
+  warnings.clear();
   isStale = true;
   waiting = [];
   clearTimeout(staleTimer);

@@ -69,6 +69,9 @@ export function addressOf({
 }
 
 export const hasSeveralStreams = () => /[,*?]/.test(state.streams);
+// True if a request has failed only because there is no stream to search. A list of names fails
+// with the same status if one of them is missing, although the others may have matching records.
+export const isEmptySelection = ({status}) => status === 404 && !state.streams.includes(',');
 export const isLive = () => !state.since && !state.at;
 export const isByEventTime = () =>
   state.order === 'event-time' && Boolean(state.since) && !state.at;

@@ -8,9 +8,9 @@ import {columns, followsMessage, kBuiltinColumns, shownFields} from '../model/co
 import {chart} from '../model/counts.js';
 import {kFieldsMax} from '../model/fields.js';
 import {current} from '../model/reading.js';
-import {messageOf, partsOf, readRecords, timeOf} from '../model/records.js';
+import {messageOf, partsOf, readRecords, timeOf, warningsText} from '../model/records.js';
 import {shownTable} from '../model/results.js';
-import {kCharactersMax, loadedRecords, reach} from '../model/rows.js';
+import {kCharactersMax, loadedRecords, reach, warnings} from '../model/rows.js';
 import {
   activeTab, isByEventTime, isLive, queryError, recordQuery, state, timeText,
 } from '../model/state.js';
@@ -86,7 +86,8 @@ const formats = {
   csv: ['text/csv', csvLines],
 };
 
-// Reads the records in the chart's time range, up to the download limits: {records, isTruncated}.
+// Reads the records in the chart's time range, up to the download limits. Returns
+// {records, isTruncated, warned}.
 async function recordsInTime(format, signal) {
   const parameters = {
     query: recordQuery(),
@@ -99,19 +100,24 @@ async function recordsInTime(format, signal) {
   const full = new AbortController();
   const records = [];
   let size = 0;
+  const warned = new Set();
+  const take = read => {
+    for (const row of read) {
+      if (records.length >= kDownloadMax || size > kCharactersMax) return full.abort();
+      records.push(row.record);
+      size += row.size;
+    }
+    $('download-text').textContent = `Reading … ${plural(records.length, 'record')}`;
+  };
   try {
-    await readRecords(state.streams, parameters, AbortSignal.any([signal, full.signal]), read => {
-      for (const row of read) {
-        if (records.length >= kDownloadMax || size > kCharactersMax) return full.abort();
-        records.push(row.record);
-        size += row.size;
-      }
-      $('download-text').textContent = `Reading … ${plural(records.length, 'record')}`;
+    await readRecords(state.streams, parameters, AbortSignal.any([signal, full.signal]), {
+      take,
+      warn: text => warned.add(text),
     });
   } catch (error) {
     if (!full.signal.aborted) throw error;
   }
-  return {records, isTruncated: full.signal.aborted};
+  return {records, isTruncated: full.signal.aborted, warned};
 }
 
 let isDownloading = false;
@@ -121,7 +127,7 @@ async function download(format) {
   showDownload();
   try {
     const table = shownTable();
-    const {records, isTruncated} =
+    const {records, isTruncated, warned = warnings} =
       table || extent === 'list'
         ? {records: table?.rows ?? loadedRecords()}
         : await recordsInTime(format, signal);
@@ -131,11 +137,11 @@ async function download(format) {
         ? `The file has only the first ${all}. Narrow the time range.`
         : `Downloaded ${all}.`,
     ];
-    notes.push(...(table?.warnings || []));
+    notes.push(...(table?.warnings || [warningsText(warned)]));
     const [type, linesOf] = formats[format];
     const lines = table?.columns.length ? tableLines(format, table) : linesOf(records, notes);
     const href = URL.createObjectURL(new Blob(lines, {type}));
-    showToast(notes.join(' '));
+    showToast(notes.filter(Boolean).join(' '));
     const name = state.streams.replace(/[^\w.-]+/g, '-').replace(/^[-.]+|-+$/g, '') || 'lignum';
     const time = displayDate(now()).toISOString().slice(0, 19).replaceAll(':', '');
     make('a', {href, download: `${name}-${time}.${format}`}).click();

@@ -1,10 +1,11 @@
-// The progress of a slow search, and the button that stops it.
+// The progress of a slow search, and the button that stops it. Warnings remain in their place.
 
 import {$} from '../lib/dom.js';
 import {second} from '../lib/format.js';
 import {clock} from '../lib/time.js';
 import {isSearching, show, stopSearch} from '../model/reading.js';
-import {reach} from '../model/rows.js';
+import {warningsText} from '../model/records.js';
+import {reach, warnings} from '../model/rows.js';
 import {isStopped, watch} from '../model/state.js';
 
 let startedAt = null;
@@ -19,9 +20,12 @@ function showProgress() {
   startedAt = isSearching() ? (startedAt ?? performance.now()) : null;
   const seconds = startedAt === null ? 0 : Math.floor((performance.now() - startedAt) / second);
   const status = isStopped ? 'Stopped: the result is partial' : `Searching for ${seconds} s`;
-  $('progress').hidden = !isStopped && !seconds;
-  $('progress').classList.toggle('stopped', isStopped);
-  $('progress-text').textContent = [status, progressText()].filter(Boolean).join(' · ');
+  const hasStatus = isStopped || seconds > 0;
+  $('progress').hidden = !hasStatus && !warnings.size;
+  $('progress-button').hidden = !hasStatus;
+  $('progress').classList.toggle('stopped', isStopped || warnings.size > 0);
+  const parts = [hasStatus && status, progressText(), warningsText(warnings)];
+  $('progress-text').textContent = parts.filter(Boolean).join(' · ');
   $('progress-button').textContent = isStopped ? 'Search again' : 'Stop';
 }
 
