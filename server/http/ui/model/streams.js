@@ -82,7 +82,11 @@ export function selectionNote() {
   if (!streams || state.streams.startsWith('__')) return '';
   if (state.streams === kAllLogs && topics.size)
     return 'Kafka topics were not searched. Choose “All logs and topics” to include them.';
-  if (chosenStreams().some(name => may('read', name))) return '';
+  if (chosenStreams().some(name => may('read', name))) {
+    // The link of a colleague with more permissions may have matched other streams.
+    const isCovered = state.streams.split(',').every(pattern => may('read', pattern));
+    return isCovered ? '' : 'Only the streams that you may read were searched.';
+  }
   return `No stream ${may('read', '*') ? '' : 'that you may read '}matches ${state.streams}.`;
 }
 
