@@ -30,6 +30,8 @@ namespace lignum::server {
 
 namespace {
 
+// A group stores a section under the number section * kStoredStep + shard. With more shards than
+// that, sections of different shards would share a number.
 static_assert(kShardsPerStreamMax <= net::kStoredStep);
 
 template <class Body>
@@ -52,15 +54,22 @@ Result<void> plan_move(const schema::PlanMove& body, WallTime now, net::StreamRo
   const ShardNumber shard(body.shard());
   const net::Section newest = stream.newest(shard);
   const GroupId to(body.group());
+  // The plan was made from a routing table that may be stale. Without this check, a late or
+  // repeated command would move the shard again, or withdraw the plan for a later move.
   if (body.number() != newest.number + 1) {
     return fail(Errc::kUnavailable, "the shard has moved meanwhile; retry");
   }
+  // A plan that names the shard's current group withdraws the move.
   if (to != newest.group) {
+    // This is checked when the command is applied, because an entry just before it may have changed
+    // the stream, for example to a compacted one.
     TRY(check_move(stream, shard, to, groups));
     moves_of(stream, shard).plan = {.to = to, .since = now, .reason = body.reason()};
   } else if (newest.number == 0) {
+    // The entry existed only for the plan, and the compactor skips every shard that has one.
     stream.moved.erase(shard);
   } else {
+    // The sections must stay, because readers find the shard's records through them.
     moves_of(stream, shard).plan.reset();
   }
   return {};
@@ -118,10 +127,13 @@ Result<void> check_move(const net::StreamRoute& stream, ShardNumber shard, Group
                             "'logctl groups add' adds more",
                             to.value(), groups.size()));
   }
-  // Their state can be larger than an entry.
+  // A shard's state is handed to the new group in a single entry, and that of an internal stream
+  // can be too large for one.
   if (is_internal_stream(stream.name)) {
     return fail(Errc::kInvalidArgument, "the shards of internal streams do not move");
   }
+  // A compaction sees only one section. It could remove a tombstone while an older section still
+  // has a value for that key, which would then reappear.
   if (is_compacted(stream)) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("stream '{}' has cleanup.policy=compact, so its shards do not move",
@@ -195,6 +207,9 @@ Result<std::optional<StreamId>> MoveTable::apply(const schema::MetaCommand& comm
     const schema::ForgetSection& body = command.forget_section();
     TRY_ASSIGN(stream, stream_of(body, streams));
     const ShardNumber shard(body.shard());
+    // Reports are repeated, so the number must match. Otherwise a duplicate would forget the next
+    // section as well, and its group would delete the records that it still has
+    // (ShardMover::step_sealed()). The newest section stays, because it receives the appends.
     if (stream->oldest(shard).number == body.number() &&
         stream->newest(shard).number > body.number()) {
       std::vector<net::Section>& sections = moves_of(*stream, shard).sections;
@@ -211,8 +226,12 @@ Result<std::optional<StreamId>> MoveTable::apply(const schema::MetaCommand& comm
 bool MoveTable::note(net::StreamRoute& stream, ShardNumber shard, net::Section section,
                      WallTime now) {
   const net::Section before = stream.newest(shard);
+  // A lower number is a duplicate. A higher one can arrive after a recovery has made the metadata
+  // forget several moves. Each group repeats its report, so the sections are relisted in order.
   if (section.number != before.number + 1 || section.number > net::kSectionNumberMax) return false;
   net::MovedShard& moved = moves_of(stream, shard);
+  // The section is listed even if its plan was withdrawn or replaced. It may already contain
+  // acknowledged records, and the seal of its predecessor cannot be undone.
   const std::optional<net::PlannedMove> plan = std::exchange(moved.plan, std::nullopt);
   section.listed = now;
   moved.sections.push_back(section);

@@ -28,7 +28,9 @@ namespace {
 ProducerState applied_session(const Shard& shard, ProducerId producer, Offset retained_from) {
   const ProducerState* const applied = shard.producers.find(producer);
   if (applied == nullptr) return {};
-  // A content id whose records were deleted may be appended again.
+  // A content id whose records were deleted counts as new. Otherwise a second import of a file
+  // would be acknowledged although none of it can be read. Only the oldest section of a moved shard
+  // is trimmed (invariant H4), so an untrimmed one needs the caller to say what is deleted.
   const Offset retained = shard.start > shard.first ? shard.start : retained_from;
   const bool deleted = is_content_id(producer) && applied->batches.back().base_offset < retained;
   return deleted ? ProducerState() : *applied;
@@ -42,6 +44,9 @@ void Admission::begin() {
 }
 
 void Admission::end() {
+  // The next leader may commit these entries or overwrite them. Before this replica admits again,
+  // it applies a no-op of its new term, so the state then includes all that survived (invariant
+  // A2).
   in_flight_.clear();
   dropping_.clear();
   sealing_.clear();
@@ -71,12 +76,17 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
                                                              request.shard.stream.value(),
                                                              request.shard.shard.value()))};
   }
+  // The next section begins at the offset at which this one is sealed, so no batch may follow a
+  // seal, even one that is only proposed (invariant H1). Such a seal can still be lost in an
+  // election, so the client is not redirected until it is applied.
   const auto seal = sealing_.find(request.shard);
   if (shard->successor || seal != sealing_.end()) {
     return Refused{.error = Error(Errc::kNotLeader, "the shard has moved to another group"),
                    .depends_on = shard->successor ? std::nullopt : std::optional(seal->second)};
   }
   const ShardQueue* shard_queue = queue_of(request.shard);
+  // Appends do not wait for each other's commit, so the offset must follow the batches in flight.
+  // If one of those is overwritten, Raft discards all later entries too, and no hole remains.
   const Offset next = shard_queue == nullptr ? shard->next
                                              : shard_queue->queue.back().base_offset +
                                                    shard_queue->queue.back().record_count;
@@ -84,6 +94,8 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
   AdmissionVerdict verdict = decide_producer(*shard, shard_queue, request, next);
   if (!std::holds_alternative<Admitted>(verdict)) return verdict;
   if (request.expected_offset && *request.expected_offset != next) {
+    // A client takes a mismatch as proof that other records exist. While `next` counts uncommitted
+    // batches that is not certain, so the refusal waits for the last of them (invariant A3).
     return Refused{
         .error = Error(Errc::kOffsetMismatch,
                        fmt::format("offset {} was expected; the shard's next offset is {}",
@@ -106,6 +118,9 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue
   for (const auto& [batch, producer_info] : producer_batches) {
     const bool same =
         producer_info == *request.producer && batch.record_count == request.record_count;
+    // The original is not committed yet, so the retry must share its outcome instead of being
+    // acknowledged now. A content id identifies its batch even if the counts differ, because a node
+    // may omit lines that it has already stored (docs/design/0015-content-ids.md).
     if (same || is_content_id(producer_info.id)) {
       return DuplicateInFlight{.original = batch.id};
     }
@@ -122,12 +137,17 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue
   const ProducerVerdict verdict =
       check_producer_batch(session.batches.empty() ? nullptr : &session, shard.producers.evicted(),
                            *request.producer, request.record_count, request.eviction_recovery);
+  // The loop has returned for every duplicate of a batch in flight. This original is thus applied,
+  // and has a real append time and hash chain rather than the placeholders above.
   if (const auto* duplicate = std::get_if<ProducerDuplicate>(&verdict)) {
     return DuplicateApplied{.original = duplicate->original};
   }
   if (const auto* error = std::get_if<Error>(&verdict)) {
     return Refused{.error = *error, .depends_on = depends_on};
   }
+  // One more batch would push an unacknowledged one out of the producer's state, and its retry
+  // would no longer be recognized (invariant A5). This check comes last, so that a producer at the
+  // limit can still retry.
   if (producer_batches.size() >= ProducerState::kBatchesMax) {
     return Refused{.error =
                        Error(Errc::kOverloaded,

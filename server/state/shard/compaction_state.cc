@@ -22,8 +22,12 @@ Offset CompactionState::tombstones_expired_by(WallTime expired) const {
 void CompactionState::begin(const CompactedRange& range, Offset tombstones_below) {
   CHECK(!next.has_value());
   next = range;
+  // Each replica counts the records as it applies the chunks, so the count survives a change of
+  // leader in the middle of the copy.
   next->records = 0;
-  // A tombstone is never removed together with the values that it deletes.
+  // A reader that has seen a value must still find its tombstone, or it would keep the key forever
+  // (invariant E7). Only tombstones that an earlier compaction has covered can therefore expire,
+  // whatever the leader has proposed.
   expired_below = std::max(expired_below, std::min(tombstones_below, current.below));
   std::erase_if(tombstones, [this](const Tombstones& each) { return each.below <= expired_below; });
 }
@@ -33,10 +37,13 @@ void CompactionState::end(WallTime now) {
   current = *next;
   next.reset();
   finished = now;
+  // The deleted values were readable until this entry, so the retention of their tombstones counts
+  // from now and not from their append.
   if (current.has_new_tombstones) tombstones.push_back({.below = current.below, .since = now});
   if (tombstones.size() <= kTombstoneRangesMax) return;
-  // Merge the range whose neighbors are closest in time into the next one. The oldest range is
-  // never merged, so it expires however often compactions run.
+  // Merge the range whose neighbors are closest in time into the next one. Its tombstones inherit a
+  // later time, so they expire late but never early. The oldest range is never merged, so it
+  // expires however often compactions run.
   const auto distance = [this](std::size_t i) {
     return tombstones[i + 1].since - tombstones[i - 1].since;
   };

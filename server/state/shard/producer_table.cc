@@ -27,13 +27,19 @@ std::int32_t last_sequence_of(std::int32_t first, std::uint32_t records) {
 ProducerVerdict check_unknown_producer(std::optional<ProducerId> evicted,
                                        const ProducerInfo& producer_info,
                                        EvictionRecovery eviction_recovery) {
+  // A Kafka client reacts to the refusals below by raising its epoch, not by requesting a new id.
+  // The threshold would therefore lock it out of this shard forever.
   if (eviction_recovery == EvictionRecovery::kNewEpoch && producer_info.epoch > 0) evicted.reset();
+  // Either the producer was evicted or its first batch has not arrived. Accepting this one could
+  // store it twice, or ahead of its predecessor.
   if (producer_info.base_sequence != 0) {
     return Error(Errc::kUnknownProducer,
                  fmt::format("producer {} begins at sequence {}, but this shard does not know the "
                              "producer; request a new producer id",
                              producer_info.id.value(), producer_info.base_sequence));
   }
+  // Sequence 0 does not prove that the producer is new: this may be the retry of a first batch
+  // whose producer was evicted in between. Only an id above all evicted ones rules that out.
   if (evicted && producer_info.id <= *evicted) {
     return Error(Errc::kUnknownProducer,
                  fmt::format("this shard may have evicted producer {} (it has evicted producers up "
@@ -53,6 +59,8 @@ ProducerVerdict check_producer_batch(const ProducerState* session,
                                      std::optional<ProducerId> evicted,
                                      const ProducerInfo& producer_info, std::uint32_t records,
                                      EvictionRecovery eviction_recovery) {
+  // Content ids are hashes and do not ascend, so no threshold can tell an evicted one from a new
+  // one. Storing a late retry twice is better than refusing new records.
   if (is_content_id(producer_info.id)) {
     if (session == nullptr) return ProducerAccepts{};
     return ProducerDuplicate{.original = session->batches.back()};
@@ -60,6 +68,8 @@ ProducerVerdict check_producer_batch(const ProducerState* session,
   if (session == nullptr) {
     return check_unknown_producer(evicted, producer_info, eviction_recovery);
   }
+  // Sequences restart in each epoch, so the epoch is compared first. Otherwise a new batch could
+  // match an old one, and be acknowledged without being stored.
   if (producer_info.epoch < session->epoch) {
     return Error(Errc::kProducerFenced,
                  fmt::format("producer {} has epoch {}; epoch {} is fenced",
@@ -72,12 +82,16 @@ ProducerVerdict check_producer_batch(const ProducerState* session,
         fmt::format("producer {} begins epoch {} at sequence {}; it must begin at 0",
                     producer_info.id.value(), producer_info.epoch, producer_info.base_sequence));
   }
+  // Both ends must match. A longer batch with the same first sequence contains records that the
+  // original lacks, and acknowledging it as a duplicate would lose them.
   const std::int32_t last = last_sequence_of(producer_info.base_sequence, records);
   for (const ProducedBatch& batch : session->batches) {
     if (batch.first_sequence == producer_info.base_sequence && batch.last_sequence == last) {
       return ProducerDuplicate{.original = batch};
     }
   }
+  // Refusing a gap preserves the producer's order: once a batch is refused, so are those that were
+  // sent behind it, until the client has resent it.
   const std::int32_t expected = sequence_after(session->batches.back().last_sequence, 1);
   if (producer_info.base_sequence == expected) return ProducerAccepts{};
   return Error(Errc::kOutOfSequence,
@@ -95,6 +109,8 @@ std::optional<ProducerId> ProducerTable::record(const ProducerInfo& producer_inf
   const auto [at, fresh] = sessions_.try_emplace(producer_info.id);
   ProducerState& session = at->second;
   LruList& others = lru_of(producer_info.id);
+  // Recency is measured in offsets, which are unique and follow from the log. All replicas thus
+  // evict the same producer, and restore() can rebuild the order from the batches alone.
   if (!fresh) others.by_offset.erase(session.batches.back().base_offset);
   if (fresh || producer_info.epoch != session.epoch || is_content_id(producer_info.id))
     session.batches.clear();
@@ -108,6 +124,8 @@ std::optional<ProducerId> ProducerTable::record(const ProducerInfo& producer_inf
   const ProducerId oldest = others.by_offset.begin()->second;
   others.by_offset.erase(others.by_offset.begin());
   sessions_.erase(oldest);
+  // Content ids lie above all allocated ids. As the threshold, one of them would make the shard
+  // refuse every new producer.
   if (!is_content_id(oldest)) evicted_ = std::max(evicted_.value_or(oldest), oldest);
   return oldest;
 }

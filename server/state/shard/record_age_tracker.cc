@@ -31,8 +31,10 @@ void RecordAgeTracker::add(AgeNote note) {
   note = {.append_time = within_bounds(note.append_time),
           .confirmed = within_bounds(note.confirmed)};
   if (!notes_.empty()) {
+    // These records are already covered, and their first note is the best bound on their age.
     if (note.append_time <= notes_.back().append_time) return;
-    // A new leader may have counted less time. Treating records as younger is safe.
+    // A new leader may have counted less time than its predecessor, but the binary searches need
+    // ascending notes. Raising the time makes the records younger, which only delays deletion.
     note.confirmed = std::max(note.confirmed, notes_.back().confirmed);
   }
   notes_.push_back(note);
@@ -49,14 +51,20 @@ void RecordAgeTracker::add_gap(AgeNote note) {
 }
 
 void RecordAgeTracker::observe_wall(Duration ahead) {
+  // One unproven clock may raise the baseline, because that only shortens the next gap. Lowering it
+  // would age records, and needs the proof of close_gap(). During a gap, the distance includes the
+  // outage that is yet to be measured, so it must not become the baseline.
   if (wall_ahead_ && !gap_) wall_ahead_ = std::max(*wall_ahead_, within_bounds(ahead));
 }
 
 void RecordAgeTracker::close_gap(Duration wall_ahead) {
   wall_ahead = within_bounds(wall_ahead);
-  // Without an earlier proven offset, the length of the gap is unknown.
+  // Without an earlier proven offset, the length of the gap is unknown and counts as zero. It is
+  // never negative, so the notes stay in order even if the clocks were set back.
   const Duration missed =
       std::clamp(wall_ahead - wall_ahead_.value_or(wall_ahead), Duration::zero(), kFarthest);
+  // The notes before the gap move back, instead of confirmed time moving forward. The proof takes
+  // an hour, and the records of that hour must not age by an outage that preceded them.
   for (AgeNote& note : notes_) {
     if (!gap_ || note.append_time > *gap_) break;
     note.confirmed = within_bounds(note.confirmed - missed);
@@ -80,7 +88,8 @@ std::optional<AgeNote> RecordAgeTracker::newest() const {
 }
 
 // Drops the note whose neighbors are closest together relative to their age. Its records then count
-// as appended by the next note.
+// as appended by the next note, so they are deleted later, by a small fraction of their age. The
+// newest note stays because no other covers its records.
 void RecordAgeTracker::thin_out() {
   std::size_t least = 1;
   std::int64_t least_share = kShares + 1;
@@ -123,6 +132,8 @@ Result<RecordAgeTracker> RecordAgeTracker::decode(std::string_view bytes) {
   for (int i = 0; i < count; ++i) {
     const Duration time_step(record.append_time_steps(i));
     const Duration confirmed_step(record.confirmed_steps(i));
+    // With notes out of order, appended_by() could return the time of young records. A step may
+    // span twice kFarthest, from one bound to the other; a larger one could overflow the sum.
     const bool rises =
         i == 0 || (time_step > Duration::zero() && confirmed_step >= Duration::zero());
     const bool small = time_step / 2 == within_bounds(time_step / 2) &&

@@ -19,8 +19,11 @@ namespace lignum::server {
 Offset age_limit_start(const Shard& shard, const RetentionView& view) {
   if (shard.retention_ms < 0) return shard.start;
   const auto old = view.appended_before(shard.retention_ms);
+  // Only an age note proves that a record is old. There is deliberately no fallback to the wall
+  // clock, which could delete the whole shard if it is wrong.
   if (!old) return shard.start;
-  // If no record is that young, all are deleted. Entries in flight are at or above `next`.
+  // If no record is that young, all are deleted. The lookup searches the log, which also contains
+  // entries that are not applied yet, so its result can exceed `next` and must be capped.
   const Offset young = view.find_time(*old + Duration(1)).value_or(shard.next);
   return std::max(shard.start, std::min(young, shard.next));
 }
@@ -58,6 +61,8 @@ std::optional<Offset> end_above(std::uint64_t bytes, const SizeView& view) {
 
 // Returns the end of the last batch within the first `bytes` of the shard. One must exist.
 std::optional<Offset> end_within(std::uint64_t bytes, const SizeView& view) {
+  // The view cannot list batch boundaries. This therefore finds the first batch that does not fit,
+  // takes the size of everything before it, and searches again for the offset with that size.
   const auto beyond = end_above(bytes, view);
   if (!beyond) return std::nullopt;
   const auto within = view.bytes_below(Offset(beyond->value() - 1));
@@ -69,10 +74,14 @@ std::optional<Offset> end_within(std::uint64_t bytes, const SizeView& view) {
 net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
   net::ShardSize size;
   const auto bytes = view.bytes_below(view.next);
+  // Reporting too little only delays retention. Reporting too much would delete records, also in
+  // the other shards of the stream.
   if (!bytes) return size;
   size.bytes = *bytes;
   std::uint64_t done = 0;
   while (size.bytes - done > retained && size.oldest.size() < net::kSizeBucketsMax) {
+    // The chunks shrink as they approach the bytes that stay. A short report can thus describe a
+    // large excess, and still be exact to one batch where the deletion is likely to end.
     const std::uint64_t part = (size.bytes - done - retained) / 8;
     auto end = end_above(done, view);
     const auto first = end ? view.bytes_below(*end) : std::nullopt;
@@ -81,6 +90,8 @@ net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
     if (!one_batch) end = end_within(done + part, view);
     const auto below = end ? view.bytes_below(*end) : std::nullopt;
     const auto last = end ? view.time_at(Offset(end->value() - 1)) : std::nullopt;
+    // The chunks so far remain valid, because they are the oldest. None can be skipped, since a cut
+    // at a later chunk deletes all records before it.
     if (!below || !last) break;
     size.oldest.push_back({.last = *last, .bytes = *below - done, .one_batch = one_batch});
     done = *below;
@@ -90,6 +101,8 @@ net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
 
 Offset offloaded_after(WallTime cut, const Shard& shard, std::span<const TierRange> ranges) {
   if (!shard.has_offloaded() || cut >= shard.last_offloaded) return shard.local_from();
+  // The state knows only the last append time of a range, so one that straddles the cut is kept
+  // whole (invariant E13). Finding the exact offset would make retention wait for the store.
   const auto kept = std::ranges::upper_bound(ranges, cut, {}, &TierRange::last_append);
   return kept == ranges.begin() ? shard.start : std::prev(kept)->end;
 }
@@ -103,6 +116,8 @@ net::ShardSize measure_with_tier(std::uint64_t retained, const SizeView& local, 
     // Any part of the oldest range may be trimmed already, and a guess must not delete records. It
     // still counts as one byte, because an empty shard would never be cut.
     std::uint64_t bytes = chunks.empty() ? 0 : range.bytes;
+    // The end of this range is still local, so it was already counted. If the size of that part is
+    // unknown, the whole range is discounted.
     if (range.end > shard.local_start)
       bytes -= std::min(bytes, local.bytes_below(range.end).value_or(bytes));
     chunks.push_back({.last = std::min(range.last_append, shard.last_offloaded),

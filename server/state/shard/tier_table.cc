@@ -42,6 +42,8 @@ std::string sublist_state_key(const schema::BundleRecord& sublist) {
 
 Offset contiguous_end(std::span<const TierRange> ranges, Offset from, bool with_damaged) {
   for (const TierRange& range : ranges) {
+    // Offloading frees everything below one offset, so ranges beyond a hole do not count: the
+    // records in the hole would be left without any copy.
     if (range.first > from || (range.sublist->damaged() && !with_damaged)) break;
     from = range.end;
   }
@@ -57,10 +59,14 @@ std::span<const TierRange> TierTable::ranges(ShardKey key, Offset from) const {
 }
 
 Offset TierTable::covered_until(ShardKey key, Offset from) const {
+  // A publication must cover all offloaded records (invariant E10). Damaged sublists count for
+  // that, or one lost object would prevent every later publication.
   return contiguous_end(ranges(key, from), from, true);
 }
 
 Offset TierTable::intact_until(ShardKey key, Offset from) const {
+  // The disks may have the last readable copy of a damaged sublist's records, so offloading must
+  // stop before it.
   return contiguous_end(ranges(key, from), from, false);
 }
 
@@ -77,6 +83,8 @@ std::uint64_t TierTable::estimate_bytes(ShardKey key, OffsetRange offsets) const
 }
 
 bool TierTable::append(const SublistPtr& sublist) {
+  // The start of the period is the sublist's key in the state. Periods that are ascending, not
+  // empty and not negative give unique keys, which restore() receives in this same order.
   const std::int64_t earliest = sublists_.empty() ? 0 : sublists_.back()->until_us();
   if (sublist->after_us() < earliest || sublist->until_us() <= sublist->after_us()) return false;
   std::optional<ShardKey> previous;
@@ -86,8 +94,12 @@ bool TierTable::append(const SublistPtr& sublist) {
     if (std::exchange(previous, key) >= key) return false;
     if (part.first() == part.end()) continue;
     auto& shard_ranges = ranges_[key];
+    // Ranges must not overlap, because ranges() bisects them. Holes are allowed, because records
+    // can be trimmed before a backup has copied them.
     const bool follows = shard_ranges.empty() || shard_ranges.back().end.value() <= part.first();
     if (!follows || part.first() > part.end() || !sublist->has_object()) return false;
+    // The end of the period is an upper bound for a missing append time. It makes the records look
+    // younger, which can only delay their deletion.
     const std::int64_t last = part.last_append_us();
     shard_ranges.push_back({.first = Offset(part.first()),
                             .end = Offset(part.end()),
@@ -101,17 +113,25 @@ bool TierTable::append(const SublistPtr& sublist) {
 }
 
 Result<TierTable> TierTable::with(const schema::PublishBundles& command, WallTime now) const {
+  // Backups take no lock. One that was overtaken may name objects that the other has since deleted
+  // as unreferenced, and records would be offloaded into nothing (invariant E11).
   if (wall_time(command.version_us()) != version_) {
     return fail(Errc::kOtherHistory, "another backup has published to the tier meanwhile");
   }
   if (std::size_t{command.first()} + command.removed() > sublists_.size()) {
     return fail(Errc::kInvalidArgument, "the publication replaces sublists that do not exist");
   }
+  // The result is a separate table, because a publication can still be refused, here or by the
+  // caller, and must then leave no trace.
   TierTable next;
+  // The version advances even if no sublist changes. That is how a backup fences all earlier ones
+  // before it deletes objects.
   next.version_ = std::max(now, version_ + Duration(1));
   next.changes_ = changes_;
   next.changes_[kTierVersionKey] = big_endian_micros(to_micros(next.version_));
   const std::span old(sublists_);
+  // Removals are recorded first, because a rewritten sublist can have the key of the one it
+  // replaces. In the other order, the next checkpoint would delete the new one.
   for (const SublistPtr& removed : old.subspan(command.first(), command.removed())) {
     next.changes_[sublist_state_key(*removed)] = std::nullopt;
   }
