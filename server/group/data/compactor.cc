@@ -120,6 +120,8 @@ struct Compactor::Attempt {
 
 Compactor::Compactor(Deps deps) : deps_(std::move(deps)) {}
 
+// Reads and appends cannot be canceled, so their callbacks can arrive during a later attempt. That
+// attempt would take the batches of another shard or position for its own.
 template <class Callback>
 auto Compactor::while_current(Callback callback) {
   return lifetime_.guard([this, attempt = std::weak_ptr(attempt_),
@@ -141,6 +143,8 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
     if (new_minute) report_moved_shards(deps_);
     if (!checking_) check_shards();
   }
+  // A backup pauses only the last step, because no other deletes anything. The originals would be
+  // gone, and their copy may be later than the backup's cutoff time (invariant E7).
   if (now.monotonic >= paused_until_) end_compactions();
   if (attempt_ != nullptr) {
     if (retry_at_ && *retry_at_ <= now.monotonic) step();
@@ -156,6 +160,7 @@ std::optional<MonotonicTime> Compactor::start_attempt(const Now& now, storage::F
     return now.monotonic + kCompactionPoll;
   }
   while (attempt_ == nullptr && !due_.empty()) {
+    // The shards take turns, so that one that is always due, or always fails, starves no other.
     auto next = due_.upper_bound(last_started_);
     if (next == due_.end()) next = due_.begin();
     AttemptPtr planned = plan(*next, now, footers);
@@ -243,7 +248,10 @@ void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const 
     return;
   }
   const auto config = config_to_compact(table, key, shard);
+  // A compaction reads only the log, so its copy would lack offloaded records (invariant E10).
   if (!config || shard.has_offloaded()) return;
+  // No command cancels a compaction, and no other can begin before it ends. One that has begun is
+  // therefore finished, whether or not the shard is still due.
   if (const CompactedRange* const range = range_in_progress(&shard)) {
     (deps_.state.compaction_position(key) == range->below ? copied_ : due_).insert(key);
   } else if (due_range(key, shard, *config, deps_.env.now(), footers) && !footers.incomplete()) {
@@ -257,6 +265,8 @@ Offset Compactor::first_younger(ShardKey key, const Shard& shard, std::int64_t a
                                 const Now& now, storage::FooterSet& footers) const {
   if (age_ms == 0 || shard.stored_from() == shard.next) return shard.next;
   const std::optional<WallTime> until = deps_.ages.appended_before(age_ms, now);
+  // Records of unknown age count as young, here and after a failed lookup below. The minimum lag
+  // promises consumers that they see every value for that long.
   if (!until) return shard.stored_from();
   if (*until >= shard.last_append) return shard.next;
   const auto first = deps_.reader.history().find_time(key, *until + Duration(1), footers);
@@ -266,7 +276,8 @@ Offset Compactor::first_younger(ShardKey key, const Shard& shard, std::int64_t a
 Offset Compactor::expired_tombstones(const Shard& shard, const CompactionConfig& config,
                                      const Now& now) const {
   if (!shard.compaction) return {};
-  // A replica may still serve the deleted values for that much longer.
+  // A replica that has not applied the end of a compaction may serve the deleted values for this
+  // much longer. Its readers must get the full time to reach the tombstones, too (invariant E7).
   constexpr std::int64_t kStaleMs = to_millis(ShardReader::kCompactedStalenessMax);
   const auto expired = deps_.ages.appended_before(
       std::min(config.tombstone_ms, INT64_MAX - kStaleMs) + kStaleMs, now);
@@ -282,6 +293,7 @@ std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
   // the records that were too young for one compaction would be overdue right after it.
   const bool rested = !shard.compaction || deps_.ages.appended_before(config.lag_max_ms, now) >=
                                                shard.compaction->finished;
+  // This precedes the check for dirty records, or an idle shard would keep its tombstones forever.
   if (rested && shard.compaction &&
       expired_tombstones(shard, config, now) > shard.compaction->expired_below) {
     return below;
@@ -320,6 +332,8 @@ Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now,
   std::optional<Offset> tombstones_below;
   if (const CompactedRange* const range = range_in_progress(shard)) {
     if (deps_.state.compaction_position(key) == range->below) return nullptr;
+    // The range is committed and partly copied, so the limit on keys must not shorten it again.
+    // Memory stays bounded, because the first scan has fitted the range to that limit.
     options.range = *range;
     options.keys_max.reset();
   } else {
@@ -342,6 +356,8 @@ void Compactor::end_compactions() {
   for (const ShardKey key : std::exchange(copied_, {})) {
     const CompactedRange* const range = range_in_progress(deps_.state.find(key));
     if (range == nullptr) continue;
+    // This entry deletes the originals. It names its copy, and the state checks that the copy is
+    // complete, so a repeated proposal cannot end the next compaction early.
     static_cast<void>(
         deps_.propose(encode_end_compaction(key, range->stored_at), EntryUse::kFreesSpace));
   }
@@ -367,6 +383,8 @@ void Compactor::step() {
     return deps_.replica.wake_by(now);
   }
   if (job.at_end()) return attempt_->tombstones_below ? propose_begin() : begin_copy();
+  // Unlike the log, the reader notices holes and hides erased records. A copy made without it could
+  // make a local loss permanent on all replicas, or bring erased records back.
   deps_.reader.read(
       {.shard = attempt_->key,
        .from = job.position(),
@@ -382,12 +400,15 @@ void Compactor::process(const std::vector<Entry>& batches) {
   using Processed = Result<CompactionJob::Copied>;
   deps_.env.run<Processed>(
       Pool::kRead,
+      // The task shares the attempt, because end() may drop it while the pool is still working.
       [attempt = attempt_, batches]() -> Processed {
         if (attempt->job.copying()) return attempt->job.copy(batches);
         TRY(attempt->job.scan(batches));
         return CompactionJob::Copied();
       },
       while_current([this](Result<Processed> processed) {
+        // The outer error means that the pool did not run the step, so it can be repeated. After an
+        // error of the job itself, the job may have consumed some batches and is unusable.
         if (!processed) return retry(processed.error());
         if (!*processed) return abandon(processed->error());
         attempt_->retries = 0;
@@ -411,6 +432,7 @@ void Compactor::propose_begin() {
   const auto waits = deps_.replica.wait_for(
       *id, deps_.env.now().monotonic + kCompactionStepTimeout,
       while_current([this](ProposalOutcome outcome) {
+        // The entry may still be committed. The next attempt finds out from the state.
         if (outcome != ProposalOutcome::kApplied) {
           return abandon(Error(Errc::kTimeout, "the group did not commit its beginning in time"));
         }
@@ -425,12 +447,16 @@ void Compactor::begin_copy() {
   const CompactedRange* const range = range_in_progress(shard);
   const CompactedRange& scanned = attempt_->job.range();
   const std::optional<Offset> position = deps_.state.compaction_position(attempt_->key);
-  // An entry of an earlier attempt may have been in flight, or the shard was trimmed or dropped.
+  // The state ignores a BeginCompaction if one of an earlier attempt came first, or if the shard
+  // was trimmed or dropped. The scanned keys are valid only for their own range: with another, the
+  // copy could keep a value whose tombstone later expires.
   if (range == nullptr || !position || range->stored_at != scanned.stored_at ||
       range->below != scanned.below) {
     return abandon(Error(Errc::kUnavailable, "the shard has changed during the scan"));
   }
   CHECK(shard->compaction.has_value());
+  // Both arguments come from the replicated state, so a new leader continues exactly where the last
+  // one stopped, and removes the same tombstones.
   attempt_->job.begin_copy(*position, shard->compaction->expired_below);
   step();
 }
@@ -448,17 +474,22 @@ void Compactor::append(std::vector<CompactedChunk> chunks) {
   const AttemptPtr attempt = attempt_;
   attempt->appending = chunks.size();
   for (CompactedChunk& chunk : chunks) {
+    // A refusal can call back at once, and abandon the attempt in the middle of this loop.
     if (attempt != attempt_) return;
     const std::size_t bytes = chunk.bytes.size();
     deps_.append(
         {.shard = net::compacted_log_of(attempt->key),
          .batch = Payload(std::move(chunk.bytes)),
          .summary = {.record_count = chunk.offsets, .level_mask = kLevelMaskAll, .bytes = bytes},
+         // A chunk of an abandoned attempt may still be in flight. Storing it twice would shift all
+         // later offsets, and the copy would no longer correspond to the shard.
          .expected_offset = attempt->job.range().stored(start, chunk.from),
          .deadline = deps_.env.now().monotonic + kCompactionStepTimeout,
          // No user has such a name.
          .account = "__compaction"},
         while_current([this, bytes, continues](const std::expected<AppendOutcome, Refusal>& done) {
+          // The job has moved past this chunk, so the step cannot be repeated. The next attempt
+          // resumes at the end of the compacted log.
           if (!done) return abandon(done.error().error);
           deps_.router.compactions().totals().written_bytes += bytes;
           if (--attempt_->appending == 0) continues();

@@ -89,7 +89,8 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
   if (!above_limit) {
     next_forecast_ = MonotonicTime();
   } else if (lags && !counts_despite_lag(now.monotonic, starts_known)) {
-    // Until the log knows of past trims, it would count deleted records as live.
+    // Until the log knows of past trims, it would count deleted records as live. The node
+    // would then evict records of its other groups, on all their replicas, although they fit.
     next_forecast_ = MonotonicTime();
     deps_.limit.report_lag(replica.group(), now.monotonic);
   } else {
@@ -147,7 +148,10 @@ void Evictor::update_forecast(const Now& now, bool lags) {
 std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table, StreamId stream,
                                                  const Now& now) const {
   const net::StreamRoute* const route = table.find(stream);
+  // Eviction needs the user's consent (invariant E8), so an unknown stream is protected.
   if (route == nullptr || route->evict_after_ms < 0) return std::nullopt;
+  // Age notes trail the appends by up to a minute. A stream without a minimum age must not wait for
+  // them while the disk fills.
   if (route->evict_after_ms == 0) return WallTime::max();
   return deps_.ages.appended_before(route->evict_after_ms, now).value_or(WallTime::min());
 }
@@ -155,7 +159,8 @@ std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table,
 bool Evictor::uses_tier(const net::RoutingTable& table, ShardKey key) const {
   const net::StreamRoute* const route = table.find(key.stream);
   if (route != nullptr && is_tiered(*route)) return true;
-  // Recovered metadata may have forgotten that the stream is tiered.
+  // Recovered metadata may have forgotten that the stream is tiered. A trim deletes everything
+  // below an offset, so evicting one local record would delete all offloaded ones with it.
   const Shard* const shard = deps_.state.find(key);
   return shard != nullptr && shard->has_offloaded();
 }
@@ -164,7 +169,8 @@ std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& tabl
                                                    const Now& now, bool lags) const {
   const net::StreamRoute* const route = table.find(key.stream);
   if (route == nullptr || route->local_retention_ms.value_or(-1) < 0) return std::nullopt;
-  // The leader knows what is published.
+  // This replica may need space before it can apply the publications that it has missed. Assuming
+  // that everything is published only affects its request; the leader checks its own state.
   if (lags) return WallTime::max();
   const Shard* const shard = deps_.state.find(key);
   if (shard == nullptr) return WallTime::min();
@@ -173,7 +179,9 @@ std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& tabl
   const TierTable& tier = deps_.state.tier();
   const WallTime published = tier.ranges(key, Offset(end.value() - 1)).front().last_append;
   if (deps_.ages.publication_age(now) <= 2 * deps_.backup_interval) return published;
-  // The records are unreadable until the store returns, which only an eviction policy allows.
+  // The store is presumed to be down, so offloaded records would be unreadable until it returns.
+  // That is acceptable only for those that the eviction policy would have deleted. Without a policy
+  // the result is nullopt, which compares below every time.
   return std::min(std::optional(published), evictable_until(table, key.stream, now));
 }
 
@@ -192,7 +200,8 @@ void Evictor::request_eviction(WallTime horizon, MonotonicTime now) {
 
 void Evictor::receive(const net::EvictionRequest& request) {
   Replica& replica = deps_.replica;
-  // A member repeats its request, so one that arrives during a pass can be dropped.
+  // A member repeats its request, so one that arrives during a pass can be dropped. A removed
+  // replica is about to be deleted anyway, and its disk must not cost the group any records.
   if (stopped_ || pass_ || !replica.admitting() ||
       !replica.core().membership().contains(request.from)) {
     return;
@@ -209,13 +218,16 @@ void Evictor::continue_pass(MonotonicTime now) {
   if (pass_ && (!replica.admitting() || now >= pass_->deadline)) pass_.reset();
   if (!pass_ || loading_footer_ || now < pass_->confirm_at) return;
   pass_->confirm_at = now + kRepeat;
-  // A stream may just have been given the policy "never", on any node.
+  // A stream may just have been given the policy "never" through another node, so each step of the
+  // pass confirms the metadata first (invariant E4). A failed confirmation never calls back, which
+  // is why `confirm_at` repeats it.
   deps_.when_current(lifetime_.guard([this] { trim_shards(); }));
 }
 
 void Evictor::trim_shards() {
   const Replica& replica = deps_.replica;
   const Now now = deps_.env.now();
+  // The confirmation can take long. Past the deadline, the requester may have room again.
   if (stopped_ || !pass_ || !replica.admitting() || now.monotonic >= pass_->deadline) return;
   pass_->confirm_at = MonotonicTime();
   if (loading_footer_) return;
@@ -229,6 +241,8 @@ void Evictor::trim_shards() {
   storage::FooterSet footers = std::exchange(pass_->footers, {});
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
+    // The pass resumes at the shard that failed. If it skipped that one, the requester would stay
+    // above its limit although the shard has records to give up.
     if (!free_shard(*table, each->first, horizon, requester, footers)) break;
     footers.shrink();
   }
@@ -257,6 +271,8 @@ bool Evictor::free_shard(const net::RoutingTable& table, ShardKey key, WallTime 
   const Now now = deps_.env.now();
   if (!uses_tier(table, key)) {
     const auto until = evictable_until(table, key.stream, now);
+    // The horizon says how much the requester needs, and the policy how much it may have. The
+    // minimum age is a guarantee, so it holds even if the disk then fills.
     return !until || trim_shard(key, deps_.state.shards().at(key), std::min(horizon, *until),
                                 requester, footers);
   }
@@ -275,9 +291,10 @@ bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeI
                          storage::FooterSet& footers) {
   // Recovered metadata may have forgotten that the stream is compacted.
   if (shard.start == shard.next || shard.compaction || net::is_compacted_log(key)) return true;
+  // No result means that all records are old enough, so it must not rest on a missing footer.
   const auto younger = deps_.history.find_time(key, until + Duration(1), footers);
   if (footers.incomplete()) return false;
-  // Entries in flight are at or above `next`.
+  // The log also contains entries that are not applied yet, so the lookup can exceed `next`.
   const Offset start = std::min(younger.value_or(shard.next), shard.next);
   if (start <= shard.start) return true;
   if (!deps_.is_oldest(key)) {
@@ -305,8 +322,11 @@ void Evictor::trim_older_sections(ShardKey key, const Shard& shard) const {
   trim.set_stream(whole.stream.value());
   trim.set_shard(whole.shard.value());
   trim.set_before_offset(shard.first.value());
+  // The account makes the other group treat this trim as an eviction, which it refuses for
+  // offloaded records.
   call.request.set_account(std::string(kEvictionAccount));
   call.shard = whole;
+  // The reply is not needed: while the node is above its limit, the next pass asks again.
   call.done = [](const net::CallResult& /*result*/) {};
   deps_.router.send_request(std::move(call), kRepeat);
 }

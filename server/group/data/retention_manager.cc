@@ -77,10 +77,14 @@ void AgeTracker::on_admitting(const Now& now) {
 
 void AgeTracker::on_tick(const Now& now, std::int64_t shortest_ms) {
   ConfirmedClock& clock = replica_.confirmed_clock();
+  // Followers do this too. Any of them may lead next, and the length of an outage is proven only by
+  // the wall clocks of a majority.
   if (const auto newest = state_.ages().newest()) clock.at_least(newest->confirmed, now);
   clock.check_wall_clock(now);
   if (!replica_.admitting()) return;
   note_gap(now);
+  // The gap must be in the state before any further note. A note ahead of it would age by the
+  // length of the outage, although its records may have been appended afterward.
   if (!clock.unbroken()) return;
   note_age(now, shortest_ms);
   compare_with_wall(now);
@@ -91,6 +95,8 @@ void AgeTracker::note_gap(const Now& now) {
   if (clock.unbroken()) return;
   const auto newest = state_.ages().newest();
   if (newest) clock.at_least(newest->confirmed, now);
+  // A proposal can be lost, so the count is unbroken only once the applied state shows a gap. Until
+  // then each tick proposes it again, which is harmless because the first gap stays in place.
   if (!state_.newest_batch() || state_.ages().has_gap()) return clock.set_unbroken();
   propose_(encode_note_gap({.append_time = led_from_, .confirmed = clock.at(now)}));
 }
@@ -134,6 +140,8 @@ void AgeTracker::compare_with_wall(const Now& now) {
 }
 
 std::optional<WallTime> AgeTracker::appended_before(std::int64_t age_ms, const Now& now) const {
+  // An overflow below could turn a very long retention into a time in the future, by which every
+  // record has expired.
   if (age_ms > to_millis(Duration::max()) / 2) return std::nullopt;
   return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kMillisecond);
 }
@@ -186,6 +194,8 @@ MonotonicTime RetentionManager::on_timer(const Now& now) {
   if (next_tick_ <= now.monotonic) {
     next_tick_ = now.monotonic + kTick;
     ages_.on_tick(now, shortest_ms_);
+    // Offloading can relieve a full disk only after a publication, which may be too large for the
+    // reserve. Followers must store that entry too, so this is not limited to the leader.
     if (state_.tier().version() != WallTime()) replica_.allow_large_commands();
     if (!checking_) check_shards();
     trimmer_.on_tick(now);
@@ -221,6 +231,8 @@ void RetentionManager::find_trims(std::vector<ShardKey> keys) {
   auto check = [this, due, keys = std::move(keys)](std::size_t index, storage::FooterSet& footers) {
     const auto trim = check_shard(keys[index], footers);
     const auto offload = check_offload(keys[index], footers);
+    // A lookup that lacked a footer has returned an inexact result. The loader reads the footer and
+    // repeats this call, with the state as it is then.
     if (footers.incomplete()) return;
     if (trim) due->trims.push_back(*trim);
     if (offload) due->offloads.push_back(*offload);
@@ -245,7 +257,11 @@ std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(
   const Shard& shard = *found;
   const Now now = env_.now();
   const Offset fitting = size_limit_start(key, shard, now, footers);
+  // The size was reported first, because a section counts toward its stream's limit even if it
+  // cannot be trimmed yet. Trimming any but the oldest would leave a hole (invariant H4).
   if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return std::nullopt;
+  // The log alone would take all offloaded records for older than any time, and the trim would
+  // delete the shard's whole tier. The lookup therefore uses the history (invariant E13).
   const RetentionView view{
       .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
       .find_time = [&](WallTime time) { return history_.find_time(key, time, footers); },
@@ -293,7 +309,8 @@ std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
 
 void RetentionManager::offload_confirmed(const std::vector<DueOffload>& due) {
   for (const DueOffload& offload : due) {
-    // Offloaded records never return, so a longer local retention must be in time, too.
+    // Offloaded records never return to the disks. As with a trim, a decision is therefore dropped
+    // if the confirmed metadata no longer has the setting on which it was based.
     if (local_retention_ms(offload.key.stream) != offload.local_retention_ms) continue;
     const auto id = trimmer_.offload(offload.key, offload.point);
     if (!id) return;
@@ -306,7 +323,9 @@ void RetentionManager::trim_confirmed(const Due& due) {
   if (!replica_.admitting()) return;
   unconfirmed_ticks_ = 0;
   const LogId applied = replica_.applied();
-  // After a stall, several confirmations arrive at once. Their trims would use up the reserve.
+  // After a stall, several confirmations arrive at once, with nearly the same trims. Proposing them
+  // all would use up the reserve with which a full disk accepts trims. The terms are compared
+  // because a trim of an earlier term may never be applied.
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
   const auto table = router_.table();
   offload_confirmed(due.offloads);
@@ -318,7 +337,9 @@ void RetentionManager::trim_confirmed(const Due& due) {
     }
     const std::int64_t limit =
         trim.kind == TrimCause::Kind::kAge ? stream->retention_ms : stream->retention_bytes;
-    // The reconciler is about to give the shard the new setting, and retention resumes with that.
+    // The user has raised or removed the limit, so these records may have to stay. The reconciler
+    // is about to give the shard the new setting, and retention resumes with that. A lowered limit
+    // needs no such care, because it deletes at least the same records.
     if (limit < 0 || limit > trim.limit) continue;
     // A trim that cannot be proposed now is found again by a later tick.
     const auto id =
@@ -336,6 +357,8 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   }
   const auto limit = static_cast<std::uint64_t>(shard.retention_bytes);
   const storage::Log& log = replica_.log();
+  // The limit applies to the whole stream, so the metadata leader chooses the cut. The shard is
+  // measured as if it were already trimmed there, or the same excess would be deleted twice.
   const WallTime cut = sizes_.cut(key, limit);
   const Offset offloaded = offloaded_after(cut, shard, state_.tier().ranges(key, shard.start));
   const bool keeps_offloaded = offloaded < shard.local_from();

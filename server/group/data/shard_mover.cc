@@ -77,8 +77,11 @@ void ShardMover::on_applied(ShardKey stored) {
   if (section == nullptr) return;
   if (!section->successor && net::section_of(stored) == 0 && section->announced.groups.empty())
     return;
+  // The router learns of the section from this group, ahead of the metadata. Appends thus resume in
+  // the new group even while the metadata group has no leader.
   update_router(stored, *section);
-  // Post, to avoid re-entering the replica.
+  // The replica is in the middle of applying an entry, and the next step may propose one. It is
+  // posted to avoid re-entering the replica.
   deps_.env.post(lifetime_.guard([this, stored] { check_section(stored); }));
 }
 
@@ -99,6 +102,8 @@ bool ShardMover::check_all_sections() {
                                          : !section.announced.groups.empty();
     if (!listed && !grows && stored == shard && !section.successor) continue;
     check_section(stored);
+    // If the metadata lists a later section, this one must be sealed before appends resume.
+    // Otherwise two groups would assign the same offsets to different records (invariant H1).
     const bool continues = listed && net::section_of(stored) < stream->newest(shard.shard).number;
     if (continues && !section.successor && !deps_.admission.is_sealing(stored)) sealed = false;
   }
@@ -124,11 +129,14 @@ void ShardMover::on_tick(const Now& now) {
 
 void ShardMover::compare() {
   const auto table = deps_.router.table();
-  // No shard can have moved.
+  // Groups are never removed, so with a single data group no shard can ever have moved.
   if (table->groups().size() == 1) released_ = true;
+  // Current metadata is not enough, because the metadata group may have lost the move as well. The
+  // wait gives the other groups time to report their sections again (invariant H5).
   if (!released_ && ++confirmed_ticks_ < kCompareTicks) return;
   if (!check_all_sections()) return;
-  // This entry follows the seals in the log. If it fails, the next tick retries.
+  // This entry follows the seals in the log, so no leader can see the comparison as done without
+  // also seeing them. If it fails, the next tick retries.
   static_cast<void>(deps_.propose(encode_compared(deps_.replica.core().membership().recovery),
                                   EntryUse::kFreesSpace, WallTime()));
 }
@@ -138,6 +146,8 @@ bool ShardMover::is_oldest(ShardKey stored) const {
   if (stored == shard) return true;
   const auto table = deps_.router.table();
   const net::StreamRoute* const stream = table ? table->find(shard) : nullptr;
+  // Stale metadata is safe here: it can only list a section that is already empty, which delays the
+  // trims of the next one.
   return stream != nullptr && net::section_of(stored) <= stream->oldest(shard.shard).number;
 }
 
@@ -152,6 +162,9 @@ const net::PlannedMove* ShardMover::plan_of(const net::RoutingTable& table, Shar
   const ShardKey shard = net::shard_of(stored);
   const net::StreamRoute* const stream = table.find(shard);
   const Shard* const section = deps_.state.find(stored);
+  // A plan applies only to the newest listed section. Metadata that does not list this one yet
+  // still has the plan that created it. The compaction state is checked here because recovered
+  // metadata may have forgotten the stream's policy.
   const bool may_move = stream != nullptr && section != nullptr && !section->successor &&
                         !section->compaction &&
                         stream->newest(shard.shard).number == net::section_of(stored) &&
@@ -172,6 +185,8 @@ bool ShardMover::step(ShardKey stored, const Shard& section) {
   }
   const std::uint32_t number = net::section_of(stored);
   const std::vector<net::Section> listed = stream->sections(shard.shard);
+  // This precedes the steps of a sealed section. The metadata accepts sections only in order, so
+  // after it has lost several moves, it needs the reports of the sealed ones too.
   if (number > listed.back().number) {
     send(stored, kMetaGroup,
          encode_note_section(shard, own_section(stored, section, deps_.replica.group())));
@@ -194,6 +209,9 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
                              const net::StreamRoute& stream) {
   const ShardKey shard = net::shard_of(stored);
   const std::uint32_t number = net::section_of(stored);
+  // The handover uses the applied state, in which the seal is committed and the last offset, hash
+  // chain and producers are final (invariant H2). It is repeated until the metadata lists the
+  // successor, because a later leader can see that, unlike a reply.
   if (number == stream.newest(shard.shard).number) {
     hand_over(stored, section, successor);
     return true;
@@ -202,17 +220,22 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
     static_cast<void>(deps_.propose(std::move(command), EntryUse::kFreesSpace, WallTime()));
     return true;
   };
+  // Only now is the new group known to have the producers. Had they been forgotten earlier, a
+  // repeated handover would lack them, and retries of their batches would not be recognized.
   if (!section.producers.sessions().empty()) return propose(encode_forget_producers(stored));
   const std::uint32_t oldest = stream.oldest(shard.shard).number;
   const bool empty = section.start == section.next;
   if (number < oldest && !empty) {
-    // The metadata forgets a section only once it is empty. If this fails, the next tick retries.
+    // The metadata forgets a section only once it is empty, so these records were deleted before,
+    // and a recovery has lost that trim. If this fails, the next tick retries.
     static_cast<void>(deps_.trimmer.trim(
         stored, section.next,
         {.kind = TrimCause::Kind::kRecovery,
          .evidence = "a recovery from a lost quorum had undone their deletion"}));
     return true;
   }
+  // Only the metadata forgets an empty section. This group keeps it, or a delayed TakeShard would
+  // open it for appends again (invariant H3).
   if (number != oldest || !empty) return false;
   send(stored, kMetaGroup, encode_forget_section(shard, number));
   return true;
@@ -237,14 +260,18 @@ void ShardMover::make_offer(ShardKey stored, GroupId to) {
   request.set_offer_us(to_micros(deps_.replica.last_append_time()));
   const MonotonicTime by = deps_.env.now().monotonic + kOfferTimeout;
   send_request(stored, to, std::move(request), {}, [this, stored, to, by] {
+    // A seal cannot be undone, and appends pause until the new group commits an entry. The shard
+    // therefore stays here unless that group has just shown that it can do so quickly.
     if (deps_.env.now().monotonic > by) return;
-    // The plan may have been withdrawn.
+    // The plan may have been withdrawn through another node, and this replica may have lost its
+    // leadership during the offer. Everything is checked again with current metadata.
     deps_.when_current(lifetime_.guard([this, stored, to] {
       if (!deps_.replica.admitting() || pauses_appends()) return;
       const auto table = deps_.router.table();
       const net::PlannedMove* const plan = plan_of(*table, stored);
       if (plan == nullptr || plan->to != to) return;
       seal(stored, encode_seal_shard(stored, to));
+      // Appends are paused from here on, so the handover must not wait for the next tick.
       open_.insert_or_assign(stored, Wait::kNothing);
     }));
   });
@@ -254,6 +281,8 @@ void ShardMover::seal(ShardKey stored, Payload command) {
   if (deps_.admission.is_sealing(stored)) return;
   // A shard can leave a group whose disks are full.
   const auto id = deps_.propose(std::move(command), EntryUse::kFreesSpace, WallTime());
+  // Admission must know before the next append. A batch behind the seal in the log could not be
+  // applied, and would halt every replica.
   if (id) deps_.admission.sealing(stored, *id);
 }
 
@@ -337,10 +366,14 @@ void ShardMover::take(Payload command, MonotonicTime deadline, Reply<Done> reply
   const auto checked = deps_.state.check_take(command.bytes());
   if (!checked) return reply(refuse(checked.error()));
   const auto [stored, after] = *checked;
+  // The old group repeats its command, and the section may have records by now. A duplicate that
+  // arrives while the first is in flight passes this check, but the state ignores it.
   if (deps_.state.find(stored) != nullptr) {
     return reply(Done{});
   }
-  // The shard waits for this entry, so it may use the reserve.
+  // Appends to the shard wait for this entry, so it may use the reserve of a full disk. Its append
+  // time must follow the seal even if this node's clock is behind, or a merged tail would return
+  // the new records before the old ones (invariant H2).
   reply_when_applied(deps_.propose(std::move(command), EntryUse::kFreesSpace, after + Duration(1)),
                      deadline, std::move(reply));
 }
@@ -358,6 +391,7 @@ void ShardMover::reply_when_applied(const Result<LogId>& id, MonotonicTime deadl
         if (outcome == ProposalOutcome::kApplied) return reply(Done{});
         reply(refuse(Errc::kUnavailable, "the group has not committed the entry in time; retry"));
       });
+  // Every caller has checked can_wait(), either itself or through Deps::propose.
   CHECK(waits.has_value());
 }
 

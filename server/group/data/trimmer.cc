@@ -38,14 +38,17 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
   CHECK(shard != nullptr);
   const Offset from = shard->start;
   if (start == shard->next) last_trimmed = shard->last_append;
-  // A trim does not wait for the store. Without an upper bound instead of the exact time, alerts
-  // would not notice that they lack records.
+  // The exact time of an offloaded record is in the store, for which a trim does not wait. An upper
+  // bound is recorded instead. Without any time, alerts would not notice that they lack records.
   if (!last_trimmed && start < shard->local_start) {
     const auto ranges = deps_.state.tier().ranges(key, start);
     last_trimmed = std::min(shard->last_offloaded,
                             ranges.empty() ? WallTime::max() : ranges.front().last_append);
   }
+  // An older replica would ignore the fields that it does not know, and its state would diverge.
   if (deps_.router.feature_level() < kTrimTimesLevel) last_trimmed.reset();
+  // An offload may be in flight, which the check below cannot see. The command is therefore marked
+  // as an eviction, and the state checks again when it applies it (invariant E10).
   const bool evicts =
       cause.kind == TrimCause::Kind::kDiskLimit && deps_.router.feature_level() >= kTieringLevel;
   // The state would ignore this trim. Success would let the caller trim the next section of a moved
@@ -75,7 +78,8 @@ void Trimmer::on_applied(LogId id) {
       first.from = shard->start;
       return;
     }
-    // With another term, a later leader has overwritten the trim.
+    // With another term, a later leader has overwritten the trim. The count comes from the state
+    // and not from the proposal, because the state may have ignored or shortened the trim.
     if (first.id == id && shard->start > first.from) record(first, shard->start);
   }
 }
@@ -85,6 +89,8 @@ void Trimmer::record(const Proposal& applied, Offset to) {
   deps_.router.trimmed().add(applied.cause.kind, records);
   // The access log and the audit log already have each request, with its user.
   if (applied.cause.kind == TrimCause::Kind::kRequest) return;
+  // Each cause has its own summary and interval. Otherwise the first eviction could go unreported
+  // for an hour after a routine report of retention.
   Summary& summary = summaries_[applied.cause.kind];
   const ShardKey shard = net::shard_of(applied.key);
   const bool listed = summary.shards.size() < kShardsMax || summary.shards.contains(shard);

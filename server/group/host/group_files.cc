@@ -103,7 +103,8 @@ BeginRepair repair_segmented_log(const SegmentStoreOptions& options) {
 
 namespace {
 
-// Invariant B9: the term is at least that of the last entry. A vote from an earlier term is void.
+// Raises the term to that of the last entry (invariant B9). With a lower one, the replica could let
+// a deposed leader overwrite newer entries. A vote is valid only in its own term, so it is cleared.
 raft::HardState at_boot(const std::optional<raft::HardState>& stored, Term last) {
   raft::HardState state = stored.value_or(raft::HardState{});
   if (state.term < last) {
@@ -116,6 +117,8 @@ raft::HardState at_boot(const std::optional<raft::HardState>& stored, Term last)
 }  // namespace
 
 bool OpenedGroup::unread() const {
+  // These errors say nothing about the content of the files. The group first tries to open them
+  // again, instead of repairing a log that may be intact.
   constexpr std::array kTransientErrors = {Errc::kIo, Errc::kTooManyFiles, Errc::kNoSpace,
                                            Errc::kOverloaded, Errc::kPermissionDenied};
   return error && std::ranges::find(kTransientErrors, error->code()) != kTransientErrors.end();
@@ -134,7 +137,8 @@ raft::ConfigAt GroupFiles::first_config() const {
 Result<std::shared_ptr<storage::Directory>> GroupFiles::snapshot_file_directory() {
   if (!snapshot_file_directory_) {
     TRY_ASSIGN(opened, shared_.snapshot_files->open_directory(group_directory_name(group_)));
-    // A killed process may have created the directory without syncing its parent.
+    // A killed process may have created the directory without syncing its parent. A power failure
+    // could then remove the snapshot files after the log that they replace was deleted.
     TRY(shared_.snapshot_files->sync());
     snapshot_file_directory_ = std::move(opened);
   }
@@ -162,6 +166,8 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
   const auto warning = [&opened](Severity severity, std::string text) {
     opened.warnings.emplace_back(severity, std::move(text));
   };
+  // An unreadable hard state is an error and never counts as empty. A replica that forgot its vote
+  // could vote twice in one term, and so elect two leaders.
   TRY(node.hard_state->reread_unreadable_group(group_));
   TRY_ASSIGN(loaded, node.hard_state->load(group_));
   for (const std::string& each : loaded.corruption) warning(Severity::kWarn, each);
@@ -169,9 +175,14 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
   TRY_ASSIGN(snapshot_files, snapshot_file_directory());
   opened.checkpoints = std::make_unique<Checkpoints>(group_, incarnation(), shared_.host.store,
                                                      std::move(snapshot_files), env_);
+  // The saved states are read before the log, because opening the log truncates a torn tail. They
+  // prove which entries were durable, so that damage to those is reported as corruption instead of
+  // being cut off as a write that was never acknowledged (invariant B4).
   TRY_ASSIGN(evidence, opened.checkpoints->evidence());
   if (!log_directory_) {
     TRY_ASSIGN(found, shared_.groups->open_directory(group_directory_name(group_)));
+    // As with the snapshot files, the directory itself must be durable before anything in it is
+    // acknowledged.
     TRY(shared_.groups->sync());
     log_directory_ = std::move(found);
   }
@@ -181,6 +192,10 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
   for (const std::string& each : found.warnings) warning(Severity::kWarn, each);
   opened.log = std::move(found.log);
   const storage::Log& log = *opened.log;
+  // A crash can interrupt the installation of a snapshot between switching the log and renaming the
+  // staged snapshot file. The log shows whether that file belongs to it, so this runs after the log
+  // is open and before a state is chosen. An unreadable entry must not pass for an absent one, or
+  // the only state that fits the new log would be discarded.
   TRY_ASSIGN(settled, opened.checkpoints->recover_snapshot_install(
                           [&log](Index index) -> Result<std::optional<LogId>> {
                             const auto id = log.id_at(index);
@@ -207,6 +222,8 @@ Result<void> GroupFiles::restore(const std::optional<raft::HardState>& hard_stat
                                                : static_cast<StateMachine&>(*opened.shards),
                           first_config());
   auto outcome = opened.checkpoints->restore(machine, log.first_index(), log.last().index);
+  // This is recorded before the error is returned. It tells the repair to fetch a state from
+  // another member, since a scan would find nothing wrong with the log.
   if (opened.checkpoints->log_starts_after_states()) opened.state_from = log.first_index();
   TRY_ASSIGN(restored, std::move(outcome));
   if (!restored.warning.empty()) opened.warnings.emplace_back(Severity::kWarn, restored.warning);
@@ -247,6 +264,7 @@ Result<void> GroupFiles::settle_state(storage::Directory& snapshot_files) {
   };
   const auto info =
       storage::read_snapshot_file_info(snapshot_files, storage::kSnapshotFilePartName);
+  // The file may be intact despite an I/O error, so no decision is made until it can be read.
   if (!info && info.error().code() == Errc::kIo) return std::unexpected(info.error());
   if (info && id_at(info->applied.index) != info->applied) return {};
   TRY(storage::settle_staged_snapshot_file(snapshot_files, incarnation(), id_at));
@@ -255,10 +273,13 @@ Result<void> GroupFiles::settle_state(storage::Directory& snapshot_files) {
 
 Result<std::unique_ptr<storage::LogRepair>> GroupFiles::begin_repair(Index flushed) {
   TRY_ASSIGN(snapshot_files, snapshot_file_directory());
+  // This comes first, so that the evidence includes a staged state that belongs to the log.
   TRY(settle_state(*snapshot_files));
   const Checkpoints checkpoints(group_, incarnation(), shared_.host.store,
                                 std::move(snapshot_files), env_);
   TRY_ASSIGN(evidence, checkpoints.evidence());
+  // The replica may have acknowledged entries beyond its last saved state. If the end of the log
+  // has vanished, the repair must know that, or the replica would vote without them.
   evidence.flushed = flushed;
   return shared_.host.begin_repair(*log_directory_, log_request(std::move(evidence)));
 }

@@ -37,6 +37,8 @@ Result<void> LocalReplicas::clean_up() {
   TRY_ASSIGN(names, shared_.groups->list());
   for (const std::string& name : names) {
     const auto group = group_of_directory(name);
+    // A replica is listed before it can vote or acknowledge, and until its group has removed it. No
+    // group can therefore depend on the contents of an unlisted directory.
     if (!group || listed(*group)) continue;
     // On a full disk, deletion is deferred to a later start or to the group's next replica.
     const auto deleted = delete_files(*group);
@@ -46,10 +48,12 @@ Result<void> LocalReplicas::clean_up() {
 }
 
 Result<void> LocalReplicas::add(const storage::LocalReplica& replica) {
-  // The list must exist before an unlisted directory does. An earlier attempt may also have left
-  // files.
+  // A node has no list until its replicas first change. This call writes one, so that the next
+  // start recognizes a half-created directory as unlisted. An earlier attempt or replica may also
+  // have left files, which the new replica must not inherit.
   TRY(remove_from_list(replica.group));
   TRY(delete_files(replica.group));
+  // A vote that cannot be stored stops the process, whereas a full disk here only causes a retry.
   TRY(shared_.directory.hard_state->make_space(replica.group));
   const storage::NodeIdentity& identity = shared_.directory.identity;
   TRY_ASSIGN(directory, shared_.groups->open_directory(group_directory_name(replica.group)));
@@ -57,6 +61,8 @@ Result<void> LocalReplicas::add(const storage::LocalReplica& replica) {
                             {.group = replica.group,
                              .incarnation = group_incarnation(identity.cluster, replica.group),
                              .node = identity.incarnation}));
+  // The log must be durable before it is listed, because a listed replica without a log counts as
+  // one that has lost its data.
   TRY(shared_.groups->sync());
   std::vector<storage::LocalReplica> now = replicas_;
   now.push_back(replica);
@@ -75,14 +81,18 @@ Result<void> LocalReplicas::remove_from_list(GroupId group) {
 }
 
 Result<void> LocalReplicas::remove(GroupId group) {
+  // The list changes first. In the other order, a crash could leave a listed replica that has
+  // forgotten its vote or a part of its log.
   TRY(remove_from_list(group));
-  // The empty hard state remains as evidence that there was a replica.
+  // An empty hard state remains as evidence that there was a replica. Without it, difference()
+  // would create an initial member again, with the same identity but none of its entries.
   if (!had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
   return delete_files(group);
 }
 
 bool LocalReplicas::had(GroupId group) const {
   const auto voted = shared_.directory.hard_state->load(group);
+  // An unreadable hard state may contain a vote, so it counts as one.
   return !voted || voted->state;
 }
 
@@ -191,6 +201,8 @@ void ReplicaReconciler::step() {
   const auto table = shared_.router.table();
   for (const auto* const hosted_groups : {&found.unwanted, &found.replaced}) {
     for (HostedGroup* const hosted_group : *hosted_groups) {
+      // The metadata only says where the replicas should be. Until the group has removed this one,
+      // it may be part of the only majority that has an acknowledged record.
       if (hosted_group->removed()) return stop_replica(hosted_group);
       hosted_group->send_leave_requests(table->nodes());
     }
@@ -247,12 +259,15 @@ void ReplicaReconciler::stop_replica(HostedGroup* hosted_group) {
 }
 
 void ReplicaReconciler::delete_files(HostedGroup* hosted_group) {
+  // The files are closed first, so that the replica cannot write to a directory that is being
+  // emptied.
   hosted_group->release([this, hosted_group] {
     env_->run(
         Pool::kBackground, [this, hosted_group] { return local_.remove(hosted_group->id()); },
         [this, hosted_group](const Result<void>& outcome) {
           if (!outcome) {
-            // Retry before any other replica is created or deleted.
+            // Retry before any other replica is created or deleted. The files are named after the
+            // group, so a later retry could delete those of its next replica.
             stopped_replica_ = hosted_group;
             delete_at_ = env_->now().monotonic + kTick;
           }
