@@ -291,15 +291,16 @@ std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
   const Offset below = first_younger(key, shard, config.lag_min_ms, now, footers);
   // Each compaction rewrites the whole shard, so age causes at most one per maximum lag. Otherwise
   // the records that were too young for one compaction would be overdue right after it.
-  const bool rested = !shard.compaction || deps_.ages.appended_before(config.lag_max_ms, now) >=
-                                               shard.compaction->finished;
+  const bool max_lag_elapsed =
+      !shard.compaction ||
+      deps_.ages.appended_before(config.lag_max_ms, now) >= shard.compaction->finished;
   // This precedes the check for dirty records, or an idle shard would keep its tombstones forever.
-  if (rested && shard.compaction &&
+  if (max_lag_elapsed && shard.compaction &&
       expired_tombstones(shard, config, now) > shard.compaction->expired_below) {
     return below;
   }
   if (below == dirty_from) return std::nullopt;
-  if ((rested || shortened_.contains(key)) &&
+  if ((max_lag_elapsed || shortened_.contains(key)) &&
       first_younger(key, shard, config.lag_max_ms, now, footers) > dirty_from) {
     return below;
   }
@@ -463,11 +464,11 @@ void Compactor::begin_copy() {
 
 void Compactor::append(std::vector<CompactedChunk> chunks) {
   // Posted, because a callback may run while the replica applies an entry.
-  const auto continues = [this] {
+  const auto post_next_step = [this] {
     deps_.env.post(
         [next = while_current([this](Done /*done*/) { step(); })]() mutable { next(Done{}); });
   };
-  if (chunks.empty()) return continues();
+  if (chunks.empty()) return post_next_step();
   const Shard* const shard = deps_.state.find(attempt_->key);
   if (shard == nullptr) return abandon(Error(Errc::kUnavailable, "the shard was dropped"));
   const Offset start = shard->start;
@@ -487,13 +488,14 @@ void Compactor::append(std::vector<CompactedChunk> chunks) {
          .deadline = deps_.env.now().monotonic + kCompactionStepTimeout,
          // No user has such a name.
          .account = "__compaction"},
-        while_current([this, bytes, continues](const std::expected<AppendOutcome, Refusal>& done) {
-          // The job has moved past this chunk, so the step cannot be repeated. The next attempt
-          // resumes at the end of the compacted log.
-          if (!done) return abandon(done.error().error);
-          deps_.router.compactions().totals().written_bytes += bytes;
-          if (--attempt_->appending == 0) continues();
-        }));
+        while_current(
+            [this, bytes, post_next_step](const std::expected<AppendOutcome, Refusal>& done) {
+              // The job has moved past this chunk, so the step cannot be repeated. The next attempt
+              // resumes at the end of the compacted log.
+              if (!done) return abandon(done.error().error);
+              deps_.router.compactions().totals().written_bytes += bytes;
+              if (--attempt_->appending == 0) post_next_step();
+            }));
   }
 }
 

@@ -108,17 +108,18 @@ void AgeTracker::note_age(const Now& now, std::int64_t shortest_ms) {
   const RecordAgeTracker& ages = state_.ages();
   const WallTime confirmed = clock.at(now);
   const Duration ahead = now.wall - confirmed;
-  const Duration every = std::clamp(shortest_ms / kNotesPerAge, to_millis(kNoteIntervalMin),
-                                    to_millis(kNoteIntervalMax)) *
-                         kMillisecond;
+  const Duration note_interval = std::clamp(shortest_ms / kNotesPerAge, to_millis(kNoteIntervalMin),
+                                            to_millis(kNoteIntervalMax)) *
+                                 kMillisecond;
   const auto newest = ages.newest();
-  const bool due =
-      !newest || (newest->append_time < *append_time && confirmed - newest->confirmed >= every);
+  const bool due = !newest || (newest->append_time < *append_time &&
+                               confirmed - newest->confirmed >= note_interval);
   // Record a forward step of the wall clock, so that it is not mistaken for downtime after a
   // restart.
-  const auto before = ages.wall_ahead();
-  const bool set = before && !ages.has_gap() && ahead > *before + clock.tolerance();
-  if (due || set)
+  const auto recorded_ahead = ages.wall_ahead();
+  const bool stepped_forward =
+      recorded_ahead && !ages.has_gap() && ahead > *recorded_ahead + clock.tolerance();
+  if (due || stepped_forward)
     propose_(encode_note_age({.append_time = *append_time, .confirmed = confirmed}, ahead));
 }
 
@@ -133,8 +134,8 @@ void AgeTracker::compare_with_wall(const Now& now) {
   }
   // If the local clock is further ahead, note_age() has already recorded that.
   const Duration ahead = std::max(*agreed, now.wall - clock.at(now));
-  const auto before = state_.ages().wall_ahead();
-  if (!before || std::chrono::abs(ahead - *before) > clock.tolerance()) {
+  const auto recorded_ahead = state_.ages().wall_ahead();
+  if (!recorded_ahead || std::chrono::abs(ahead - *recorded_ahead) > clock.tolerance()) {
     propose_(encode_close_gap(ahead));
   }
 }
@@ -290,18 +291,18 @@ std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
   // Only a backup proves that the objects still exist. The store may have been given up since the
   // last one, so a new local retention waits for the next.
   const Now now = env_.now();
-  const Duration since = ages_.publication_age(now);
-  if (since > kHour) return std::nullopt;
+  const Duration publication_age = ages_.publication_age(now);
+  if (publication_age > kHour) return std::nullopt;
   const std::int64_t age_ms = local_retention_ms(key.stream);
-  const auto old = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, now);
-  if (!old) return std::nullopt;
+  const auto old_until = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, now);
+  if (!old_until) return std::nullopt;
   // The records must also have had that age at the last publication. Otherwise more and more of
   // them would become unreadable during an outage of the store. Either clock can show that: append
   // times almost stand still after a wall clock was ahead.
-  const WallTime old_then =
-      std::max(published - age_ms * kMillisecond,
-               ages_.appended_before(age_ms + to_millis(since), now).value_or(WallTime::min()));
-  const WallTime until = std::min(*old, old_then);
+  const WallTime old_until_at_publication = std::max(
+      published - age_ms * kMillisecond,
+      ages_.appended_before(age_ms + to_millis(publication_age), now).value_or(WallTime::min()));
+  const WallTime until = std::min(*old_until, old_until_at_publication);
   const auto point = find_offload(key, until, state_, history_, footers);
   if (!point) return std::nullopt;
   return DueOffload{.key = key, .point = *point, .local_retention_ms = age_ms};

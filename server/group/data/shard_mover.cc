@@ -93,7 +93,7 @@ void ShardMover::end() {
 
 bool ShardMover::check_all_sections() {
   const auto table = deps_.router.table();
-  bool sealed = true;
+  bool all_seals_proposed = true;
   for (const auto& [stored, section] : deps_.state.shards()) {
     const ShardKey shard = net::shard_of(stored);
     const net::StreamRoute* const stream = table->find(shard);
@@ -105,9 +105,10 @@ bool ShardMover::check_all_sections() {
     // If the metadata lists a later section, this one must be sealed before appends resume.
     // Otherwise two groups would assign the same offsets to different records (invariant H1).
     const bool continues = listed && net::section_of(stored) < stream->newest(shard.shard).number;
-    if (continues && !section.successor && !deps_.admission.is_sealing(stored)) sealed = false;
+    if (continues && !section.successor && !deps_.admission.is_sealing(stored))
+      all_seals_proposed = false;
   }
-  return sealed;
+  return all_seals_proposed;
 }
 
 void ShardMover::on_tick(const Now& now) {
@@ -258,11 +259,11 @@ bool ShardMover::step_growth(ShardKey stored, const Shard& section,
 void ShardMover::make_offer(ShardKey stored, GroupId to) {
   wire::SectionRequest request;
   request.set_offer_us(to_micros(deps_.replica.last_append_time()));
-  const MonotonicTime by = deps_.env.now().monotonic + kOfferTimeout;
-  send_request(stored, to, std::move(request), {}, [this, stored, to, by] {
+  const MonotonicTime offer_deadline = deps_.env.now().monotonic + kOfferTimeout;
+  send_request(stored, to, std::move(request), {}, [this, stored, to, offer_deadline] {
     // A seal cannot be undone, and appends pause until the new group commits an entry. The shard
     // therefore stays here unless that group has just shown that it can do so quickly.
-    if (deps_.env.now().monotonic > by) return;
+    if (deps_.env.now().monotonic > offer_deadline) return;
     // The plan may have been withdrawn through another node, and this replica may have lost its
     // leadership during the offer. Everything is checked again with current metadata.
     deps_.when_current(lifetime_.guard([this, stored, to] {

@@ -252,8 +252,8 @@ OpenLogRequest GroupFiles::log_request(storage::LogEvidence evidence) const {
 // was renamed. The log cannot be opened, so the manifest decides. It knows only segment boundaries;
 // a snapshot file at any other position is left until the log can be opened.
 Result<void> GroupFiles::settle_state(storage::Directory& snapshot_files) {
-  TRY_ASSIGN(left, snapshot_files.exists(storage::kSnapshotFilePartName));
-  if (!left) return {};
+  TRY_ASSIGN(has_staged_file, snapshot_files.exists(storage::kSnapshotFilePartName));
+  if (!has_staged_file) return {};
   TRY_ASSIGN(read, storage::read_manifest(*log_directory_));
   const auto id_at = [&segments = read.manifest.segments](Index index) -> std::optional<LogId> {
     for (const storage::SegmentRecord& segment : segments) {

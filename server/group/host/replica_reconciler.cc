@@ -64,19 +64,19 @@ Result<void> LocalReplicas::add(const storage::LocalReplica& replica) {
   // The log must be durable before it is listed, because a listed replica without a log counts as
   // one that has lost its data.
   TRY(shared_.groups->sync());
-  std::vector<storage::LocalReplica> now = replicas_;
-  now.push_back(replica);
-  std::ranges::sort(now, {}, &storage::LocalReplica::group);
-  TRY(storage::store_replica_list(shared_.host.root, now));
-  replicas_ = std::move(now);
+  std::vector<storage::LocalReplica> new_list = replicas_;
+  new_list.push_back(replica);
+  std::ranges::sort(new_list, {}, &storage::LocalReplica::group);
+  TRY(storage::store_replica_list(shared_.host.root, new_list));
+  replicas_ = std::move(new_list);
   return {};
 }
 
 Result<void> LocalReplicas::remove_from_list(GroupId group) {
-  std::vector<storage::LocalReplica> now = replicas_;
-  std::erase_if(now, [group](const auto& replica) { return replica.group == group; });
-  TRY(storage::store_replica_list(shared_.host.root, now));
-  replicas_ = std::move(now);
+  std::vector<storage::LocalReplica> new_list = replicas_;
+  std::erase_if(new_list, [group](const auto& replica) { return replica.group == group; });
+  TRY(storage::store_replica_list(shared_.host.root, new_list));
+  replicas_ = std::move(new_list);
   return {};
 }
 
@@ -91,9 +91,9 @@ Result<void> LocalReplicas::remove(GroupId group) {
 }
 
 bool LocalReplicas::had(GroupId group) const {
-  const auto voted = shared_.directory.hard_state->load(group);
+  const auto hard_state = shared_.directory.hard_state->load(group);
   // An unreadable hard state may contain a vote, so it counts as one.
-  return !voted || voted->state;
+  return !hard_state || hard_state->state;
 }
 
 // Deletes the large files first, because on a full disk the store has no space until then. The log
@@ -174,23 +174,23 @@ ReplicaReconciler::Difference ReplicaReconciler::difference() const {
   for (const auto& [group, route] : table->group_routes()) {
     if (group == kMetaGroup) continue;
     const auto assigned_replica = std::ranges::find(route.replicas, self.node, &ReplicaId::node);
-    const bool wants = assigned_replica != route.replicas.end();
+    const bool is_assigned = assigned_replica != route.replicas.end();
     const auto hosted_group = local_groups->find(group);
     if (hosted_group != local_groups->end()) {
       const NodeIncarnation present = hosted_group->second->self().incarnation;
-      if (!wants) found.unwanted.push_back(hosted_group->second);
-      if (wants && assigned_replica->incarnation != present)
+      if (!is_assigned) found.unwanted.push_back(hosted_group->second);
+      if (is_assigned && assigned_replica->incarnation != present)
         found.replaced.push_back(hosted_group->second);
       continue;
     }
     // A group cannot start without a majority of its initial members. Each of them is therefore
     // created once, even if the metadata has since moved it.
     const auto first = std::ranges::find(route.first_members, self.node, &ReplicaId::node);
-    const bool begins = first != route.first_members.end() && !local_.had(group);
-    if (!begins && !wants) continue;
+    const bool is_initial_member = first != route.first_members.end() && !local_.had(group);
+    if (!is_initial_member && !is_assigned) continue;
     found.missing.push_back(
         replica_for(shared_.directory.identity, group, route,
-                    begins ? first->incarnation : assigned_replica->incarnation));
+                    is_initial_member ? first->incarnation : assigned_replica->incarnation));
   }
   return found;
 }

@@ -116,12 +116,12 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue
       shard_queue == nullptr ? std::span<const ProducerInFlight>()
                              : shard_queue->of(request.producer->id);
   for (const auto& [batch, producer_info] : producer_batches) {
-    const bool same =
+    const bool same_batch =
         producer_info == *request.producer && batch.record_count == request.record_count;
     // The original is not committed yet, so the retry must share its outcome instead of being
     // acknowledged now. A content id identifies its batch even if the counts differ, because a node
     // may omit lines that it has already stored (docs/design/0015-content-ids.md).
-    if (same || is_content_id(producer_info.id)) {
+    if (same_batch || is_content_id(producer_info.id)) {
       return DuplicateInFlight{.original = batch.id};
     }
     if (producer_info.epoch != session.epoch) session.batches.clear();
@@ -186,9 +186,11 @@ void Admission::applied(const Entry& entry) {
   if (!active_) return;
   if (entry.header.kind == EntryKind::kBatch) retire(entry);
   if (entry.header.kind == EntryKind::kCommand) {
-    const auto is_it = [id = entry.header.id()](const auto& each) { return each.second == id; };
-    std::erase_if(dropping_, is_it);
-    std::erase_if(sealing_, is_it);
+    const auto is_this_entry = [id = entry.header.id()](const auto& each) {
+      return each.second == id;
+    };
+    std::erase_if(dropping_, is_this_entry);
+    std::erase_if(sealing_, is_this_entry);
   }
 }
 

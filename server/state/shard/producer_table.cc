@@ -106,23 +106,23 @@ const ProducerState* ProducerTable::find(ProducerId id) const {
 
 std::optional<ProducerId> ProducerTable::record(const ProducerInfo& producer_info,
                                                 const ProducedBatch& batch) {
-  const auto [at, fresh] = sessions_.try_emplace(producer_info.id);
+  const auto [at, is_new] = sessions_.try_emplace(producer_info.id);
   ProducerState& session = at->second;
-  LruList& others = lru_of(producer_info.id);
+  LruList& lru = lru_of(producer_info.id);
   // Recency is measured in offsets, which are unique and follow from the log. All replicas thus
   // evict the same producer, and restore() can rebuild the order from the batches alone.
-  if (!fresh) others.by_offset.erase(session.batches.back().base_offset);
-  if (fresh || producer_info.epoch != session.epoch || is_content_id(producer_info.id))
+  if (!is_new) lru.by_offset.erase(session.batches.back().base_offset);
+  if (is_new || producer_info.epoch != session.epoch || is_content_id(producer_info.id))
     session.batches.clear();
   session.epoch = producer_info.epoch;
   if (session.batches.size() == ProducerState::kBatchesMax) {
     session.batches.erase(session.batches.begin());
   }
   session.batches.push_back(batch);
-  others.by_offset.emplace(batch.base_offset, producer_info.id);
-  if (others.by_offset.size() <= others.sessions_max) return std::nullopt;
-  const ProducerId oldest = others.by_offset.begin()->second;
-  others.by_offset.erase(others.by_offset.begin());
+  lru.by_offset.emplace(batch.base_offset, producer_info.id);
+  if (lru.by_offset.size() <= lru.sessions_max) return std::nullopt;
+  const ProducerId oldest = lru.by_offset.begin()->second;
+  lru.by_offset.erase(lru.by_offset.begin());
   sessions_.erase(oldest);
   // Content ids lie above all allocated ids. As the threshold, one of them would make the shard
   // refuse every new producer.
@@ -141,12 +141,12 @@ void ProducerTable::evict_all() {
 
 Result<void> ProducerTable::restore(ProducerId id, ProducerState session) {
   CHECK(!session.batches.empty());
-  LruList& others = lru_of(id);
-  if (others.by_offset.size() >= others.sessions_max || sessions_.contains(id) ||
-      others.by_offset.contains(session.batches.back().base_offset)) {
+  LruList& lru = lru_of(id);
+  if (lru.by_offset.size() >= lru.sessions_max || sessions_.contains(id) ||
+      lru.by_offset.contains(session.batches.back().base_offset)) {
     return fail(Errc::kCorrupt, "a producer's record contradicts those before it");
   }
-  others.by_offset.emplace(session.batches.back().base_offset, id);
+  lru.by_offset.emplace(session.batches.back().base_offset, id);
   sessions_.emplace(id, std::move(session));
   return {};
 }

@@ -18,14 +18,14 @@ namespace lignum::server {
 
 Offset age_limit_start(const Shard& shard, const RetentionView& view) {
   if (shard.retention_ms < 0) return shard.start;
-  const auto old = view.appended_before(shard.retention_ms);
+  const auto expired_until = view.appended_before(shard.retention_ms);
   // Only an age note proves that a record is old. There is deliberately no fallback to the wall
   // clock, which could delete the whole shard if it is wrong.
-  if (!old) return shard.start;
+  if (!expired_until) return shard.start;
   // If no record is that young, all are deleted. The lookup searches the log, which also contains
   // entries that are not applied yet, so its result can exceed `next` and must be capped.
-  const Offset young = view.find_time(*old + Duration(1)).value_or(shard.next);
-  return std::max(shard.start, std::min(young, shard.next));
+  const Offset first_retained = view.find_time(*expired_until + Duration(1)).value_or(shard.next);
+  return std::max(shard.start, std::min(first_retained, shard.next));
 }
 
 std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view) {
@@ -78,23 +78,23 @@ net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
   // the other shards of the stream.
   if (!bytes) return size;
   size.bytes = *bytes;
-  std::uint64_t done = 0;
-  while (size.bytes - done > retained && size.oldest.size() < net::kSizeBucketsMax) {
+  std::uint64_t listed_bytes = 0;
+  while (size.bytes - listed_bytes > retained && size.oldest.size() < net::kSizeBucketsMax) {
     // The chunks shrink as they approach the bytes that stay. A short report can thus describe a
     // large excess, and still be exact to one batch where the deletion is likely to end.
-    const std::uint64_t part = (size.bytes - done - retained) / 8;
-    auto end = end_above(done, view);
+    const std::uint64_t chunk_bytes_max = (size.bytes - listed_bytes - retained) / 8;
+    auto end = end_above(listed_bytes, view);
     const auto first = end ? view.bytes_below(*end) : std::nullopt;
     if (!first) break;
-    const bool one_batch = *first >= done + part;
-    if (!one_batch) end = end_within(done + part, view);
+    const bool one_batch = *first >= listed_bytes + chunk_bytes_max;
+    if (!one_batch) end = end_within(listed_bytes + chunk_bytes_max, view);
     const auto below = end ? view.bytes_below(*end) : std::nullopt;
     const auto last = end ? view.time_at(Offset(end->value() - 1)) : std::nullopt;
     // The chunks so far remain valid, because they are the oldest. None can be skipped, since a cut
     // at a later chunk deletes all records before it.
     if (!below || !last) break;
-    size.oldest.push_back({.last = *last, .bytes = *below - done, .one_batch = one_batch});
-    done = *below;
+    size.oldest.push_back({.last = *last, .bytes = *below - listed_bytes, .one_batch = one_batch});
+    listed_bytes = *below;
   }
   return size;
 }
