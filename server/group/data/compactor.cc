@@ -154,6 +154,7 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
 }
 
 std::optional<MonotonicTime> Compactor::start_attempt(const Now& now, storage::FooterSet footers) {
+  CHECK(attempt_ == nullptr);
   if (due_.empty() || now.monotonic < next_attempt_) return std::nullopt;
   CompactionQueue& queue = deps_.router.compactions();
   if (!queue.try_acquire(deps_.replica.group(), now.monotonic)) {
@@ -367,6 +368,8 @@ void Compactor::end_compactions() {
 // ---------------------------------------------------------------- one attempt
 
 void Compactor::step() {
+  // Steps never overlap: the job has no lock, and its end must mean that all chunks are applied.
+  CHECK(attempt_ != nullptr && attempt_->appending == 0);
   retry_at_.reset();
   const MonotonicTime now = deps_.env.now().monotonic;
   CompactionQueue& queue = deps_.router.compactions();

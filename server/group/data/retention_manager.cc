@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/routing/stream_route.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -226,6 +227,7 @@ void RetentionManager::check_shards() {
 }
 
 void RetentionManager::find_trims(std::vector<ShardKey> keys) {
+  CHECK(!checking_);
   checking_ = true;
   const auto due = std::make_shared<Due>();
   const std::size_t count = keys.size();

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -99,6 +100,7 @@ bool LocalReplicas::had(GroupId group) const {
 // Deletes the large files first, because on a full disk the store has no space until then. The log
 // directory goes last, because it marks the deletion as incomplete.
 Result<void> LocalReplicas::delete_files(GroupId group) {
+  CHECK(!listed(group));
   const std::string name = group_directory_name(group);
   if (had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
   for (storage::Directory* const parent : {shared_.snapshot_files.get(), shared_.groups.get()}) {
@@ -211,6 +213,8 @@ void ReplicaReconciler::step() {
 }
 
 void ReplicaReconciler::make(const storage::LocalReplica& replica) {
+  // The callbacks take the last hosted group for this one, so changes must not overlap.
+  CHECK(!busy_);
   busy_ = true;
   hosted_groups_.push_back(std::make_unique<HostedGroup>(replica, shared_));
   HostedGroup* const hosted_group = hosted_groups_.back().get();
@@ -245,6 +249,7 @@ void ReplicaReconciler::install_new(std::shared_ptr<OpenedGroup> opened) {
 }
 
 void ReplicaReconciler::stop_replica(HostedGroup* hosted_group) {
+  CHECK(!busy_);
   busy_ = true;
   publish(hosted_group->id(), nullptr);
   hosted_group->stop([this, hosted_group] {
