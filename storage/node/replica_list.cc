@@ -77,6 +77,15 @@ std::optional<std::vector<LocalReplica>> decode(Bytes bytes) {
   return in.ended() ? std::optional(std::move(replicas)) : std::nullopt;
 }
 
+Result<std::vector<std::byte>> read_list_file(Directory& root, const char* name) {
+  TRY_ASSIGN(file, root.open(name, OpenMode::kRead));
+  TRY_ASSIGN(size, file->size());
+  std::vector<std::byte> bytes(static_cast<std::size_t>(std::min(size, kBytesMax)));
+  TRY_ASSIGN(count, file->read_at(0, bytes));
+  bytes.resize(count);
+  return bytes;
+}
+
 }  // namespace
 
 Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& root) {
@@ -84,11 +93,7 @@ Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& ro
   for (const char* const name : {kReplicasFileName, kReplicasCopyName}) {
     TRY_ASSIGN(exists, root.exists(name));
     if (!exists) continue;
-    TRY_ASSIGN(file, root.open(name, OpenMode::kRead));
-    TRY_ASSIGN(size, file->size());
-    std::vector<std::byte> bytes(static_cast<std::size_t>(std::min(size, kBytesMax)));
-    TRY_ASSIGN(count, file->read_at(0, bytes));
-    bytes.resize(count);
+    TRY_ASSIGN(bytes, read_list_file(root, name));
     if (auto replicas = decode(bytes)) return replicas;
     corrupt = true;
   }
@@ -115,6 +120,15 @@ Result<void> store_replica_list(Directory& root, std::span<const LocalReplica> r
   append<std::uint32_t>(bytes, crc32c(Bytes(bytes)));
   TRY(replace_file(root, kReplicasFileName, bytes));
   return replace_file(root, kReplicasCopyName, bytes);
+}
+
+Result<void> repair_replica_list(Directory& root) {
+  TRY_ASSIGN(replicas, load_replica_list(root));
+  if (!replicas) return {};
+  const auto list = read_list_file(root, kReplicasFileName);
+  const auto copy = read_list_file(root, kReplicasCopyName);
+  if (list && copy && *list == *copy) return {};
+  return store_replica_list(root, *replicas);
 }
 
 }  // namespace lignum::storage

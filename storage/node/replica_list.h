@@ -36,4 +36,8 @@ struct LocalReplica {
 [[nodiscard]] Result<void> store_replica_list(Directory& root,
                                               std::span<const LocalReplica> replicas);
 
+// Rewrites both files if one is stale, corrupt or missing. Call this at startup, before a replica
+// runs. Fails like the functions above.
+[[nodiscard]] Result<void> repair_replica_list(Directory& root);
+
 }  // namespace lignum::storage

@@ -45,6 +45,11 @@ Result<void> LocalReplicas::clean_up() {
     const auto deleted = delete_files(*group);
     if (!deleted && deleted.error().code() != Errc::kNoSpace) return deleted;
   }
+  // A crash in add() can leave the new replica out of the list's copy. If the list were damaged
+  // later, the loop above would delete that replica's votes and records. A full disk defers this
+  // to a later start, because only a running node can free space.
+  const auto repaired = storage::repair_replica_list(shared_.host.root);
+  if (!repaired && repaired.error().code() != Errc::kNoSpace) return repaired;
   return {};
 }
 

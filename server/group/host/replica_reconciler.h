@@ -35,7 +35,8 @@ class LocalReplicas {
   // `shared` outlives the object.
   explicit LocalReplicas(HostContext& shared) : shared_(shared) {}
 
-  // Deletes files of replicas that are not listed. At startup, before any group is opened.
+  // Deletes files of replicas that are not listed, and repairs the list. Called at startup, before
+  // any group is opened.
   Result<void> clean_up();
   // Creates the files of a new replica and lists it. On error the list is unchanged.
   Result<void> add(const storage::LocalReplica& replica);

@@ -54,5 +54,29 @@ TEST(ReplicaList, SurvivesCorruptionOrLossOfOneCopy) {
   EXPECT_EQ(errc_of(load_replica_list(*root)), Errc::kCorrupt);
 }
 
+TEST(ReplicaList, RepairUpdatesACopyThatACrashLeftStale) {
+  SimDisk disk;
+  const auto root = disk.root();
+  ASSERT_TRUE(store_replica_list(*root, std::vector{kReplicas.front()}));
+  ASSERT_TRUE(root->rename(kReplicasCopyName, "stale"));
+  ASSERT_TRUE(store_replica_list(*root, kReplicas));
+  ASSERT_TRUE(root->rename("stale", kReplicasCopyName));
+
+  ASSERT_TRUE(repair_replica_list(*root));
+  flip_a_bit(*root, kReplicasFileName);
+  EXPECT_EQ(load_replica_list(*root).value(), kReplicas);
+
+  ASSERT_TRUE(repair_replica_list(*root));
+  flip_a_bit(*root, kReplicasCopyName);
+  EXPECT_EQ(load_replica_list(*root).value(), kReplicas);
+}
+
+TEST(ReplicaList, RepairCreatesNoList) {
+  SimDisk disk;
+  const auto root = disk.root();
+  ASSERT_TRUE(repair_replica_list(*root));
+  EXPECT_EQ(load_replica_list(*root).value(), std::nullopt);
+}
+
 }  // namespace
 }  // namespace lignum::storage
