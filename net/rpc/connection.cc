@@ -72,7 +72,21 @@ asio::io_context& reactor_of(tcp::socket& socket) {
   return static_cast<asio::io_context&>(context);
 }
 
+void run_in_turn(FairCpuScheduler& turns, const std::string& account, auto task) {
+  auto turn = [&turns, account, task = std::move(task)]() mutable {
+    const MonotonicTime start = steady_moment();
+    task();
+    turns.charge(account, steady_moment() - start);
+  };
+  turns.may_run(account) ? turn() : turns.wait(account, std::move(turn));
+}
+
 }  // namespace
+
+void run_in_slice(asio::io_context& reactor, const std::string& account,
+                  FairCpuScheduler::Task task) {
+  run_in_turn(asio::use_service<TurnService>(reactor).scheduler, account, std::move(task));
+}
 
 Connection::Connection(tcp::socket socket, ConnectionInfo info, const SessionFactory& make_session,
                        ConnectionCounters& counters, std::move_only_function<void()> on_closed)
@@ -248,14 +262,10 @@ void Connection::take_turn() {
 }
 
 void Connection::run_for(const std::string& account, std::move_only_function<void()> task) {
-  auto turn = [weak = weak_from_this(), account, task = std::move(task)]() mutable {
+  run_in_turn(turns_, account, [weak = weak_from_this(), task = std::move(task)]() mutable {
     const auto self = weak.lock();
-    if (!self || self->closed()) return;
-    const MonotonicTime start = steady_moment();
-    task();
-    self->turns_.charge(account, steady_moment() - start);
-  };
-  turns_.may_run(account) ? turn() : turns_.wait(account, std::move(turn));
+    if (self && !self->closed()) task();
+  });
 }
 
 bool Connection::advance_session() {

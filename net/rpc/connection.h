@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <boost/asio/buffer.hpp>
+#include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/system/error_code.hpp>
 #include <cstddef>
@@ -108,5 +109,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // Bytes arrived since the last tick.
   bool active_ = false;
 };
+
+// Runs `task` in the time slice that `account` shares with its connections on `reactor`: at once,
+// or after the turns of other accounts if the slice is used up. Called on that reactor.
+void run_in_slice(boost::asio::io_context& reactor, const std::string& account,
+                  FairCpuScheduler::Task task);
 
 }  // namespace lignum::net

@@ -24,4 +24,9 @@ inline constexpr const char* kInternalClientName = "logd";
   return is_user || request.account().empty() ? user : request.account();
 }
 
+// False for the node's own requests, such as its batched appends, which serve many users at once.
+[[nodiscard]] inline bool is_client_account(const std::string& name) {
+  return !name.empty() && !name.starts_with("__");
+}
+
 }  // namespace lignum::net

@@ -77,9 +77,6 @@ bool is_cancellable(const wire::Request& request) {
          (request.has_alerts() && request.alerts().action() == wire::AlertsRequest::BACKTEST);
 }
 
-// False for the node's own requests, such as its batched appends, which serve many users at once.
-bool is_client_account(const std::string& name) { return !name.empty() && !name.starts_with("__"); }
-
 }  // namespace
 
 RpcSession::RpcSession(Shared& shared, const ConnectionInfo& info,

@@ -142,6 +142,21 @@ class Env {
   [[nodiscard]] virtual MonotonicTime reserve_slice(MonotonicTime earliest, Duration /*length*/) {
     return earliest;
   }
+
+  // Runs `task` in the time slice of `account` on this reactor: at once, or after the work of
+  // others if the slice is used up. It is for work that can cost far more than reading its request
+  // did. Thousands of such requests could otherwise hold up Raft for longer than an election
+  // timeout.
+  virtual void run_in_slice(const std::string& /*account*/, Task task) { task(); }
+
+  // Returns a callback that passes its argument to `callback` in run_in_slice(). One confirmation
+  // by a majority completes all requests that wait for it, so their callbacks need this.
+  template <class Callback>
+  [[nodiscard]] auto sliced(std::string account, Callback callback) {
+    return [this, name = std::move(account), inner = std::move(callback)](auto outcome) mutable {
+      run_in_slice(name, std::bind_front(std::move(inner), std::move(outcome)));
+    };
+  }
 };
 
 }  // namespace lignum::server

@@ -232,6 +232,19 @@ std::expected<void, Refusal> Router::on_group(GroupId group,
   return {};
 }
 
+std::expected<void, Refusal> Router::on_group_for(
+    std::string account, GroupId group, std::move_only_function<void(DataGroup&)> use) const {
+  return on_group(group, [this, group, account = std::move(account),
+                          use = std::move(use)](DataGroup& data) mutable {
+    HostedGroup* const local_group = hosted_group(group);
+    if (local_group == nullptr || local_group->data() != &data) return use(data);
+    // As above, the Group may be replaced or released during the wait.
+    local_group->env().run_in_slice(account, [local_group, use = std::move(use)]() mutable {
+      if (!local_group->released()) use(*local_group->data());
+    });
+  });
+}
+
 void Router::on_meta(std::move_only_function<void(MetaGroup&)> use) const {
   if (meta_->group() == nullptr) return;
   meta_->env().post([this, use = std::move(use)]() mutable { use(*meta_->meta()); });

@@ -188,6 +188,10 @@ class Router {
   // group does not exist.
   std::expected<void, Refusal> on_group(GroupId group,
                                         std::move_only_function<void(DataGroup&)> use) const;
+  // Like on_group(), but in the time slice of `account` (Env::run_in_slice()). Later calls of
+  // on_group() may therefore overtake it.
+  std::expected<void, Refusal> on_group_for(std::string account, GroupId group,
+                                            std::move_only_function<void(DataGroup&)> use) const;
   // Runs `use` on the reactor of the metadata group. If that group is not open yet, `use` is
   // dropped; nothing is served before it is open.
   void on_meta(std::move_only_function<void(MetaGroup&)> use) const;

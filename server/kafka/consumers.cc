@@ -38,6 +38,7 @@
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/request_context.h"
 #include "server/service/authorization.h"
+#include "server/service/consumers.h"
 #include "server/state/shard/consumer_table.h"
 #include "storage/text/encoding.h"
 
@@ -281,26 +282,27 @@ void describe_view(const Exchange& exchange, const ConsumerGroupView& view,
 using GroupList = std::vector<ListGroups::Response::Group>;
 
 // The consumer groups in these shards, if this replica leads them.
-void list_here(DataGroup& group, std::vector<ShardKey> shards,
+void list_here(DataGroup& group, const std::string& account, std::vector<ShardKey> shards,
                CoordinatorCallback<GroupList> callback) {
   if (group.replica().other_leader()) return callback(GroupList());
   Coordinator& coordinator = group.coordinator();
-  coordinator.when_current([&coordinator, shards = std::move(shards),
-                            callback =
-                                std::move(callback)](CoordinatorResult<void> current) mutable {
-    if (!current) return callback(std::unexpected(current.error()));
-    GroupList list;
-    for (const ShardKey shard : shards) {
-      for (std::string& name : coordinator.names(shard)) {
-        const ConsumerKey key{.home = shard, .name = name};
-        list.push_back({.name = std::move(name),
-                        .protocol_type = coordinator.protocol_type(key),
-                        .state = state_of(coordinator.phase(key)),
-                        .type = coordinator.is_incremental(key) ? kIncrementalType : kClassicType});
-      }
-    }
-    callback(std::move(list));
-  });
+  read_coordinator(group, account,
+                   [&coordinator, shards = std::move(shards),
+                    callback = std::move(callback)](CoordinatorResult<void> current) mutable {
+                     if (!current) return callback(std::unexpected(current.error()));
+                     GroupList list;
+                     for (const ShardKey shard : shards) {
+                       for (std::string& name : coordinator.names(shard)) {
+                         const ConsumerKey key{.home = shard, .name = name};
+                         list.push_back({.name = std::move(name),
+                                         .protocol_type = coordinator.protocol_type(key),
+                                         .state = state_of(coordinator.phase(key)),
+                                         .type = coordinator.is_incremental(key) ? kIncrementalType
+                                                                                 : kClassicType});
+                       }
+                     }
+                     callback(std::move(list));
+                   });
 }
 
 // An empty filter passes everything. As in Kafka, case is ignored.
@@ -485,13 +487,9 @@ void with_view(Exchange& exchange, const std::string& name,
   with_coordinator<View>(
       exchange, name,
       [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<View> callback) {
-        coordinator.when_current([&coordinator, key, callback = std::move(callback)](
-                                     CoordinatorResult<void> current) mutable {
-          if (!current) return callback(std::unexpected(current.error()));
-          callback(coordinator.view(key));
-        });
+        callback(coordinator.view(key));
       },
-      std::move(then));
+      std::move(then), Leadership::kConfirmed);
 }
 
 std::string state_of(ConsumerMembership::Phase phase) {
@@ -686,9 +684,10 @@ void serve(Job<ListGroups>& job) {
         [&job, visible](std::optional<CoordinatorResult<GroupList>> list) {
           if (list) add_groups(job, visible, *std::move(list));
         });
-    static_cast<void>(job.router().on_group(
-        group, [shards = std::move(here), back = std::move(back)](DataGroup& data) mutable {
-          list_here(data, std::move(shards), std::move(back));
+    static_cast<void>(
+        job.router().on_group(group, [shards = std::move(here), account = job.link().account,
+                                      back = std::move(back)](DataGroup& data) mutable {
+          list_here(data, account, std::move(shards), std::move(back));
         }));
   }
 }

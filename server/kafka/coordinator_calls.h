@@ -3,6 +3,7 @@
 // How the handlers of Kafka's consumer group APIs call a consumer group's coordinator
 // (server/consumers/coordinator.h), which runs on another reactor.
 
+#include <cstdint>
 #include <expected>
 #include <functional>
 #include <optional>
@@ -17,6 +18,7 @@
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/request_context.h"
+#include "server/service/consumers.h"
 #include "server/state/shard/consumer_table.h"
 
 namespace lignum::server::kafka {
@@ -31,12 +33,16 @@ Code code_in(const CodeResult<T>& outcome) {
   return outcome ? Code::kNone : outcome.error();
 }
 
+// With kConfirmed, a majority first confirms that the coordinator still leads.
+enum class Leadership : std::uint8_t { kAssumed, kConfirmed };
+
 // Runs `use` on the reactor of the consumer group's coordinator, and `then` on the connection's.
 template <class T>
 void with_coordinator(
     Exchange& exchange, const std::string& name,
     std::move_only_function<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
-    std::move_only_function<void(CodeResult<T>)> then) {
+    std::move_only_function<void(CodeResult<T>)> then,
+    Leadership leadership = Leadership::kAssumed) {
   if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
     return then(std::unexpected(allowed.error().code));
   }
@@ -53,10 +59,19 @@ void with_coordinator(
         }
       });
   // If the group is not here, `back` reports that.
-  [[maybe_unused]] const auto sent = exchange.router().on_group(
-      home->group,
-      [key = home->key, use = std::move(use), back = std::move(back)](DataGroup& group) mutable {
-        use(group.coordinator(), key, std::move(back));
+  [[maybe_unused]] const auto sent = exchange.router().on_group_for(
+      exchange.link().account, home->group,
+      [key = home->key, account = exchange.link().account, leadership, use = std::move(use),
+       back = std::move(back)](DataGroup& group) mutable {
+        if (leadership == Leadership::kAssumed)
+          return use(group.coordinator(), key, std::move(back));
+        read_coordinator(group, std::move(account),
+                         [&group, key, use = std::move(use),
+                          back = std::move(back)](CoordinatorResult<void> current) mutable {
+                           if (!current)
+                             return back(CoordinatorResult<T>(std::unexpect, current.error()));
+                           use(group.coordinator(), key, std::move(back));
+                         });
       });
 }
 

@@ -14,7 +14,9 @@
 #include <utility>
 
 #include "net/peer/peer_message.h"
+#include "net/rpc/connection.h"
 #include "net/rpc/reactor_queue.h"
+#include "net/wire/request_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -67,6 +69,11 @@ AsioEnv::~AsioEnv() { ++*generation_; }
 Now AsioEnv::now() const { return clock_.now(); }
 
 void AsioEnv::post(Task task) { tasks_.post(std::move(task)); }
+
+void AsioEnv::run_in_slice(const std::string& account, Task task) {
+  if (!net::is_client_account(account)) return task();
+  net::run_in_slice(reactor_, account, std::move(task));
+}
 
 bool AsioEnv::submit(Pool pool, WorkPool::Item& item, const std::string& account) {
   switch (pool) {

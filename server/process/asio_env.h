@@ -67,6 +67,7 @@ class AsioEnv final : public Env {
   void disk_failed(std::string text) override;
   void report(Severity severity, std::string text) override;
   [[nodiscard]] MonotonicTime reserve_slice(MonotonicTime earliest, Duration length) override;
+  void run_in_slice(const std::string& account, Task task) override;
 
  private:
   [[nodiscard]] bool submit(Pool pool, WorkPool::Item& item, const std::string& account);

@@ -95,17 +95,23 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 
   void begin() {
     for (int i = 0; i < request_.shards_size(); ++i) reply_.add_results();
-    const auto sent = context_.router.on_group(
-        GroupId(request_.group()), [self = shared_from_this()](DataGroup& group) {
+    const auto sent = context_.router.on_group_for(
+        call_.account.name, GroupId(request_.group()),
+        [self = shared_from_this()](DataGroup& group) {
           const wire::BulkRequest& request = self->request_;
           if (!request.has_scan() && !request.offsets().linearizable()) {
             return request.has_read() ? self->begin_reads(group) : self->find_offsets(group);
           }
-          group.when_confirmed(self->call_.deadline,
-                               [self, &group](const std::expected<Done, Refusal>& confirmed) {
-                                 if (confirmed) return self->find_offsets(group);
-                                 self->respond_(failure(confirmed.error()));
-                               });
+          group.when_confirmed(
+              self->call_.deadline,
+              group.env().sliced(
+                  self->call_.account.name, [self, &group, alive = group.alive()](
+                                                const std::expected<Done, Refusal>& confirmed) {
+                    if (!confirmed) return self->respond_(failure(confirmed.error()));
+                    if (*alive && !group.replica().retired()) return self->find_offsets(group);
+                    self->respond_(
+                        failure(Error(Errc::kShuttingDown, "the replica has stopped; retry")));
+                  }));
         });
     if (!sent) respond_(failure(sent.error()));
   }
@@ -576,10 +582,11 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
         if (current != access) outcome = {.closed_time = outcome->closed_time, .reset = true};
         respond(encode_watch(*outcome, current));
       });
-  const auto sent = router.on_group(GroupId(wanted.group()),
-                                    [request = std::move(request), back](DataGroup& group) mutable {
-                                      group.changes().watch(std::move(request), std::move(*back));
-                                    });
+  const auto sent =
+      router.on_group_for(call.account.name, GroupId(wanted.group()),
+                          [request = std::move(request), back](DataGroup& group) mutable {
+                            group.changes().watch(std::move(request), std::move(*back));
+                          });
   if (!sent) (*back)(std::unexpected(sent.error()));
 }
 

@@ -116,14 +116,14 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
     return respond(resolved(router, visible_streams(router, access, call.caller), request, left));
   }
   // Only up-to-date metadata may report that a stream does not exist.
-  router.on_meta([&router, access, caller = call.caller, request = std::move(request), left,
-                  deadline = call.deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.when_current(
-        deadline, [&router, access, caller = std::move(caller), request = std::move(request), left,
-                   respond = std::move(respond)](const Result<void>& current) mutable {
-          if (!current) return respond(failure(current.error()));
-          respond(resolved(router, visible_streams(router, access, caller), request, left));
-        });
+  auto resolve = [&router, access, caller = call.caller, request = std::move(request), left,
+                  respond = std::move(respond)](const Result<void>& current) mutable {
+    if (!current) return respond(failure(current.error()));
+    respond(resolved(router, visible_streams(router, access, caller), request, left));
+  };
+  router.on_meta([deadline = call.deadline, account = call.account.name,
+                  resolve = std::move(resolve)](MetaGroup& meta) mutable {
+    meta.when_current(deadline, meta.env().sliced(std::move(account), std::move(resolve)));
   });
 }
 

@@ -21,6 +21,7 @@
 #include "net/proto/consumers.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/stream_route.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -35,6 +36,7 @@
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
+#include "server/service/consumers.h"
 #include "server/service/cursor_commit.h"
 #include "server/service/dispatch.h"
 #include "server/service/request_handlers.h"
@@ -201,7 +203,7 @@ void encode_view(const ConsumerGroupView& view, const net::RoutingTable& table,
 
 ServiceReply list_page(const Coordinator& coordinator, const ConsumerKey& key,
                        const std::string& after, const VisibleNames& visible,
-                       const net::RoutingTable& table) {
+                       const net::RoutingTable& table, net::Grant* memory) {
   wire::ConsumerGroups page;
   std::size_t bytes = 0;
   for (const std::string& name :
@@ -220,6 +222,10 @@ ServiceReply list_page(const Coordinator& coordinator, const ConsumerKey& key,
   }
   ServiceReply reply = consumers_reply();
   const std::string text = page.SerializeAsString();
+  // The reply may wait for its connection's turn behind thousands of others.
+  if (memory != nullptr) {
+    if (const auto grown = memory->grow(text.size()); !grown) return failure(grown.error());
+  }
   reply.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
   return reply;
 }
@@ -268,29 +274,31 @@ std::optional<ConsumerGroupLocation> home_for(const wire::ConsumersRequest& requ
 
 // Called on the reactor of `group`.
 void commit_in_group(DataGroup& group, const ConsumerKey& key, CursorCommit commit,
-                     std::string user, Router::TablePtr table, std::shared_ptr<Respond> back) {
+                     std::string user, const std::string& account, Router::TablePtr table,
+                     std::shared_ptr<Respond> back) {
   // A deposed leader would compare with old offsets, and stop the reader for no reason.
-  group.coordinator().when_current([&group, key, commit = std::move(commit), user = std::move(user),
-                                    table = std::move(table),
-                                    back = std::move(back)](CoordinatorResult<void> current) {
-    if (!current) return (*back)(reply_to_decision(current, group));
-    const ConsumerGroupView view = group.coordinator().view(key).value_or(ConsumerGroupView());
-    // If there are members, the coordinator's refusal is the better explanation.
-    if (view.members.members().empty()) {
-      if (const auto unmoved = commit.check(view.offsets, *table); !unmoved)
-        return (*back)(failure(unmoved.error()));
-    }
-    group.coordinator().commit(
-        key, {.user = user}, commit.offsets(),
-        [&group, back, skipped = commit.skipped()](CoordinatorResult<void> decision) {
-          ServiceReply reply = reply_to_decision(decision, group);
-          if (decision) {
-            reply.response.mutable_consumers()->mutable_skipped()->Add(skipped.begin(),
-                                                                       skipped.end());
-          }
-          (*back)(std::move(reply));
-        });
-  });
+  read_coordinator(
+      group, account,
+      [&group, key, commit = std::move(commit), user = std::move(user), table = std::move(table),
+       back = std::move(back)](CoordinatorResult<void> current) {
+        if (!current) return (*back)(reply_to_decision(current, group));
+        const ConsumerGroupView view = group.coordinator().view(key).value_or(ConsumerGroupView());
+        // If there are members, the coordinator's refusal is the better explanation.
+        if (view.members.members().empty()) {
+          if (const auto unmoved = commit.check(view.offsets, *table); !unmoved)
+            return (*back)(failure(unmoved.error()));
+        }
+        group.coordinator().commit(
+            key, {.user = user}, commit.offsets(),
+            [&group, back, skipped = commit.skipped()](CoordinatorResult<void> decision) {
+              ServiceReply reply = reply_to_decision(decision, group);
+              if (decision) {
+                reply.response.mutable_consumers()->mutable_skipped()->Add(skipped.begin(),
+                                                                           skipped.end());
+              }
+              (*back)(std::move(reply));
+            });
+      });
 }
 
 void serve_cursor_commit(const ServiceContext& context, const Call& call,
@@ -301,10 +309,11 @@ void serve_cursor_commit(const ServiceContext& context, const Call& call,
     return respond(failure(allowed.error()));
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto sent = context.router.on_group(
-      home.group, [key = home.key, commit = CursorCommit(request, *table),
-                   user = acting_user_name(*context.router.users(), call.caller), table,
-                   back](DataGroup& group) mutable {
-        commit_in_group(group, key, std::move(commit), std::move(user), table, back);
+      home.group,
+      [key = home.key, commit = CursorCommit(request, *table), account = call.account.name,
+       user = acting_user_name(*context.router.users(), call.caller), table,
+       back](DataGroup& group) mutable {
+        commit_in_group(group, key, std::move(commit), std::move(user), account, table, back);
       });
   if (!sent) (*back)(failure(sent.error()));
 }
@@ -321,6 +330,7 @@ void call_coordinator(const ServiceContext& context, const Call& call, Router::T
   const auto sent = context.router.on_group(
       home->group,
       [key = home->key, request = call.request.consumers(), offsets = *std::move(offsets),
+       account = call.account.name, memory = call.memory,
        visible =
            VisibleNames{.group = visible_streams(context.router, context.access, call.caller,
                                                  Permission::kGroup),
@@ -334,16 +344,29 @@ void call_coordinator(const ServiceContext& context, const Call& call, Router::T
         if (request.has_forget()) return coordinator.forget(key, callback);
         if (request.has_set_offsets())
           return coordinator.commit(key, {.user = user}, offsets, callback);
-        coordinator.when_current([&coordinator, key, after = request.list().after(), visible, table,
-                                  callback, back](CoordinatorResult<void> current) {
-          if (!current) return callback(current);
-          (*back)(list_page(coordinator, key, after, visible, *table));
-        });
+        read_coordinator(
+            group, account,
+            [&coordinator, key, memory, after = request.list().after(), visible, table, callback,
+             back](CoordinatorResult<void> current) {
+              if (!current) return callback(current);
+              (*back)(list_page(coordinator, key, after, visible, *table, memory.get()));
+            });
       });
   if (!sent) (*back)(failure(sent.error()));
 }
 
 }  // namespace
+
+void read_coordinator(DataGroup& group, std::string account, CoordinatorCallback<void> read) {
+  auto if_leading = [&group, alive = group.alive(),
+                     read = std::move(read)](CoordinatorResult<void> current) mutable {
+    if (!*alive) return;
+    // A replica that has lost the leadership while it waited for the slice has no members.
+    read(group.replica().admitting() ? current
+                                     : std::unexpected(CoordinatorError::kNotCoordinator));
+  };
+  group.coordinator().when_current(group.env().sliced(std::move(account), std::move(if_leading)));
+}
 
 void serve_consumers(const ServiceContext& context, const Call& call, Respond respond) {
   const wire::ConsumersRequest& request = call.request.consumers();

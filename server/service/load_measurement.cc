@@ -125,8 +125,8 @@ double load_of(const wire::AppendRate& rate) {
   return static_cast<double>(rate.bytes()) + kBatchLoad * rate.batches();
 }
 
-void measure_node(const ServiceContext& context, std::optional<StreamId> stream,
-                  std::function<void(wire::NodeLoad)> done) {
+void measure_node(const ServiceContext& context, const net::Account& account,
+                  std::optional<StreamId> stream, std::function<void(wire::NodeLoad)> done) {
   wire::NodeLoad load;
   load.set_node(context.info.node_id);
   const auto [used, all] = context.info.disk_use();
@@ -143,10 +143,11 @@ void measure_node(const ServiceContext& context, std::optional<StreamId> stream,
   for (const auto& [id, hosted_group] : *hosted_groups) {
     GroupPart& part = groups->parts[index++];
     part.replica.set_group(id.value());
-    const auto sent = context.router.on_group(id, [groups, stream, &part](DataGroup& group) {
-      measure_group(group, stream, part);
-      groups->one_done();
-    });
+    const auto sent =
+        context.router.on_group_for(account.name, id, [groups, stream, &part](DataGroup& group) {
+          measure_group(group, stream, part);
+          groups->one_done();
+        });
     if (!sent) groups->one_done();
   }
   groups->one_done();
@@ -167,7 +168,7 @@ void measure_cluster(const ServiceContext& context, const std::string& stream,
       nodes->one_done();
     };
     if (node.value() == context.info.node_id) {
-      measure_node(context, route == nullptr ? std::nullopt : std::optional(route->id),
+      measure_node(context, account, route == nullptr ? std::nullopt : std::optional(route->id),
                    [nodes, &part = nodes->parts[i]](wire::NodeLoad load) {
                      part.load = std::move(load);
                      nodes->one_done();

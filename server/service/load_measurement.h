@@ -20,8 +20,8 @@ struct ServiceContext;
 
 // Reports all shards of `stream` that had appends. Without a stream, reports the 100 busiest shards
 // of each group, but no more than fit into a reply.
-void measure_node(const ServiceContext& context, std::optional<StreamId> stream,
-                  std::function<void(wire::NodeLoad)> done);
+void measure_node(const ServiceContext& context, const net::Account& account,
+                  std::optional<StreamId> stream, std::function<void(wire::NodeLoad)> done);
 
 struct ClusterLoad {
   // The loads of the nodes that replied.

@@ -239,18 +239,20 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
     storage::SpaceAccounts& accounts = stat->accounts.at(static_cast<std::size_t>(next));
     wire::GroupStatus& group = *reply.mutable_groups(next++);
     group.set_group(id.value());
-    const auto sent = router.on_group(id, [stat, &group, &accounts](const DataGroup& data) {
-      const ReplicaStatus status = data.status();
-      accounts = status.usage.accounts;
-      encode_group(status, stat->corruption_bytes_max, group);
-      group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
-      group.set_compaction_dirty_bytes(data.compaction_dirty_bytes());
-      for (const auto& [key, shard] : data.state().shards()) {
-        if (const auto tier = data.tier_usage(key)) add_tier_usage(*tier, *group.mutable_tier());
-      }
-      if (data.disk_full()) stat->disk_full = true;
-      stat->one_done();
-    });
+    const auto sent = router.on_group_for(
+        call.account.name, id, [stat, &group, &accounts](const DataGroup& data) {
+          const ReplicaStatus status = data.status();
+          accounts = status.usage.accounts;
+          encode_group(status, stat->corruption_bytes_max, group);
+          group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
+          group.set_compaction_dirty_bytes(data.compaction_dirty_bytes());
+          for (const auto& [key, shard] : data.state().shards()) {
+            if (const auto tier = data.tier_usage(key))
+              add_tier_usage(*tier, *group.mutable_tier());
+          }
+          if (data.disk_full()) stat->disk_full = true;
+          stat->one_done();
+        });
     if (!sent) {
       group.set_role("halted");
       group.set_corruption(cut_text(hosted_group->corruption(), stat->corruption_bytes_max));

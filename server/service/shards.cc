@@ -323,7 +323,7 @@ void serve_section(const ServiceContext& context, Call call, Respond respond) {
       const net::StreamRoute* const known = table->find(request.load().stream());
       stream = known == nullptr ? StreamId() : known->id;
     }
-    return measure_node(context, stream, [back](wire::NodeLoad load) {
+    return measure_node(context, call.account, stream, [back](wire::NodeLoad load) {
       ServiceReply response;
       *response.response.mutable_section()->mutable_load() = std::move(load);
       (*back)(std::move(response));

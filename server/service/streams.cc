@@ -55,6 +55,7 @@ struct Description {
   // The shard that the client needs, and why this node cannot describe it.
   std::optional<std::uint32_t> wanted;
   std::optional<Refusal> refusal;
+  std::string account;
   // Per shard.
   std::size_t error_bytes_max = 0;
   std::atomic<std::size_t> open{1};
@@ -154,9 +155,10 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
   };
   // The first page has waited already.
   if (!call.request.list_streams().after().empty()) return list({});
-  router.on_meta([by, list = std::move(list)](MetaGroup& meta) mutable {
-    meta.when_current(by, std::move(list));
-  });
+  router.on_meta(
+      [by, account = call.account.name, list = std::move(list)](MetaGroup& meta) mutable {
+        meta.when_current(by, meta.env().sliced(std::move(account), std::move(list)));
+      });
 }
 
 namespace {
@@ -227,21 +229,22 @@ PendingStatus locate_shard(const Router& router, const net::StreamRoute& stream,
           .has_older = sections.size() > 1};
 }
 
-// Fills in the shards of one group. It takes one task, because tasks are charged to no account.
+// Fills in the shards of one group.
 void describe_shards(const Router& router, GroupId id, const std::vector<PendingStatus>& shards,
                      const std::shared_ptr<Description>& description) {
-  const auto sent = router.on_group(id, [&router, description, shards](DataGroup& group) {
-    for (const auto& [status, stored, has_older] : shards) {
-      const auto outcome = group.shard_status(stored);
-      if (!outcome) description->note_refusal(status->shard(), outcome.error());
-      encode_status(outcome, description->error_bytes_max, *status);
-      if (outcome && has_older) {
-        add_older(router, net::shard_of(stored), description, *status);
-      } else {
-        description->one_done();
-      }
-    }
-  });
+  const auto sent = router.on_group_for(
+      description->account, id, [&router, description, shards](DataGroup& group) {
+        for (const auto& [status, stored, has_older] : shards) {
+          const auto outcome = group.shard_status(stored);
+          if (!outcome) description->note_refusal(status->shard(), outcome.error());
+          encode_status(outcome, description->error_bytes_max, *status);
+          if (outcome && has_older) {
+            add_older(router, net::shard_of(stored), description, *status);
+          } else {
+            description->one_done();
+          }
+        }
+      });
   if (sent) return;
   for (const PendingStatus& shard : shards) {
     description->note_refusal(shard.status->shard(), sent.error());
@@ -256,7 +259,7 @@ void describe_shards(const Router& router, GroupId id, const std::vector<Pending
 
 // Describes a stream from the local metadata.
 void describe_known(const Router& router, const wire::DescribeStreamRequest& request,
-                    Respond respond) {
+                    const std::string& account, Respond respond) {
   const std::string& name = request.name();
   const auto table = router.table();
   const net::StreamRoute* stream = table->find(name);
@@ -270,6 +273,7 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
   }
   auto description = std::make_shared<Description>();
   if (request.has_shard()) description->wanted = request.shard();
+  description->account = account;
   description->respond = std::move(respond);
   wire::DescribeStreamReply& reply = *description->result.response.mutable_describe_stream();
   encode_stream(*stream, *reply.mutable_stream());
@@ -309,15 +313,15 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
       const auto grown = call.memory->grow(stream->shards.size() * kShardBytes);
       if (!grown) return respond(failure(grown.error()));
     }
-    return describe_known(router, request, std::move(respond));
+    return describe_known(router, request, call.account.name, std::move(respond));
   }
   // Only up-to-date metadata may report that a stream does not exist.
-  router.on_meta([&router, request, deadline = call.deadline,
+  router.on_meta([&router, request, deadline = call.deadline, account = call.account.name,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.when_current(deadline, [&router, request, respond = std::move(respond)](
+    meta.when_current(deadline, [&router, request, account, respond = std::move(respond)](
                                     const Result<void>& current) mutable {
       if (!current) return respond(failure(current.error()));
-      describe_known(router, request, std::move(respond));
+      describe_known(router, request, account, std::move(respond));
     });
   });
 }

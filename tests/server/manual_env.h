@@ -136,11 +136,19 @@ class ManualEnv final : public Env {
     world_.reports.push_back(std::move(text));
   }
 
+  void run_in_slice(const std::string& account, Task task) override {
+    sliced_for_ = account;
+    task();
+  }
+  // Returns the account of the last run_in_slice() since the previous call, or an empty string.
+  std::string take_sliced_account() { return std::exchange(sliced_for_, {}); }
+
  private:
   friend class ManualWorld;
   ManualWorld& world_;
   std::optional<MonotonicTime> wake_;
   std::function<void()> on_wake_;
+  std::string sliced_for_;
 };
 
 inline std::unique_ptr<ManualEnv> ManualWorld::make_env() {

@@ -7,8 +7,10 @@
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <memory>
+#include <string>
 #include <thread>
 
+#include "net/rpc/fair_cpu_scheduler.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
@@ -42,6 +44,18 @@ TEST_F(AsioEnvTest, OnlyTheLastRequestOfATimerCallbackCounts) {
   env_.wake_at(due);
   io_.run();
   EXPECT_EQ(calls, 3);
+}
+
+TEST_F(AsioEnvTest, OthersOvertakeAUserWhoHasUsedUpItsSlice) {
+  std::string order;
+  for (const std::string account : {"eve", "eve", "ada", "__node", "__node"}) {
+    env_.run_in_slice(account, [&order, account] {
+      order += account.front();
+      std::this_thread::sleep_for(net::FairCpuScheduler::kQuantum);
+    });
+  }
+  io_.run();
+  EXPECT_EQ(order, "ea__e");
 }
 
 TEST_F(AsioEnvTest, CompletionsRunAndAreDestroyedOnTheReactor) {

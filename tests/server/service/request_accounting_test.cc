@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
@@ -18,12 +19,16 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/router.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/forward.h"
 #include "server/service/search.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/query/count_types.h"
+#include "tests/server/manual_env.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
@@ -93,6 +98,31 @@ TEST_F(RequestAccounting, QueuedReadIsDroppedIfItsClientHasLeft) {
     EXPECT_EQ(reply.value().payload.size(), closed ? 0U : 1U);
     EXPECT_EQ(testing::code_of(reply), closed ? Errc::kCancelled : Errc{});
   }
+}
+
+TEST_F(RequestAccounting, CostlyRequestsRunInTheTimeSliceOfTheirUser) {
+  const StreamId stream(create("app"));
+  const Router& router = node->host().router();
+  const GroupId data_group = router.table()->find(stream)->shards.front();
+  wire::Request request;
+  request.set_account("eve");
+  const auto account_on = [&](GroupId group) {
+    auto& env = dynamic_cast<testing::ManualEnv&>(router.hosted_group(group)->env());
+    env.take_sliced_account();
+    node->send_as(Caller::node(), request);
+    node->world.run();
+    return env.take_sliced_account();
+  };
+  request.mutable_list_streams();
+  EXPECT_EQ(account_on(kMetaGroup), "eve");
+  request.mutable_resolve()->set_linearizable(true);
+  EXPECT_EQ(account_on(kMetaGroup), "eve");
+  request.mutable_describe_stream()->set_name("app");
+  EXPECT_EQ(account_on(data_group), "eve");
+  request.mutable_watch()->set_group(data_group.value());
+  EXPECT_EQ(account_on(data_group), "eve");
+  request.mutable_stat();
+  EXPECT_EQ(account_on(data_group), "eve");
 }
 
 TEST_F(RequestAccounting, ReadEndsOnceItHasRewrittenFourMebibytes) {
