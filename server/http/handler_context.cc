@@ -89,6 +89,16 @@ Result<std::string> ClusterState::json(Client& client, const NodeStat& own, Deta
   return seen_.at(detail);
 }
 
+std::size_t consumer_group_bytes(const ConsumerGroup& group) {
+  std::size_t bytes =
+      2 * sizeof group + group.name.size() + group.shards.capacity() * sizeof(ConsumerGroup::Shard);
+  for (const auto& shard : group.shards) bytes += shard.stream.size() + shard.member.size();
+  for (const auto& member : group.members) {
+    bytes += sizeof member + member.id.size() + member.instance.size() + member.client.size();
+  }
+  return bytes;
+}
+
 bool ConsumerLags::in_use() const { return router_.table()->find(kConsumersStream) != nullptr; }
 
 ConsumerLags::Groups ConsumerLags::groups() {
@@ -102,7 +112,13 @@ ConsumerLags::Groups ConsumerLags::groups() {
     // The list takes several rounds of requests, and each has its own time limit.
     auto requested = std::async(std::launch::async, [&client] {
       set_thread_name("http-consumers");
-      return client.list_consumers({});
+      std::size_t bytes = 0;
+      return client.list_admitted_consumers(
+          {}, [&bytes](const ConsumerGroup& group) -> Result<void> {
+            bytes += consumer_group_bytes(group);
+            if (bytes <= kBytesMax) return {};
+            return fail(Errc::kTooLarge, "the consumer groups have too many shards");
+          });
     });
     if (requested.wait_for(kTimeout) != std::future_status::ready) client.cancel();
     if (auto listed = requested.get(); listed && !listed->missing) {

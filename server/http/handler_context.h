@@ -63,6 +63,9 @@ class ClusterState {
   std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
 };
 
+// Returns the memory that a listed consumer group takes.
+[[nodiscard]] std::size_t consumer_group_bytes(const ConsumerGroup& group);
+
 // Caches all consumer groups and their lag for the metrics. The nodes are queried at most once per
 // kFreshFor. Thread-safe.
 class ConsumerLags {
@@ -75,13 +78,16 @@ class ConsumerLags {
 
   // False until the cluster has had a consumer group. Contacts no other node.
   [[nodiscard]] bool in_use() const;
-  // Returns the consumer groups, or null if they cannot be listed within kTimeout. May block for
-  // that long. Does not check permissions.
+  // Returns the consumer groups, or null if they cannot be listed within kTimeout and kBytesMax.
+  // May
+  // block for that long. Does not check permissions.
   [[nodiscard]] Groups groups() EXCLUDES(mutex_);
 
  private:
   static constexpr std::chrono::seconds kFreshFor{5};
   static constexpr std::chrono::seconds kTimeout{2};
+  // Enough for about 100,000 shards.
+  static constexpr std::size_t kBytesMax = std::size_t{32} << 20;
 
   const Router& router_;
   const InternalClients& clients_;

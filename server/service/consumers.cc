@@ -46,8 +46,9 @@ namespace lignum::server {
 
 namespace {
 
-// A page ends with the consumer group that exceeds this.
-constexpr std::size_t kConsumersPageBytes = std::size_t{1} << 20;
+// A page ends with the consumer group that exceeds this. An HTTP request holds a page of each of
+// the 16 shards before it can charge their contents.
+constexpr std::size_t kConsumersPageBytes = std::size_t{64} << 10;
 
 ServiceReply consumers_reply() {
   ServiceReply reply;

@@ -7,6 +7,7 @@ import base64
 import contextlib
 import http.client
 import pathlib
+import re
 import struct
 import sys
 import unittest
@@ -146,6 +147,25 @@ class Forwarding(secrets_test.Case):
         waiting = self.park(self.entry, self.ada, [{**self.forwarded, CLUSTER: {40: 1 << 40}}])
         self.assertEqual(self.entry.get("/v1/streams/%ff", self.eve).status, 400)
         self.assertIsNone(code_of(ask(waiting, {**self.forwarded, DESCRIBE: {1: "app"}})))
+
+
+class ConsumerLists(secrets_test.Case):
+    def test_list_that_is_far_larger_than_the_stored_offsets_ends_early(self):
+        node = self.start("first", "--limits-memory", "192MiB")
+        node.add_user("ada", "--admin")
+        eve = node.add_user("eve", "--read", "app", "--group", "*")
+        node.logctl("streams", "create", "app", "--shards", "1000")
+        node.logctl("consumers", "seek", "first", "app/0", "--from", "start")
+        connection = node.native(eve)
+        commit = {1: {1: connection.stream("app")[0], 3: 0}}
+        send(connection, [{secrets_test.CONSUMERS: {1: f"g{n}", 120: commit}} for n in range(3000)])
+        self.assertEqual({code_of(receive(connection)) for _ in range(3000)}, {None})
+        self.assertIn(b"lignum_consumer_lag_known 0", node.get("/metrics", eve).read())
+        self.assertIn(node.get("/v1/consumers", eve).status, (413, 429))
+        process = pathlib.Path(f"/proc/{node.process.pid}")
+        # Sanitizers multiply the memory of a process.
+        if not re.search(rb"__[at]san_init", (process / "exe").read_bytes()):
+            self.assertLess(int(re.search(r"VmHWM:\s+(\d+)", (process / "status").read_text())[1]), 256 << 10)
 
 
 if __name__ == "__main__":

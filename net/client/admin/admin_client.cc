@@ -623,7 +623,7 @@ std::future<CallResult> request_page(AdminClient& client, std::string_view name,
 
 // Adds the consumer groups of one shard, whose first page has already been requested.
 Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResult> first,
-                       std::vector<ConsumerGroup>& groups) {
+                       const std::function<Result<void>(ConsumerGroup)>& add) {
   std::string after;
   for (CallResult result = first.get();; result = request_page(client, {}, shard, after).get()) {
     if (result.error) return std::unexpected(*result.error);
@@ -636,7 +636,7 @@ Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResu
       // The names must ascend, or a faulty server could keep this loop running forever.
       if (info.name() <= after) return std::unexpected(unexpected_reply());
       after = info.name();
-      groups.push_back(consumers_of(info));
+      TRY(add(consumers_of(info)));
     }
     if (!page.more() || page.groups().empty()) return {};
   }
@@ -763,6 +763,11 @@ Result<Offset> offset_for(AdminClient& client, const wire::StreamInfo& stream, S
 }  // namespace
 
 Result<ConsumerList> AdminClient::list_consumers(std::string_view name) {
+  return list_admitted_consumers(name, [](const ConsumerGroup&) { return Result<void>(); });
+}
+
+Result<ConsumerList> AdminClient::list_admitted_consumers(std::string_view name,
+                                                          const AdmitConsumers& admit) {
   TRY_ASSIGN(home, find_home(*this, name, {}));
   std::vector<std::pair<ShardKey, std::future<CallResult>>> requested;
   for (int number = 0; home && number < home->shards_size(); ++number) {
@@ -773,9 +778,15 @@ Result<ConsumerList> AdminClient::list_consumers(std::string_view name) {
     }
   }
   ConsumerList list;
+  Result<void> admitted;
+  const auto add = [&](ConsumerGroup group) {
+    admitted = admit(list.groups.emplace_back(std::move(group)));
+    return admitted;
+  };
   std::vector<std::uint32_t> silent;
   for (auto& [shard, first] : requested) {
-    const auto added = add_pages(*this, shard, std::move(first), list.groups);
+    const auto added = add_pages(*this, shard, std::move(first), add);
+    TRY(admitted);
     if (added) continue;
     silent.push_back(shard.shard.value());
     if (!list.missing) list.missing = added.error();

@@ -56,6 +56,11 @@ class AdminClient : public Client {
   Result<NewKey> add_key(std::string_view user) override;
   Result<void> remove_key(std::string_view user, std::uint32_t number) override;
   Result<ConsumerList> list_consumers(std::string_view name) override;
+  // Like list_consumers(), but passes each consumer group to `admit` as it arrives, and stops at
+  // its first error. One stored offset lists all shards of its stream, so the list can be a
+  // thousand times larger than the state, and a node must not collect it unchecked.
+  using AdmitConsumers = std::function<Result<void>(const ConsumerGroup&)>;
+  Result<ConsumerList> list_admitted_consumers(std::string_view name, const AdmitConsumers& admit);
   Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                      const TailStart& to) override;
   Result<void> forget_consumers(std::string_view name) override;

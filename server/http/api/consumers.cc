@@ -46,22 +46,23 @@ Result<std::string> consumer_group_name(Exchange& exchange) {
 // Lists consumer groups, and charges the request for them and for their JSON.
 Result<ConsumerList> charged_consumer_groups(const HandlerContext& backend, std::string_view name) {
   constexpr std::size_t kEntryBytes = 1024;
-  TRY_ASSIGN(list, backend.client.list_consumers(name));
-  for (const ConsumerGroup& group : list.groups) {
-    const std::size_t shard_bytes = name.empty() ? sizeof(ConsumerGroup::Shard) : kEntryBytes;
-    TRY(backend.memory.add((1 + group.members.size()) * kEntryBytes +
-                           group.shards.size() * shard_bytes));
-  }
-  return list;
+  // Covers the pages that have arrived, and the one that is being decoded.
+  constexpr std::size_t kPagesBytes = std::size_t{2} << 20;
+  if (name.empty()) TRY(backend.memory.add(kPagesBytes));
+  return backend.client.list_admitted_consumers(name, [&](const ConsumerGroup& group) {
+    const std::size_t entries = 1 + group.members.size() + (name.empty() ? 0 : group.shards.size());
+    return backend.memory.add(consumer_group_bytes(group) + entries * kEntryBytes);
+  });
 }
 
 // Returns an empty consumer group if there is none of this name.
 Result<ConsumerGroup> consumer_group_or_empty(const HandlerContext& backend,
                                               std::string_view name) {
-  auto listed = backend.client.list_consumers(name);
+  auto listed = backend.client.list_admitted_consumers(name, [&](const ConsumerGroup& group) {
+    return backend.memory.add(consumer_group_bytes(group));
+  });
   if (!listed && listed.error().code() == Errc::kNotFound) return ConsumerGroup();
   TRY_ASSIGN(list, std::move(listed));
-  TRY(backend.memory.add(list.groups.at(0).shards.size() * sizeof(ConsumerGroup::Shard)));
   return std::move(list.groups.at(0));
 }
 
