@@ -179,6 +179,9 @@ struct Rejections {
   std::atomic<std::uint64_t> rate_limited_requests = 0;
 };
 
+// Blocks until `account` gets a unit of `parsers`. The holder must only compute, and never wait.
+[[nodiscard]] net::Grant wait_for_parser(const net::Budget& parsers, const std::string& account);
+
 // The dependencies of one request's handler.
 struct HandlerContext {
   // A cluster client that bootstraps from this node, so every node serves every stream and requests
@@ -217,6 +220,14 @@ struct HandlerContext {
   // the write may proceed, and otherwise the HTTP reply that refuses it.
   std::function<std::optional<Reply>(std::uint64_t bytes)> admit_write;
   Rejections& rejections;
+  // Limits how many handlers decode bodies or run ingest rules at once. The system shares the cores
+  // by thread, so one user's 128 workers would otherwise get nearly all of them.
+  const net::Budget& parsers;
+
+  // Waits for the user's turn in `parsers`, which lasts until the result is destroyed.
+  [[nodiscard]] net::Grant take_parser() const {
+    return wait_for_parser(parsers, client.watchdog().account());
+  }
 
   // Returns the result of `parse`, which decodes the records of the body. If memory is short, waits
   // and parses again, so that a burst of writes is delayed rather than refused.
@@ -224,7 +235,10 @@ struct HandlerContext {
   [[nodiscard]] auto parse_body(const Parse& parse) const -> decltype(parse()) {
     const std::size_t before = memory.used();
     while (true) {
-      auto parsed = parse();
+      auto parsed = [&] {
+        const net::Grant parser = take_parser();
+        return parse();
+      }();
       if (!parsed) memory.remove(memory.used() - before);
       memory.trim();
       if (parsed || parsed.error().code() != Errc::kOverloaded) return parsed;

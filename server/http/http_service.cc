@@ -269,7 +269,8 @@ class HttpService::Impl final : public Application {
          .memory = memory,
          .wait_for_memory = [&] { return wait_for_memory(pool, exchange, memory, deadline); },
          .admit_write = [&](std::uint64_t bytes) { return admit_write(exchange, bytes); },
-         .rejections = rejections_},
+         .rejections = rejections_,
+         .parsers = parsers_},
         exchange);
   }
 
@@ -280,6 +281,10 @@ class HttpService::Impl final : public Application {
   RecentLines recent_lines_;
   const net::Budget append_buffer_ = net::Budget(
       {.name = "append buffer", .units = ClientOptions().buffer_bytes_max, .bytes = true});
+  // As large as the search pool, so that one user can keep all cores busy. It is a separate pool,
+  // because writes must not wait for searches.
+  const net::Budget parsers_ =
+      net::Budget({.name = "parser", .units = deps_.node.budgets.searches.options().units});
   Rejections rejections_;
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{deps_.node.router, clients_};

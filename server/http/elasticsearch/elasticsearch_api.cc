@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/http/elasticsearch/bulk_decoder.h"
@@ -158,6 +159,7 @@ Result<void> warn_of_ignored_setup(const HandlerContext& backend, const Exchange
   const auto warn = [&](std::string_view what, std::string_view advice) {
     backend.log.note_ignored(exchange.caller(), what, fmt::to_string(fmt::join(path, "/")), advice);
   };
+  const net::Grant parser = backend.take_parser();
   Content content(backend.memory);
   std::string_view body = exchange.request().body;
   if (!body.empty()) {

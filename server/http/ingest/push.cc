@@ -30,6 +30,7 @@
 #include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "net/wire/memory_meter.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -452,13 +453,16 @@ Result<RequestAppender::Outcome> append_new(const HandlerContext& backend,
                                             std::vector<PushRecord> records) {
   std::vector<bool> dropped(records.size());
   bool has_rules = false;
+  std::optional<net::Grant> parser;
   for (std::size_t i = 0; i < records.size(); ++i) {
     if (i == 0 || records[i].stream != records[i - 1].stream)
       has_rules = runner.select(records[i].stream);
     if (!has_rules) continue;
+    if (!parser) parser = backend.take_parser();
     TRY_ASSIGN(is_kept, apply_rules_to(records[i].record, runner, kBatchBytesMax, backend.memory));
     dropped[i] = !is_kept;
   }
+  parser.reset();
   RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
   ingest::RecordSplitter parts(writer_name());
   for (std::size_t i = 0; i < records.size(); ++i) {
@@ -543,7 +547,9 @@ Result<RequestAppender::Outcome> append_deduplicated(const HandlerContext& backe
   for (PushRecord& sent : batch.records) appends[numbers.at(sent.stream)].add(std::move(sent));
   for (const auto& [name, number] : numbers) {
     TRY(appends[number].skip_known(backend.client, name, duplicates));
-    if (runner.select(name)) TRY(appends[number].apply_rules(runner, backend.memory));
+    if (!runner.select(name)) continue;
+    const net::Grant parser = backend.take_parser();
+    TRY(appends[number].apply_rules(runner, backend.memory));
   }
   RequestAppender::Outcome outcome;
   for (std::size_t i = 0; i < appends.size() && !outcome.error; i += kTogetherMax) {
