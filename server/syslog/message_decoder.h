@@ -2,6 +2,7 @@
 
 // Turns the frames of one syslog sender into records, each with the name of its stream.
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -28,6 +29,10 @@ struct Message {
   // The writer has run the ingest rules of `stream`, and those of the fallback stream.
   bool has_own_rules = false;
   bool has_fallback_rules = false;
+  // The writer has left the message to a later round. Its bytes have counted against the quota.
+  bool is_postponed = false;
+  // The time that the rules have taken for its sender in the writer's current round.
+  std::chrono::nanoseconds* rule_time = nullptr;
   // Shared by the parts of a long message, and null otherwise. Only the writer accesses the state.
   std::shared_ptr<ingest::FragmentState> fragments = nullptr;
 };

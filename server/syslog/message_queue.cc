@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <list>
+#include <ranges>
 #include <utility>
 #include <vector>
 
@@ -22,6 +23,7 @@ MessageQueue::MessageQueue(std::size_t bytes, Counters& counters)
       counters_(counters) {}
 
 void MessageQueue::push(const net::Account& sender, Entry entry) {
+  entry.sender = sender;
   counters_.queued += entry.chunk.count;
   counters_.malformed += entry.chunk.malformed;
   const MutexLock lock(mutex_);
@@ -67,6 +69,17 @@ std::vector<MessageQueue::Entry> MessageQueue::take(std::size_t bytes_max) {
     }
   }
   return taken;
+}
+
+void MessageQueue::put_back(std::vector<Entry> taken) {
+  for (Entry& entry : std::views::reverse(taken)) {
+    std::erase_if(entry.chunk.messages, [](const Message& each) { return !each.is_postponed; });
+    if (entry.chunk.messages.empty()) continue;
+    const MutexLock lock(mutex_);
+    std::list<Entry>& waiting = entries_[entry.sender];
+    if (waiting.empty()) turns_.push_back(entry.sender);
+    waiting.push_front(std::move(entry));
+  }
 }
 
 void MessageQueue::close() {

@@ -25,6 +25,8 @@ class MessageQueue {
   struct Entry {
     Chunk chunk;
     net::Grant memory;
+    // Set by the queue.
+    net::Account sender{};
   };
 
   // `counters` must outlive the queue.
@@ -43,6 +45,9 @@ class MessageQueue {
   // quarter of the queue's size. The senders take turns, and the entries of each stay in order.
   // Returns none only if the queue is closed and empty. `bytes_max` must be positive.
   [[nodiscard]] std::vector<Entry> take(std::size_t bytes_max) EXCLUDES(mutex_);
+  // Returns the postponed messages in a result of take() to the front of their senders' queues, and
+  // frees the entries that have none.
+  void put_back(std::vector<Entry> taken) EXCLUDES(mutex_);
   void close() EXCLUDES(mutex_);
 
  private:

@@ -26,6 +26,7 @@
 #include "net/ingest/record_builder.h"
 #include "net/ingest/rule_runner.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -54,6 +55,9 @@ constexpr std::chrono::days kNoDeadline{365};
 constexpr std::chrono::milliseconds kRetryPause{500};
 // A shorter outage, such as an election, is not worth a warning.
 constexpr std::chrono::seconds kStallReportAfter{5};
+// How long the rules may work for one sender in a round. Turns that count only bytes are not fair,
+// because a crafted message can cost a thousand times more than another of its size.
+constexpr std::chrono::milliseconds kRuleTimePerSender{200};
 
 Caller caller_for(const std::string& user) {
   Caller caller = Caller::node();
@@ -161,10 +165,14 @@ void MessageWriter::run() {
     if (entries.empty()) break;
     Messages messages;
     std::uint64_t bytes = 0;
+    std::map<net::Account, std::chrono::nanoseconds> rule_times;
     for (MessageQueue::Entry& entry : entries) {
+      std::chrono::nanoseconds& rule_time = rule_times[entry.sender];
       for (Message& message : entry.chunk.messages) {
         messages.push_back(&message);
-        bytes += ingest::quota_bytes(message.record);
+        message.rule_time = &rule_time;
+        if (!std::exchange(message.is_postponed, false))
+          bytes += ingest::quota_bytes(message.record);
       }
     }
     // A shutdown ends this wait, because the messages would be lost.
@@ -172,6 +180,7 @@ void MessageWriter::run() {
           State::kStopping);
     write(std::move(messages));
     extra_parts_.clear();
+    deps_.queue.put_back(std::move(entries));
   }
   const MutexLock lock(mutex_);
   state_ = State::kDone;
@@ -241,7 +250,10 @@ Result<std::size_t> MessageWriter::apply_rules(Messages& messages,
   TRY_ASSIGN(rules, deps_.node.ingest_rules->current(deps_.node, kRetryPause));
   // The runner must see every fragment, because a rule may come or go within a message.
   bool needs_runner = !rules->all().empty();
-  for (const Message* const message : messages) needs_runner |= message->fragments != nullptr;
+  for (const Message* const message : messages) {
+    // If the last rule is deleted within a round, no message may overtake a postponed one.
+    needs_runner |= message->fragments != nullptr || *message->rule_time >= kRuleTimePerSender;
+  }
   if (!needs_runner) return messages.size();
   ingest::RuleRunner runner(rules);
   Messages kept;
@@ -250,6 +262,11 @@ Result<std::size_t> MessageWriter::apply_rules(Messages& messages,
   // A rule can enlarge a message a hundredfold, so a round is sent in portions.
   for (std::size_t bytes = 0; next != messages.end() && bytes < kBatchBytesMax; ++next) {
     Message& message = **next;
+    // The time only grows, so all later messages of the sender are postponed too, and stay in
+    // order.
+    message.is_postponed = !message.has_own_rules && *message.rule_time >= kRuleTimePerSender;
+    if (message.is_postponed) continue;
+    const Clock::time_point began = Clock::now();
     // A redirection must not bypass the masks of either stream. It may happen only in a later
     // attempt, in which no rule may run a second time.
     const std::string& destination = destinations.at(message.stream);
@@ -261,6 +278,7 @@ Result<std::size_t> MessageWriter::apply_rules(Messages& messages,
     message.has_fallback_rules |= destination != message.stream;
     const std::size_t first = kept.size();
     apply_rules_to(message, runner, kept);
+    *message.rule_time += Clock::now() - began;
     for (const Message* part : std::span(kept).subspan(first))
       bytes += ingest::quota_bytes(part->record);
   }

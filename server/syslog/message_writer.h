@@ -80,7 +80,7 @@ class MessageWriter {
   // Returns the client, which is new if the last one has failed or its credentials are outdated.
   [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> connect() EXCLUDES(mutex_);
   // Runs the ingest rules on the first messages, unless an earlier attempt has. Removes those that
-  // are dropped, and returns the number that may be sent.
+  // are dropped or postponed, and returns the number that may be sent.
   [[nodiscard]] Result<std::size_t> apply_rules(Messages& messages,
                                                 const Destinations& destinations);
   // Runs the selected rules on one message, and adds what remains of it to `kept`.

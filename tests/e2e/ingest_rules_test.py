@@ -232,6 +232,20 @@ class Users(RulesCase):
         self.assertEqual(wait_until(lambda: self.messages("in-unknown"), "the message"), ["*** password=***"])
 
 
+class SlowRules(RulesCase):
+    def test_syslog_sender_overtakes_the_crafted_messages_of_another(self):
+        self.rule("slow", "in-slow", '| mask "a.*b|a"')
+        self.logctl("streams", "create", "in-slow", "--shards", "1")
+        address = "127.0.0.1", syslog_port(self.node, "tcp")
+        with socket.create_connection(address) as flood, socket.create_connection(address, 60, ("127.0.0.2", 0)) as other:
+            flood.sendall("".join(f"<14>1 - web1 slow - - - {n} {'a' * 16000}\n" for n in range(100)).encode())
+            wait_until(lambda: self.messages("in-slow"), "the first round")
+            other.sendall(b"<14>1 - web2 slow - - - other\n")
+            words = [record["msg"].split()[0] for record in self.wait_for_records("in-slow", 101)]
+        self.assertNotEqual(words[-1], "other")
+        self.assertEqual([int(word) for word in words if word != "other"], list(range(100)))
+
+
 class Retries(RulesCase):
     """Repeats requests that were stored only in part, under other rules."""
 
