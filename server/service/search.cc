@@ -147,17 +147,17 @@ std::optional<query::Query> Search::query() {
   return query_;
 }
 
-query::SinkFactory Search::sinks(net::MemoryMeter& memory) {
+query::SinkFactory Search::sinks(net::MemoryMeter& memory) const {
   if (!by_) return nullptr;
   const CountBy& by = *by_;
   if (by.stages.empty()) return [&by] { return std::make_unique<query::CountSink>(by); };
   const auto compile = [&](std::string_view stages) -> query::SinkFactory {
-    // LogQL charges its memory to the job, so each job parses it.
+    // Compiled stages are charged to the job, so each job parses them.
     if (logql::is_range_request(stages)) return logql::range_sinks(stages, memory);
-    const MutexLock lock(mutex_);
-    if (!std::exchange(parsed_stages_, true)) pipeline_ = query::parse_pushed_stages(stages);
-    if (!pipeline_) return nullptr;
-    return [&by, pipeline = *pipeline_] {
+    auto parsed = query::parse_pushed_stages(
+        stages, [&memory](std::size_t bytes) { return memory.add(bytes); });
+    if (!parsed) return nullptr;
+    return [&by, pipeline = *std::move(parsed)] {
       // The stages never drop groups. Instead, the scan limits their state.
       return std::make_unique<query::PipelineExecutor>(
           pipeline, query::PipelineOptions{.resolution = by.interval,

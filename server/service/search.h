@@ -32,7 +32,6 @@
 #include "storage/log/log.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/sink.h"
-#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 
 namespace lignum::server {
@@ -61,7 +60,7 @@ class Search {
   [[nodiscard]] std::optional<query::Query> query() EXCLUDES(mutex_);
   // Compiles the aggregation for one job. The result is empty if the client must aggregate.
   // `memory` must outlive it, and the result of scan_options().
-  [[nodiscard]] query::SinkFactory sinks(net::MemoryMeter& memory) EXCLUDES(mutex_);
+  [[nodiscard]] query::SinkFactory sinks(net::MemoryMeter& memory) const;
   // Returns the options that all jobs have in common.
   [[nodiscard]] ScanOptions scan_options(net::MemoryMeter& memory) const;
   // Records that were appended at or after this time are not wanted.
@@ -90,8 +89,6 @@ class Search {
   net::Grant query_memory_ GUARDED_BY(mutex_);
   bool parsed_ GUARDED_BY(mutex_) = false;
   std::optional<query::Query> query_ GUARDED_BY(mutex_);
-  bool parsed_stages_ GUARDED_BY(mutex_) = false;
-  std::optional<query::Pipeline> pipeline_ GUARDED_BY(mutex_);
   wire::SearchStats stats_ GUARDED_BY(mutex_);
 };
 

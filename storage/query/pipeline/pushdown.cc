@@ -32,7 +32,7 @@ namespace lignum::query {
 
 namespace {
 
-std::optional<Pipeline> parse_on_node(std::string_view stages, const MemoryCheck& charge = {}) {
+std::optional<Pipeline> parse_on_node(std::string_view stages, const MemoryCheck& charge) {
   // Half of what the regular expressions of one query may take.
   constexpr std::size_t kParsedBytesMax = std::size_t{16} << 20;
   const std::size_t bytes = Pipeline::memory_bound(stages);
@@ -129,8 +129,8 @@ std::optional<CountBy> pushdown_request(const Pipeline& pipeline, const TimeZone
   return by;
 }
 
-std::optional<Pipeline> parse_pushed_stages(std::string_view stages) {
-  std::optional<Pipeline> pipeline = parse_on_node(stages);
+std::optional<Pipeline> parse_pushed_stages(std::string_view stages, const MemoryCheck& charge) {
+  std::optional<Pipeline> pipeline = parse_on_node(stages, charge);
   if (pipeline && !pipeline->is_mergeable()) pipeline.reset();
   return pipeline;
 }

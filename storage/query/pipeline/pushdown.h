@@ -28,8 +28,9 @@ namespace lignum::query {
                                                       const TimeZone& zone);
 
 // Parses CountBy::stages on a node. Returns nothing if the node cannot or should not run them; the
-// client then does.
-[[nodiscard]] std::optional<Pipeline> parse_pushed_stages(std::string_view stages);
+// client then does. `charge` is asked for their memory before they are compiled.
+[[nodiscard]] std::optional<Pipeline> parse_pushed_stages(std::string_view stages,
+                                                          const MemoryCheck& charge = {});
 
 // Returns a request to omit the records that the first `where` after a parser rejects. It is empty
 // if there is no such stage.

@@ -13,6 +13,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -28,7 +29,6 @@
 #include "storage/format/compression.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/query/count_types.h"
-#include "tests/server/manual_env.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
@@ -79,6 +79,17 @@ TEST_F(RequestAccounting, PatternOfAnInternalSearchIsChargedToItsUser) {
   net::Grant rest = pool.try_acquire({.name = "ada"}, 0).value();
   rest.overdraw(pool.options().units);
   EXPECT_FALSE(Search(*context, call).query().has_value());
+}
+
+TEST_F(RequestAccounting, PatternsOfAnAggregationAreChargedToItsJob) {
+  Call call{.request = testing::read_request(1, 0, 0), .payload = {}, .caller = Caller::node()};
+  auto& spec = *call.request.mutable_read()->mutable_aggregate();
+  spec.set_stages(R"(| where path:~"a.b" | stats count() by host)");
+  spec.set_stages_version(kPipelineStateVersion);
+  net::Grant grant = pool.try_acquire({.name = "eve"}, 0).value();
+  net::MemoryMeter memory(grant, {});
+  EXPECT_TRUE(Search(*context, call).sinks(memory));
+  EXPECT_GE(memory.used(), std::size_t{512} << 10);
 }
 
 TEST_F(RequestAccounting, QueuedReadIsDroppedIfItsClientHasLeft) {
