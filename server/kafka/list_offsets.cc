@@ -14,6 +14,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -90,11 +91,16 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
       part.response->error = link.draining ? Code::kNotLeaderOrFollower : Code::kRequestTimedOut;
       return false;
     }
+    // Covers the batches of a step until this connection has had its turn to examine them.
+    const auto memory = std::make_shared<net::Grant>(
+        link.shared->options.budgets.memory.try_acquire({.name = link.account}, 0).value());
     Call call{.request = {},
               .payload = {},
               .deadline = deadline_,
               .caller = link.caller,
-              .cancelled = link.closed};
+              .cancelled = link.closed,
+              .account = {.name = link.account},
+              .memory = memory};
     wire::ReadRequest& read = *call.request.mutable_read();
     read.set_stream(part.shard.stream.value());
     read.set_shard(part.shard.shard.value());
@@ -106,12 +112,12 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
     call.search = Search::of(exchange_.broker().node, call);
     // Not through call_node(): the client gets no records, so its read quota is not charged.
     serve_in_sections(exchange_.router(), std::move(call),
-                      exchange_.back<ServiceReply>(
-                          [self = shared_from_this(), &part](std::optional<ServiceReply> response) {
-                            take(part, response ? *std::move(response)
-                                                : failure(Error(Errc::kNotLeader, "no reply")));
-                            if (!self->read_on(part)) self->begin_next();
-                          }));
+                      exchange_.back<ServiceReply>([self = shared_from_this(), &part,
+                                                    memory](std::optional<ServiceReply> response) {
+                        take(part, response ? *std::move(response)
+                                            : failure(Error(Errc::kNotLeader, "no reply")));
+                        if (!self->read_on(part)) self->begin_next();
+                      }));
     return true;
   }
 
