@@ -20,6 +20,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/stream_route.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -95,6 +96,16 @@ void check_again(const Exchange& exchange, const std::string& name, CodeResult<T
   if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
     outcome = std::unexpected(allowed.error().code);
   }
+}
+
+// The memory of a view, and of the response that is made from it.
+std::size_t view_bytes(const ConsumerGroupView& view) {
+  constexpr std::size_t kOffsetBytes = 256;
+  // A decoded message takes several times its encoded size.
+  std::size_t bytes = 6 * view.members.ByteSizeLong();
+  for (const auto& [shard, committed] : view.offsets)
+    bytes += kOffsetBytes + 3 * committed.text.size();
+  return bytes;
 }
 
 // Some clients send an empty string instead of null.
@@ -484,12 +495,27 @@ Code denial_code(CoordinatorError denial) {
 void with_view(Exchange& exchange, const std::string& name,
                std::move_only_function<void(CodeResult<std::optional<ConsumerGroupView>>)> then) {
   using View = std::optional<ConsumerGroupView>;
+  // The request's own grant cannot be used on the coordinator's reactor.
+  const auto memory = std::make_shared<net::Grant>(
+      exchange.link()
+          .shared->options.budgets.memory.try_acquire({.name = exchange.link().account}, 0)
+          .value());
   with_coordinator<View>(
       exchange, name,
-      [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<View> callback) {
-        callback(coordinator.view(key));
+      [memory](Coordinator& coordinator, const ConsumerKey& key,
+               CoordinatorCallback<View> callback) {
+        View view = coordinator.view(key);
+        // Clients retry after this error.
+        if (view && !memory->grow(view_bytes(*view)))
+          return callback(std::unexpected(CoordinatorError::kUnavailable));
+        callback(std::move(view));
       },
-      std::move(then), Leadership::kConfirmed);
+      [&exchange, memory, then = std::move(then)](CodeResult<View> view) mutable {
+        exchange.memory.overdraw(memory->units());
+        *memory = {};
+        then(std::move(view));
+      },
+      Leadership::kConfirmed);
 }
 
 std::string state_of(ConsumerMembership::Phase phase) {

@@ -15,12 +15,16 @@ import unittest
 import secrets_test
 from secrets_test import crc32c, decode, encode, wait_for
 # secrets_test has added this module's directory to the path.
+from admin import array
+from clients.raw import pack, text
 from hostile_clients import batch
 
 # Field numbers in client.proto.
 ID, DEADLINE, FORWARD_TO, FAILURE = 1, 2, 5, 2
 APPEND, READ, DESCRIBE, PING, CLUSTER, WATCH = 14, 15, 19, 24, 27, 51
 TOO_LARGE, OVERLOADED = 4, 14
+# An error code of Kafka.
+COORDINATOR_NOT_AVAILABLE = 15
 # Longer than any test, so that a request which ends has not just expired.
 LONG_MS = 300_000
 # Native.ask() uses the ID 1.
@@ -150,6 +154,25 @@ class Forwarding(secrets_test.Case):
 
 
 class ConsumerLists(secrets_test.Case):
+    def test_kafka_offsets_are_charged_when_they_are_fetched(self):
+        node = self.start("first", "--limits-memory", "192MiB")
+        ada = node.add_user("ada", "--admin")
+        node.logctl("streams", "create", "app", "--shards", "100")
+        node.logctl("consumers", "seek", "group", "app", "--from", "start")
+        kafka = node.kafka(ada)
+        offsets = array([pack("iq", shard, 0) + text("x" * 4000) for shard in range(100)])
+        commit = text("group") + pack("i", -1) + text("") + pack("q", -1) + array([text("app") + offsets])
+        wait_for(lambda: kafka.ask(8, 2, commit).read()[-1] == 0)
+
+        def error_of_fetch():
+            return kafka.ask(9, 2, text("group") + pack("i", -1)).read()[-1]
+        self.assertEqual(error_of_fetch(), 0)
+        # Waiting reads with a pattern take the user's share, until less than one more would fit.
+        connection = node.native(ada)
+        send(connection, 100 * [{READ: {1: connection.stream("app")[0], 5: LONG_MS, 10: 'a:~"b"'}}])
+        self.assertEqual(code_of(receive(connection)), OVERLOADED)
+        self.assertEqual(error_of_fetch(), COORDINATOR_NOT_AVAILABLE)
+
     def test_list_that_is_far_larger_than_the_stored_offsets_ends_early(self):
         node = self.start("first", "--limits-memory", "192MiB")
         node.add_user("ada", "--admin")
