@@ -317,6 +317,8 @@ std::future<net::CallResult> AuthorizedClient::send_request_async(wire::Request 
                                                                   std::optional<ShardKey> shard,
                                                                   net::Retry retry,
                                                                   Payload payload) {
+  // The caller will wait for the reply. Only a listing keeps its slot; see visible_streams().
+  if (!request.has_list_streams()) watchdog_.release_slot();
   request.set_acts_for(user_);
   request.set_account(watchdog_.account());
   set_origin(authenticator_.node().router, caller_, request);

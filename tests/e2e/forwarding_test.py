@@ -21,7 +21,7 @@ from hostile_clients import batch
 
 # Field numbers in client.proto.
 ID, DEADLINE, FORWARD_TO, FAILURE = 1, 2, 5, 2
-APPEND, READ, DESCRIBE, PING, CLUSTER, WATCH = 14, 15, 19, 24, 27, 51
+APPEND, READ, CREATE, DESCRIBE, PING, CLUSTER, WATCH = 14, 15, 17, 19, 24, 27, 51
 TOO_LARGE, OVERLOADED = 4, 14
 # An error code of Kafka.
 COORDINATOR_NOT_AVAILABLE = 15
@@ -151,6 +151,19 @@ class Forwarding(secrets_test.Case):
         waiting = self.park(self.entry, self.ada, [{**self.forwarded, CLUSTER: {40: 1 << 40}}])
         self.assertEqual(self.entry.get("/v1/streams/%ff", self.eve).status, 400)
         self.assertIsNone(code_of(ask(waiting, {**self.forwarded, DESCRIBE: {1: "app"}})))
+
+
+class StreamPatterns(secrets_test.Case):
+    def test_costly_pattern_has_the_limits_of_a_search(self):
+        node = self.start("first", "--limits-query-timeout", "1s")
+        connection = node.native(node.add_user("ada", "--admin"))
+        for number in range(10):
+            connection.ask({CREATE: {1: f"s{number}" + "a" * 240, 2: 1}})
+        eve = node.add_user("eve", "--read", "*", "--search-cpu", "1%")
+        pattern = "*[" + "b" * 60000 + "]"
+        self.assertIn(b"limits.query_timeout", node.get(f"/v1/streams?match={pattern}", eve).read())
+        self.assertIn(b"took too long", node.get(f"/v1/streams/{pattern}/records", eve).read())
+        self.assertEqual(node.get("/v1/streams?match=s*", eve).status, 200)
 
 
 class ConsumerLists(secrets_test.Case):

@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -20,6 +21,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum {
 
@@ -62,23 +64,43 @@ bool are_all_patterns(const std::vector<std::string>& names) {
   return std::ranges::all_of(names, is_pattern);
 }
 
+Result<void> pace_patterns(std::span<const std::string> patterns, std::string_view name) {
+  // This much costs about the same as listing the stream, which does not count as a search.
+  constexpr std::size_t kOrdinaryWork = 4096;
+  std::size_t work = 0;
+  for (const std::string& pattern : patterns) work += pattern.size() * name.size();
+  if (work <= kOrdinaryWork || query::may_continue(work)) return {};
+  return fail(Errc::kCancelled,
+              "matching the names of the streams was canceled or took too long; use fewer or "
+              "shorter patterns");
+}
+
 Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::string>& names) {
   TRY_ASSIGN(known, client.list_streams());
   SelectedStreams chosen;
+  std::vector<std::string> patterns;
+  std::set<std::string_view> literals;
   for (const std::string& name : names) {
-    const bool pattern = is_pattern(name);
-    bool found = false;
-    for (const StreamDescription& stream : known) {
-      // An unreadable stream that is named explicitly is refused later, with the reason.
-      const bool matches =
-          pattern ? !stream.unreadable && pattern_selects(name, stream) : stream.name == name;
-      if (!matches) continue;
+    if (is_pattern(name)) {
+      patterns.push_back(name);
+    } else {
+      literals.insert(name);
+    }
+  }
+  for (const StreamDescription& stream : known) {
+    TRY(pace_patterns(patterns, stream.name));
+    const auto selects = [&](const std::string& pattern) {
+      return pattern_selects(pattern, stream);
+    };
+    // An unreadable stream that is named explicitly is refused later, with the reason.
+    if (literals.erase(stream.name) > 0 ||
+        (!stream.unreadable && std::ranges::any_of(patterns, selects))) {
       chosen.emplace_hint(chosen.end(), stream.name, stream.id);
-      found = true;
     }
-    if (!found && !pattern) {
+  }
+  for (const std::string& name : names) {
+    if (literals.contains(name))
       return fail(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
-    }
   }
   return chosen;
 }

@@ -5,6 +5,7 @@
 
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +38,12 @@ inline constexpr std::string_view kAllLogs = "*:logs";
 
 // Like matches_pattern(), but also accepts kAllLogs. It ignores whether the stream is readable.
 [[nodiscard]] bool pattern_selects(const std::string& pattern, const StreamDescription& stream);
+
+// Call this before matching a name against `patterns`, which can take minutes for all streams. If
+// the work is unusually large, reports it to the thread's MatchGuard, so that an HTTP request has
+// the limits of a search. Fails with kCancelled if that guard has failed.
+[[nodiscard]] Result<void> pace_patterns(std::span<const std::string> patterns,
+                                         std::string_view name);
 
 using SelectedStreams = std::map<std::string, StreamId>;
 

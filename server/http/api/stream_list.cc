@@ -123,8 +123,10 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
   TRY_ASSIGN(streams, listing.only ? streams_called(backend, *listing.only)
                                    : backend.client.visible_streams());
   std::erase_if(streams, [&listing](const StreamDescription& stream) {
-    return listing.match && !pattern_selects(*listing.match, stream);
+    return listing.match && !(pace_patterns({&*listing.match, 1}, stream.name) &&
+                              pattern_selects(*listing.match, stream));
   });
+  TRY(backend.client.watchdog().status());
   if (listing.limit) body += fmt::format(R"("total":{},)", streams.size());
   if (listing.by_size) {
     backend.client.measure_streams(streams);

@@ -93,6 +93,7 @@ Result<std::vector<std::string>> loki_streams(Client& client, const logql::LokiQ
   TRY_ASSIGN(known, client.list_streams());
   std::vector<std::string> names;
   for (const StreamDescription& stream : known) {
+    TRY(pace_patterns(query.streams, stream.name));
     const bool named = query.streams.empty() ||
                        std::ranges::any_of(query.streams, [&](const std::string& pattern) {
                          return matches_pattern(pattern, stream.name);
