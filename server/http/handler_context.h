@@ -79,8 +79,7 @@ class ConsumerLags {
   // False until the cluster has had a consumer group. Contacts no other node.
   [[nodiscard]] bool in_use() const;
   // Returns the consumer groups, or null if they cannot be listed within kTimeout and kBytesMax.
-  // May
-  // block for that long. Does not check permissions.
+  // May block for that long. Does not check permissions.
   [[nodiscard]] Groups groups() EXCLUDES(mutex_);
 
  private:

@@ -29,6 +29,7 @@
 #include "storage/format/compression.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/query/count_types.h"
+#include "tests/server/manual_env.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
