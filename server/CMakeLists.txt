@@ -26,6 +26,7 @@ lignum_library(lignum_state
     state/shard/compaction_state.cc
     state/shard/record_age_tracker.cc
     state/shard/consumer_table.cc
+    state/shard/dropped_shards.cc
     state/shard/producer_table.cc
     state/shard/retention.cc
     state/shard/shard_state_codec.cc

@@ -400,6 +400,7 @@ class Restore {
   // are taken from the groups.
   Result<void> find_sections() {
     const auto table = metadata_.table();
+    std::map<GroupId, net::ListCoverage> bundled;
     for (const GroupId group : metadata_.data_groups()) {
       const auto found = groups_.find(group.value());
       if (found == groups_.end()) continue;
@@ -415,18 +416,32 @@ class Restore {
       TRY(net::check_coverage(list, state));
       if (lists_sublists(list)) TRY(find_offloaded(state));
       select_streams(state);
-      for (const schema::BundleRecord& entry : list.bundles()) TRY(skip_losses(group, entry));
+      for (const schema::BundleRecord& entry : list.bundles()) {
+        TRY(skip_losses(group, entry));
+        net::cover(bundled[group], entry);
+      }
     }
     for (const net::StreamRoute* const stream : table->streams()) {
       if (is_selected(*stream)) ++outcome_.streams;
       for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
         const ShardKey key{.stream = stream->id, .shard = ShardNumber(number)};
-        Sections& parts = shards_[key];
-        if (parts.empty()) parts[0] = {.group = stream->shards[number]};
-        metadata_.set_sections(key, join(parts));
+        list_sections(key, stream->shards[number], bundled[stream->shards[number]]);
       }
     }
     return {};
+  }
+
+  // Writes a shard's sections to the metadata, which places it in `group`. `bundled` has the
+  // offsets in that group's bundles.
+  void list_sections(ShardKey key, GroupId group, const net::ListCoverage& bundled) {
+    Sections& parts = shards_[key];
+    // A shard with records but no state was dropped, and a recovery from a lost quorum has undone
+    // the deletion of its stream. The records stay deleted.
+    const bool dropped =
+        parts.empty() && (bundled.contains(key) || bundled.contains(net::compacted_log_of(key)));
+    if (parts.empty()) parts[0] = {.group = group};
+    metadata_.set_sections(key, join(parts));
+    if (dropped) shards_.erase(key);
   }
 
   // Adds the compacted logs of a group to its shards. The shard's record and its ShardEnd were read

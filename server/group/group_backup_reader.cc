@@ -29,6 +29,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/consumer_table.h"
+#include "server/state/shard/dropped_shards.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "server/state/shard/tier_table.h"
@@ -133,6 +134,8 @@ GroupBackupReader::Pages GroupBackupReader::pages_after(const std::string& after
     if (page->more || key <= after_key) return;
     // A restore builds the tier from the backup's list, which is newer.
     if (shards_ != nullptr && TierTable::owns_key(key)) return;
+    // A restore writes no records of dropped shards to the disk, so it need not know them.
+    if (shards_ != nullptr && DroppedShards::owns_key(key)) return;
     auto retained = backup_value(key, value);
     if (!retained) return;
     // The ShardEnd of a shard repeats its erased offsets.

@@ -114,10 +114,11 @@ class Node:
 
     def start(self):
         """Returns False if the node exits instead."""
+        groups = [] if "--groups" in self.flags else ["--groups", "1"]
         with self.log_file.open("wb") as output:
             self.process = subprocess.Popen(
                 [PROGRAMS / "logd", "--data", self.data, "--listen", f"127.0.0.1:{self.port}",
-                 "--http", "127.0.0.1:0", "--groups", "1", *self.flags], stderr=output)
+                 "--http", "127.0.0.1:0", *groups, *self.flags], stderr=output)
         self.case.addCleanup(self.process.wait)
         self.case.addCleanup(self.process.kill)
         wait_for(lambda: "ready: " in self.log() or self.process.poll() is not None, self.log)
@@ -134,9 +135,9 @@ class Node:
     def log(self):
         return self.log_file.read_text(errors="replace")
 
-    def run(self, *words, token=None, stdin=""):
+    def run(self, *words, token=None, stdin="", timeout="30s"):
         return subprocess.run([PROGRAMS / "logctl", "--token-file", token or self.token, "-e",
-                               self.endpoint, "--timeout", "30s", *words], input=stdin,
+                               self.endpoint, "--timeout", timeout, *words], input=stdin,
                               capture_output=True, text=True, timeout=100, check=False)
 
     def logctl(self, *words, **options):

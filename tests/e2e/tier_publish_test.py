@@ -111,6 +111,66 @@ class LargeMetadata(secrets_test.Case):
         self.assertGreater(page(b"")[0][applied], first[applied])
 
 
+class UndoneDeletion(secrets_test.Case):
+    STREAMS = "plain", "compacted", "grown", "moved", "tiered"
+
+    def fill(self, node, store):
+        def first_shard(name):
+            return json.loads(node.logctl("streams", "describe", name, "-o", "json"))["shards"][0]
+
+        def is_offloaded():
+            node.run("backups", "create", store)
+            return all(first_shard(name).get("tier", {}).get("offloaded_records") for name in ("kept", "tiered"))
+
+        flags = {"compacted": ["--compact"], "tiered": ["--local-retention=0s"], "kept": ["--local-retention=0s"]}
+        for name in "kept", *self.STREAMS:
+            node.logctl("streams", "create", name, "--shards", "1", *flags.get(name, []))
+        # The old records remain in the backup only beside those of a live stream.
+        group = first_shard("tiered")["group"]
+        if first_shard("kept")["group"] != group:
+            node.logctl("shards", "move", "kept/0", "--to", str(group))
+        for name in "kept", "tiered":
+            node.logctl("append", name, stdin=LINES)
+        wait_for(is_offloaded, node.log)
+        node.logctl("streams", "set", "grown", "--shards", "2")
+        node.logctl("shards", "move", "moved/0", "--to", str(3 - first_shard("moved")["group"]))
+        for name in self.STREAMS:
+            node.logctl("append", name, "--key", "k", stdin=LINES)
+
+    def test_shards_stay_closed_and_backups_remain_usable(self):
+        store, earlier = self.directory / "store", self.directory / "earlier"
+        store.mkdir()
+        node = self.start("first", "--backup-url", store, "--groups", "2")
+        self.fill(node, store)
+        node.stop()
+        shutil.copytree(node.data, earlier)
+        self.assertTrue(node.start())
+        for name in self.STREAMS:
+            node.logctl("streams", "delete", name, "--yes")
+        node.stop()
+        # Only group 0 goes back in time.
+        for part in "groups/0", "snapshots/0", "state":
+            shutil.rmtree(node.data / part)
+            shutil.copytree(earlier / part, node.data / part)
+        self.assertTrue(node.start(), node.log())
+        wait_for(lambda: "delete it again" in node.log(), node.log)
+        for name in self.STREAMS:
+            wait_for(lambda name=name: "delete it again" in node.run("read", name, timeout="300ms").stderr, node.log)
+        node.logctl("append", "kept", stdin="later\n")
+        node.logctl("backups", "create", store)
+        node.stop()
+
+        subprocess.run([secrets_test.PROGRAMS / "logd", "restore", store, "--data", self.directory / "restored",
+                        "--token-file", node.token, "--old-cluster-is-gone"], check=True)
+        restored = self.start("restored", "--backup-url", store, "--groups", "2")
+        self.assertEqual(restored.logctl("read", "kept", "-o", "raw"), LINES + "later\n")
+        # The restored tier still lists the old records, which keeps the shard closed.
+        wait_for(lambda: "delete it again" in restored.run("read", "tiered", timeout="300ms").stderr, restored.log)
+        restored.logctl("backups", "create", store)
+        # The command first waits for the size of the closed shard.
+        restored.logctl("streams", "delete", "tiered", "--yes", timeout="5s")
+
+
 if __name__ == "__main__":
     secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
     unittest.main()

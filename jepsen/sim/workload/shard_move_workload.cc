@@ -31,6 +31,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::jepsen {
 
@@ -241,20 +242,17 @@ void ShardMoveWorkload::note(GroupId group, ShardKey stored, const server::Shard
   Seen& seen = at->second;
   if (seen.group != group || seen.first != section.first)
     return violation(stored, "has begun twice");
-  // A late message can open a dropped section again, without its records. It then skips the offsets
-  // that the tier still lists, and one more, which is neither an append nor a trim.
-  const bool reopened = seen.stream_deleted && section.start == section.next &&
-                        section.last_append == section.before_first &&
-                        section.next <= seen.next + 1;
-  if (!reopened) {
-    seen.start = std::max(seen.start, section.start);
-    seen.next = std::max(seen.next, section.next);
-    if (section.next > section.first && section.last_append <= section.after)
-      return violation(stored, "has records from before its time");
-  }
+  seen.start = std::max(seen.start, section.start);
+  seen.next = std::max(seen.next, section.next);
   seen.last_append = std::max(seen.last_append, section.last_append);
   seen.sealed = seen.sealed || section.successor.has_value();
-  // A leader that has not learned of the deletion seals a reopened section at its former end.
+  if (section.next > section.first && section.last_append <= section.after) {
+    return violation(stored, "has records from before its time");
+  }
+  // A late message can open a section again that was dropped at feature level 1, without its
+  // records. A leader that has not learned of the deletion then seals it at its former end.
+  const bool reopened = nodes_.front()->plan().feature_level < kPermanentDropsLevel &&
+                        seen.stream_deleted && section.next == section.first;
   if (section.successor && section.successor->first != (reopened ? seen.next : section.next)) {
     return violation(stored, "does not end at its seal");
   }

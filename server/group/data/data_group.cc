@@ -50,6 +50,7 @@
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/footer_set.h"
@@ -66,11 +67,6 @@ Refusal not_applied(ProposalOutcome outcome) {
   }
   return {.error = Error(Errc::kUnknownOutcome,
                          "the entry was proposed, but may or may not have been committed")};
-}
-
-Error not_open(ShardKey shard) {
-  return {Errc::kUnavailable, fmt::format("shard {}/{} is not open here yet; retry",
-                                          shard.stream.value(), shard.shard.value())};
 }
 
 // The node that took the request may not know yet that the stream is compacted.
@@ -280,8 +276,9 @@ bool DataGroup::is_in_transition(ShardKey shard) const {
   }
   // A leadership transfer may be aborted.
   if (replica_.core().transferring() || mover_.pauses_appends()) return true;
-  return state_->find(shard) == nullptr ? !hooks_.is_deleted(shard.stream)
-                                        : admission_.is_sealing(shard);
+  return state_->find(shard) == nullptr
+             ? !hooks_.is_deleted(shard.stream) && !state_->was_dropped(shard)
+             : admission_.is_sealing(shard);
 }
 
 void DataGroup::drain_queue() {
@@ -566,7 +563,7 @@ bool DataGroup::finds_compacted(const Shard& shard, const OffsetsRequest& reques
 void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply,
                              storage::FooterSet footers) {
   const Shard* shard = state_->find(request.shard);
-  if (shard == nullptr) return reply(refuse(not_open(request.shard)));
+  if (shard == nullptr) return reply(refuse(state_->not_open(request.shard)));
   const bool offloaded = ShardHistory::finds_offloaded(*shard, request);
   if (!offloaded && !finds_compacted(*shard, request)) {
     OffsetsOutcome found = offsets_now(*shard, request, footers);
@@ -617,7 +614,7 @@ void DataGroup::when_confirmed(MonotonicTime deadline, Reply<Done> reply) {
 
 std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key) const {
   const Shard* shard = state_->find(key);
-  if (shard == nullptr) return refuse(not_open(key));
+  if (shard == nullptr) return refuse(state_->not_open(key));
   ShardStatusOutcome status{.bounds = bounds_of(*shard),
                             .bytes = shard_bytes(key, *shard),
                             .last_append = shard->last_append,
@@ -648,7 +645,7 @@ void DataGroup::trim(ShardKey key, Offset before, TrimCause cause, MonotonicTime
                      Reply<TrimOutcome> reply, storage::FooterSet footers) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const Shard* shard = state_->find(key);
-  if (shard == nullptr) return reply(refuse(not_open(key)));
+  if (shard == nullptr) return reply(refuse(state_->not_open(key)));
   if (shard->compaction) return reply(refuse(deleted_only_by_compaction()));
   if (shard->successor) {
     if (before > shard->successor->first)
@@ -702,7 +699,7 @@ void DataGroup::admit_erase(const EraseRequest& request, Reply<Done> reply) {
 
 Result<void> DataGroup::check_erase(const EraseRequest& request) const {
   const Shard* const shard = state_->find(request.shard);
-  if (shard == nullptr) return std::unexpected(not_open(request.shard));
+  if (shard == nullptr) return std::unexpected(state_->not_open(request.shard));
   if (shard->compaction) return std::unexpected(deleted_only_by_compaction());
   const Offset last(request.offsets.end_offset().value() - 1);
   if (shard->successor && last >= shard->successor->first) {
@@ -831,21 +828,25 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
 
 Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSettings>& wanted) {
   std::optional<LogId> last;
-  const auto is_stored = [this](ShardKey key) {
-    storage::FooterSet none;
-    return reader_.history().find_time(key, WallTime(), none).has_value();
-  };
+  bool warned = false;
   for (const ShardSettings& settings : wanted) {
     const Shard* shard = state_->find(settings.key);
     if (shard != nullptr && shard->retention_ms == settings.retention_ms &&
         shard->retention_bytes == settings.retention_bytes) {
       continue;
     }
+    // An error would fail the creations and deletions of other streams.
+    if (mover_.stays_closed(settings.key)) {
+      if (!std::exchange(warned, true)) {
+        env_.report(Severity::kWarn,
+                    fmt::format("stream '{}': {}", hooks_.name_of(settings.key.stream),
+                                dropped_shard_error(settings.key).message()));
+      }
+      continue;
+    }
     if (shard == nullptr && state_->shards().size() >= ShardState::kShardsMax) {
       return fail(Errc::kOverloaded, "the group has reached its shard limit");
     }
-    // The log must not have an offset twice. An error would fail the deletions of other streams.
-    if (shard == nullptr && settings.may_reuse_offsets && is_stored(settings.key)) continue;
     // New retention settings for an open shard may free space on a full disk.
     const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kFreesSpace;
     Payload command = encode_open_shard(settings);
@@ -871,10 +872,11 @@ void DataGroup::open_shards(const std::vector<ShardSettings>& wanted, MonotonicT
 }
 
 Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& table) {
+  const bool permanent = router_.feature_level() >= kPermanentDropsLevel;
   std::optional<LogId> last;
   for (const auto& [key, shard] : state_->shards()) {
     if (!table.is_deleted(key.stream)) continue;
-    TRY_ASSIGN(id, propose_command(encode_drop_shard(key), EntryUse::kFreesSpace));
+    TRY_ASSIGN(id, propose_command(encode_drop_shard(key, permanent), EntryUse::kFreesSpace));
     admission_.dropping(key, id);
     last = id;
   }

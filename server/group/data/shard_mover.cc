@@ -32,6 +32,7 @@
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/stream_growth.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -372,11 +373,24 @@ void ShardMover::take(Payload command, MonotonicTime deadline, Reply<Done> reply
   if (deps_.state.find(stored) != nullptr) {
     return reply(Done{});
   }
+  if (stays_closed(stored)) return reply(refuse(dropped_shard_error(stored)));
   // Appends to the shard wait for this entry, so it may use the reserve of a full disk. Its append
   // time must follow the seal even if this node's clock is behind, or a merged tail would return
   // the new records before the old ones (invariant H2).
   reply_when_applied(deps_.propose(std::move(command), EntryUse::kFreesSpace, after + Duration(1)),
                      deadline, std::move(reply));
+}
+
+bool ShardMover::stays_closed(ShardKey stored) const {
+  // A follower can have batches of a section whose opening it has yet to apply.
+  if (!deps_.replica.admitting() || deps_.state.find(stored) != nullptr) return false;
+  // A drop at feature level 1 leaves no trace but the records that have yet to be purged.
+  const auto has_batches = [this](ShardKey key) {
+    storage::FooterSet none;
+    return deps_.replica.log().find_time(key, WallTime(), none).has_value();
+  };
+  return deps_.state.was_dropped(stored) || has_batches(stored) ||
+         has_batches(net::compacted_log_of(stored));
 }
 
 void ShardMover::reply_when_applied(const Result<LogId>& id, MonotonicTime deadline,

@@ -110,8 +110,10 @@ class ShardMover {
   // append time, is too far ahead of this node's clock.
   void offer(WallTime append_time, MonotonicTime deadline, Reply<Done> reply);
   // Proposes, in the new group, the TakeShard command that the old group has sent. Replies once the
-  // section is open, immediately if it already is.
+  // section is open, immediately if it already is. Refuses a section that stays_closed().
   void take(Payload command, MonotonicTime deadline, Reply<Done> reply);
+  // True if the leader must not open the section, because the group has dropped it (invariant G2).
+  [[nodiscard]] bool stays_closed(ShardKey stored) const;
   // Wraps `reply` so that a success is delayed until a proposed seal of the section, if there is
   // one, has been applied. It becomes a failure if that has not happened by `deadline`.
   [[nodiscard]] Reply<Done> after_seal(ShardKey stored, MonotonicTime deadline, Reply<Done> reply);

@@ -269,12 +269,7 @@ void ShardReader::hold(ParkedRead read, MonotonicTime collect_until) {
 void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
                            storage::FooterSet footers) {
   const auto bounds = bounds_of_(request.shard);
-  if (!bounds) {
-    return reply(
-        refuse(Errc::kUnavailable,
-               fmt::format("shard {}/{} is not open in group {}", request.shard.stream.value(),
-                           request.shard.shard.value(), replica_.group().value())));
-  }
+  if (!bounds) return reply(refuse(history_.state().not_open(request.shard)));
   if (request.from < bounds->start) {
     reply(std::unexpected(
         Refusal{.error = Error(Errc::kTrimmed,

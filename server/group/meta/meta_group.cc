@@ -76,23 +76,6 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
   }
 }
 
-// A forced recovery may have undone the deletion of a stream, whose records some replicas still
-// store. This has no effect on the shards that are open.
-void avoid_used_offsets(const MetaState& state, GroupShards& shards) {
-  for (auto& [group, wanted] : shards) {
-    for (ShardSettings& settings : wanted) {
-      const Offset unused = state.unused_offset(settings.key.stream);
-      if (unused == Offset()) continue;
-      const ShardKey shard = net::shard_of(settings.key);
-      const net::StreamRoute* const stream = state.table()->find(shard);
-      // The metadata fixes where sections begin, and an added shard may simply be new.
-      settings.may_reuse_offsets = stream == nullptr || stream->moved.contains(shard.shard) ||
-                                   stream->growth_of(shard.shard) != nullptr;
-      if (!settings.may_reuse_offsets) settings.start = unused;
-    }
-  }
-}
-
 // Validates the settings that a request gives for a stream with `shards` shards, and returns them
 // in canonical form. Only those can differ from an existing stream.
 Result<net::StreamSettings> requested_settings(const CreateStreamRequest& request,
@@ -458,7 +441,6 @@ void MetaGroup::reconcile_now(MonotonicTime deadline, Reply<Done> done) {
   auto changed = before != nullptr ? changed_shards(*table, *before) : std::nullopt;
   const bool all = !changed;
   GroupShards shards = all ? all_shards(*table) : *std::move(changed);
-  avoid_used_offsets(*state_, shards);
   // Skip groups that could not be opened, so that they do not cause endless retries.
   std::erase_if(shards, [this](const auto& each) {
     const HostedGroup* const hosted_group = router_.hosted_group(each.first);
@@ -556,7 +538,6 @@ void MetaGroup::settle_shards(const net::StreamRoute& stream, MonotonicTime dead
                               Reply<Done> reply) {
   GroupShards shards;
   add_shards(stream, shards);
-  avoid_used_offsets(*state_, shards);
   request_groups(
       shards,
       [deadline](DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> done) {

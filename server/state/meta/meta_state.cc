@@ -147,14 +147,6 @@ MetaOutcome MetaState::execute_audited(const schema::MetaCommand& command, WallT
   return outcome;
 }
 
-Offset MetaState::unused_offset(StreamId stream) const {
-  // A million records per second take nine years to get this far.
-  constexpr std::uint64_t kOffsetsPassedOver = std::uint64_t{1} << 48;
-  if (recovery_ == 0) return {};
-  // The skipped ids count the recoveries. Unlike `recovery_`, they survive a restore.
-  return Offset((next_stream_.value() - stream.value()) / kStreamsPassedOver * kOffsetsPassedOver);
-}
-
 Result<void> MetaState::note_recovery(const Entry& entry) {
   TRY_ASSIGN(membership, raft::decode_membership(entry.payload.bytes()));
   if (membership.recovery <= recovery_) return {};

@@ -211,9 +211,6 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const DocumentTable& documents() const { return documents_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
-  // Returns an offset above all that the stream's shards had before the last forced recovery of
-  // group 0, which may have undone its deletion. Returns 0 if it predates no such recovery.
-  [[nodiscard]] Offset unused_offset(StreamId stream) const;
   // Returns the current routing table, an immutable copy of the nodes, streams and placements.
   // Never null.
   [[nodiscard]] std::shared_ptr<const net::RoutingTable> table() const;

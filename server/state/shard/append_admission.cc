@@ -71,10 +71,7 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
   const Shard* shard = state_.find(request.shard);
   // A batch after the drop in the log could not be applied, and would halt the replica.
   if (shard == nullptr || dropping_.contains(request.shard)) {
-    return Refused{.error =
-                       Error(Errc::kUnavailable, fmt::format("shard {}/{} is not open here; retry",
-                                                             request.shard.stream.value(),
-                                                             request.shard.shard.value()))};
+    return Refused{.error = state_.not_open(request.shard)};
   }
   // The next section begins at the offset at which this one is sealed, so no batch may follow a
   // seal, even one that is only proposed (invariant H1). Such a seal can still be lost in an

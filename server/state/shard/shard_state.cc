@@ -26,6 +26,7 @@
 #include "raft/entry.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
+#include "server/state/shard/dropped_shards.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/shard_state_codec.h"
@@ -66,6 +67,13 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
   if (command.has_end_compaction()) return key_of(command.end_compaction());
   if (command.has_take()) return key_of(command.take().open());
   return std::nullopt;
+}
+
+Error dropped_shard_error(ShardKey stored) {
+  return {Errc::kUnavailable,
+          fmt::format("shard {}/{} was deleted with its stream; if a recovery from a lost quorum "
+                      "has brought the stream back, delete it again",
+                      stored.stream.value(), net::shard_of(stored).shard.value())};
 }
 
 Result<void> ShardState::apply(const Entry& entry) {
@@ -154,7 +162,7 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       open(command);
       return {};
     case schema::ShardCommand::kDrop:
-      drop(key_of(command.drop()));
+      drop(command.drop(), entry.header.index);
       return {};
     case schema::ShardCommand::kTrim:
       trim(command.trim());
@@ -232,40 +240,28 @@ void ShardState::note_age(const schema::NoteAge& body) {
 
 void ShardState::open(const schema::ShardCommand& command) {
   const schema::OpenShard& body = command.open();
+  if (was_dropped(key_of(body))) return;
   const auto [at, fresh] = shards_.try_emplace(key_of(body));
   Shard& shard = at->second;
   if (fresh) {
     shard.producers = ProducerTable(sessions_max_);
     shard.start = shard.next = Offset(body.start());
     shard.chain = {.low = body.chain_low(), .high = body.chain_high()};
-    skip_published_offsets(at->first);
   }
   shard.retention_ms = body.retention_ms();
   shard.retention_bytes = body.retention_bytes();
   changed_shards_.insert(at->first);
 }
 
-void ShardState::skip_published_offsets(ShardKey key) {
-  Shard& shard = shards_.at(key);
-  // The gap of one offset tells a backup's readers that the hash chain does not continue.
-  if (const auto old = tier_.ranges(key, shard.next); !old.empty())
-    shard.start = shard.next = old.back().end + 1;
-  if (net::section_of(key) > 0) return;
-  const ShardKey log = net::compacted_log_of(key);
-  const auto chunks = tier_.ranges(log);
-  if (chunks.empty() || shards_.contains(log)) return;
-  const Offset at = chunks.back().end + 1;
-  shard.compaction = {.current = {.below = shard.start, .stored_at = at}};
-  shards_.emplace(log, Shard{.start = at, .next = at, .producers = ProducerTable(sessions_max_)});
-  changed_shards_.insert(log);
-}
-
-void ShardState::drop(ShardKey key) {
+void ShardState::drop(const schema::DropShard& body, Index at) {
+  const ShardKey key = key_of(body);
   const auto found = shards_.find(key);
   if (found == shards_.end()) return;
   note_changed(key, found->second);
   consumers_.drop(key);
   shards_.erase(found);
+  // Only an open shard can open its compacted log.
+  if (body.permanent() && !net::is_compacted_log(key)) dropped_.add(key, at);
 }
 
 void ShardState::trim(const schema::TrimShard& body) {
@@ -481,13 +477,12 @@ Result<std::pair<ShardKey, WallTime>> ShardState::check_take(Bytes payload) cons
 Result<void> ShardState::take(const schema::TakeShard& body) {
   const ShardKey key = key_of(body.open());
   // A group keeps even the empty sections of a live stream, so no late message reopens them.
-  if (shards_.contains(key)) return {};
+  if (shards_.contains(key) || was_dropped(key)) return {};
   TRY_ASSIGN(shard, taken(body));
   if (shard.last_append != WallTime())
     newest_batch_ = std::max(newest_batch_.value_or(WallTime()), shard.last_append);
   note_changed(key, shard);
   shards_.insert_or_assign(key, std::move(shard));
-  skip_published_offsets(key);
   return {};
 }
 
@@ -501,6 +496,19 @@ void ShardState::forget_producers(ShardKey key) {
 const Shard* ShardState::find(ShardKey key) const {
   const auto found = shards_.find(key);
   return found == shards_.end() ? nullptr : &found->second;
+}
+
+bool ShardState::was_dropped(ShardKey key) const {
+  if (find(key) != nullptr) return false;
+  // The tier outlasts `dropped_` in a restore, and at its limit.
+  return dropped_.contains(key) || !tier_.ranges(key).empty() ||
+         !tier_.ranges(net::compacted_log_of(key)).empty();
+}
+
+Error ShardState::not_open(ShardKey key) const {
+  if (was_dropped(key)) return dropped_shard_error(key);
+  return {Errc::kUnavailable, fmt::format("shard {}/{} is not open here yet; retry",
+                                          key.stream.value(), key.shard.value())};
 }
 
 std::vector<storage::StateWrite> ShardState::take_changes() {
@@ -530,6 +538,7 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
   }
   consumers_.take_changes(writes);
   tier_.take_changes(writes);
+  dropped_.take_changes(writes);
   return writes;
 }
 
@@ -537,6 +546,7 @@ void ShardState::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   if (ages_ != RecordAgeTracker()) visit(kAgesKey, ages_.encode());
   if (compared_ != 0) visit(kComparedKey, std::to_string(compared_));
+  dropped_.for_each(visit);
   for (const auto& [key, shard] : shards_) {
     visit(encode_shard_state_key(key), encode_shard_record(shard));
     for (const auto& [producer, session] : shard.producers.sessions()) {
@@ -570,6 +580,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
   }
   if (const auto home = ConsumerTable::home_of(key)) return restore_consumers(*home, key, value);
   if (TierTable::owns_key(key)) return tier_.restore(key, value);
+  if (DroppedShards::owns_key(key)) return dropped_.restore(key, value);
   TRY_ASSIGN(parsed, parse_state_key(key));
   const auto found = shards_.find(parsed.shard);
   if (!parsed.producer) {
@@ -597,6 +608,7 @@ void ShardState::reset() {
   shards_.clear();
   consumers_ = {};
   tier_ = {};
+  dropped_ = {};
   ages_ = {};
   ages_changed_ = false;
   compared_ = 0;

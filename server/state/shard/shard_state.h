@@ -29,6 +29,7 @@
 #include "server/base/state_machine.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
+#include "server/state/shard/dropped_shards.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
 #include "server/state/shard/tier_table.h"
@@ -37,6 +38,7 @@
 
 namespace lignum::schema {
 class BeginCompaction;
+class DropShard;
 class EndCompaction;
 class EraseRecords;
 class GrowStream;
@@ -61,8 +63,6 @@ struct ShardSettings {
   std::int64_t retention_bytes = -1;  // -1: unlimited; of the whole stream
   // Only for a section other than the first: its records are appended after this time.
   WallTime after{};
-  // The group may have dropped this shard with records at `start` or above. Not replicated.
-  bool may_reuse_offsets = false;
 };
 
 // What shard 0 of a stream that has grown tells its readers (invariant F5).
@@ -129,8 +129,9 @@ struct Shard {
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
 // OpenShard is described at ShardSettings.
 [[nodiscard]] Payload encode_open_shard(const ShardSettings& settings);
-// Deletes the shard from this group.
-[[nodiscard]] Payload encode_drop_shard(ShardKey shard);
+// Deletes the shard from this group. `permanent` keeps it from being opened again, and needs
+// kPermanentDropsLevel.
+[[nodiscard]] Payload encode_drop_shard(ShardKey shard, bool permanent = false);
 // Trims the shard, which deletes its records below `start`. `last_trimmed` is the append time of
 // the last of them, and needs kTrimTimesLevel. `evicts` spares a shard with offloaded records,
 // and needs kTieringLevel.
@@ -175,6 +176,10 @@ struct Shard {
 // announces more shards in, or begins or ends a compaction of. Returns nullopt for other commands.
 [[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
 
+// Returns the error for a dropped shard. It is kUnavailable, because the node's metadata usually
+// just lags behind the deletion, and a retry then gets kNotFound.
+[[nodiscard]] Error dropped_shard_error(ShardKey stored);
+
 // The state machine of a data group: the applied state of its shards.
 //
 // Owned by a DataGroup; called on its reactor. A shard exists from its OpenShard entry to its
@@ -184,7 +189,7 @@ struct Shard {
 // halts (invariant A1).
 //
 // The state is saved as these key-value pairs (shard_state_codec.h), plus those of the consumer
-// groups (consumer_table.h) and of the tier (tier_table.h):
+// groups (consumer_table.h), the tier (tier_table.h) and the dropped shards (dropped_shards.h):
 //
 //     "ages"                            AgeRecord
 //     "compared"                        a decimal number
@@ -216,6 +221,11 @@ class ShardState final : public StateMachine {
   // Returns null if the shard is not open. The pointer is valid until the next apply().
   [[nodiscard]] const Shard* find(ShardKey key) const;
   [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
+  // True if the shard is not open, and apply() would not open it: its drop is remembered, or the
+  // tier still lists its records.
+  [[nodiscard]] bool was_dropped(ShardKey key) const;
+  // Returns the kUnavailable error for a request to a shard that is not open.
+  [[nodiscard]] Error not_open(ShardKey key) const;
   // Returns the offset of the shard up to which the compaction in progress has copied it, or
   // nullopt if none is in progress.
   [[nodiscard]] std::optional<Offset> compaction_position(ShardKey key) const;
@@ -249,11 +259,7 @@ class ShardState final : public StateMachine {
   Result<void> restore_consumers(ShardKey home, std::string_view key, std::string_view value);
   void note_age(const schema::NoteAge& body);
   void open(const schema::ShardCommand& command);
-  // Starts a new shard above the offsets that the tier lists for its key. There are some if a lost
-  // quorum of group 0 has undone the deletion of its stream. Their bundles would otherwise pass for
-  // copies of the new records, and the group could never publish again.
-  void skip_published_offsets(ShardKey key);
-  void drop(ShardKey key);
+  void drop(const schema::DropShard& body, Index at);
   void trim(const schema::TrimShard& body);
   [[nodiscard]] Result<TierTable> published(const schema::PublishBundles& body, WallTime now) const;
   void offload(const schema::OffloadShard& body);
@@ -284,6 +290,7 @@ class ShardState final : public StateMachine {
   // Pairs changed since take_changes(); dropped ones are absent from shards_.
   std::set<ShardKey> changed_shards_;
   std::set<std::pair<ShardKey, ProducerId>> changed_producers_;
+  DroppedShards dropped_;
 };
 
 }  // namespace lignum::server

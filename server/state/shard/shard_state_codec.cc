@@ -75,9 +75,9 @@ Payload encode_open_shard(const ShardSettings& settings) {
   return encode(command);
 }
 
-Payload encode_drop_shard(ShardKey shard) {
+Payload encode_drop_shard(ShardKey shard, bool permanent) {
   schema::ShardCommand command;
-  name(shard, *command.mutable_drop());
+  name(shard, *command.mutable_drop()).set_permanent(permanent);
   return encode(command);
 }
 

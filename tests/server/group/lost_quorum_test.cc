@@ -271,6 +271,43 @@ TEST_F(ForgottenMove, GroupThatLostItsSectionReopensIt) {
   EXPECT_EQ(read(0).read().next_offset(), 5U);
 }
 
+TEST(LostQuorum, UndoneDeletionClosesOnlyTheShardsThatWereDropped) {
+  LostQuorum trial(3);
+  SimCluster& cluster = trial.cluster;
+  for (std::size_t i = 0; i < 3; ++i) cluster.cell(i).groups = 2;
+  ASSERT_TRUE(cluster.start_all());
+  wire::Request create = create_request("app");
+  create.mutable_create_stream()->set_shards(2);
+  const std::uint64_t stream = cluster.make_stream(create, GroupId(2)).value_or(0);
+  cluster.advance(kSecond);
+  const auto dropping = cluster.node(0).host().router().table()->group_of(
+      {.stream = StreamId(stream), .shard = ShardNumber(0)});
+  // The survivor learns only that shard 0 was dropped. No records in its log tell of that shard.
+  cluster.on_deliver([](const net::PeerMessage& message) {
+    return message.from().node != NodeId(3) && message.to().node != NodeId(3);
+  });
+  cluster.advance(5 * kSecond);
+  wire::Request remove;
+  remove.mutable_delete_stream()->set_name("app");
+  ASSERT_TRUE(cluster.call(cluster.leader(kMetaGroup).value_or(0), remove));
+  cluster.advance(2 * kSecond);
+  cluster.on_deliver(
+      [dropping](const net::PeerMessage& message) { return message.group == dropping; });
+  cluster.advance(5 * kSecond);
+  trial.kill_all();
+  ASSERT_TRUE(trial.recover_on(2, trial.facts_of({2})));
+  ASSERT_TRUE(cluster.start(2));
+  testing::InternalClients clients(cluster);
+  clients.advance(15 * kSecond);
+  const auto append = [&](std::uint32_t shard) {
+    return clients.call(2, append_request(stream, shard), make_batch(1, std::nullopt)).response;
+  };
+  EXPECT_THAT(append(0).failure().message(), HasSubstr("delete it again"));
+  EXPECT_TRUE(append(1).has_append());
+  EXPECT_EQ(clients.call(2, read_request(stream, 1, 0)).response.read().next_offset(), 1U);
+  EXPECT_TRUE(clients.call(2, remove).response.has_delete_stream());
+}
+
 TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {
   LostQuorum trial(3);
   SimCluster& cluster = trial.cluster;

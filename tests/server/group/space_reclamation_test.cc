@@ -16,6 +16,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/host/group_files.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/feature_level.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 
@@ -105,13 +106,13 @@ TEST_F(SpaceTest, ReclaimsDeletedStreamAfterRestart) {
 }
 
 // The metadata lists streams whose shards were dropped, as after a lost quorum of group 0.
-TEST_F(SpaceTest, ReopensShardOnlyAtUnusedOffsetsAndKeepsItsNewRecords) {
+TEST_F(SpaceTest, FirstLevelReopensOnlyShardWithoutRecordsAndKeepsItsNewOnes) {
+  cell.feature_level = kFirstFeatureLevel;
   start();
   const auto unpurged = create("unpurged");
   const auto stream = create("app");
   ASSERT_TRUE(
       node->call(append_request(unpurged, 0), make_batch(1, {}, "x"))->response.has_append());
-  fill(stream);
   const ShardKey old{.stream = StreamId(unpurged), .shard = ShardNumber(0)};
   const ShardKey key{.stream = StreamId(stream), .shard = ShardNumber(0)};
   const auto on_group = [this](const auto& visit) {
@@ -124,16 +125,12 @@ TEST_F(SpaceTest, ReopensShardOnlyAtUnusedOffsetsAndKeepsItsNewRecords) {
     group.reconcile({}, without_streams, MonotonicTime::max(), [](const auto& /*done*/) {});
   });
   on_group([&](DataGroup& group) {
-    group.open_shards({{.key = old, .may_reuse_offsets = true},
-                       {.key = key, .start = Offset(std::uint64_t{1} << 48)}},
-                      MonotonicTime::max(), [](const auto& done) { EXPECT_TRUE(done); });
+    group.open_shards({{.key = old}, {.key = key}}, MonotonicTime::max(),
+                      [](const auto& done) { EXPECT_TRUE(done); });
   });
   on_group([&](const DataGroup& group) { EXPECT_FALSE(group.shard_status(old).has_value()); });
   fill(stream);
-  on_group([](const DataGroup& group) {
-    EXPECT_GE(group.status().usage.live_bytes, 64U * 8000);
-    EXPECT_LT(group.status().usage.live_bytes, 96U * 8000);
-  });
+  on_group([](const DataGroup& group) { EXPECT_GE(group.status().usage.live_bytes, 64U * 8000); });
 }
 
 // Dropping a shard may be what frees the space.

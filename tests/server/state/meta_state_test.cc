@@ -254,13 +254,10 @@ TEST_F(MetaStateTest, ARecoveryFromALostQuorumHandsOutOtherIds) {
   };
   recovered(0);
   EXPECT_EQ(state.next_producer(), producer) << "any other change of members";
-  EXPECT_EQ(state.unused_offset(stream), Offset());
   recovered(1);
   EXPECT_GT(state.next_producer().value(), producer.value() + 1'000'000 * kIdsPerProducer);
   const StreamId next = create("later").id;
   EXPECT_GT(next.value(), stream.value() + 1'000'000 * kIdsPerStream);
-  EXPECT_EQ(state.unused_offset(stream), Offset(std::uint64_t{1} << 48));
-  EXPECT_EQ(state.unused_offset(next), Offset());
 
   MetaState other;
   ASSERT_TRUE(restore_all(other, pairs_of(state)));
@@ -268,7 +265,6 @@ TEST_F(MetaStateTest, ARecoveryFromALostQuorumHandsOutOtherIds) {
   recovered(1);
   EXPECT_EQ(create("last").id.value(), next.value() + kIdsPerStream) << "once for each recovery";
   recovered(3);
-  EXPECT_EQ(state.unused_offset(stream), Offset(std::uint64_t{3} << 48));
   EXPECT_GT(create("third").id.value(), next.value() + (std::uint64_t{2} << 44))
       << "the second, too";
 }

@@ -24,9 +24,11 @@
 #include "raft/entry.h"
 #include "server/base/stream_validation.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/shard/dropped_shards.h"
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
+#include "storage/node/state_store.h"
 
 namespace lignum::server {
 namespace {
@@ -105,22 +107,50 @@ TEST_F(TierTableTest, EvenAnEmptyPublicationFencesOlderJobs) {
   }
 }
 
-TEST_F(TierTableTest, ReopenedShardDoesNotReusePublishedOffsets) {
+TEST_F(TierTableTest, ShardStaysClosedWhileTheTierListsItsRecords) {
   const ShardKey section = net::stored_key(kKey, 1);
-  const ShardKey log = net::compacted_log_of(kKey);
+  const ShardKey compacted{.stream = kKey.stream, .shard = ShardNumber(1)};
   auto old = run({{0, 10}, {10, 20}, {20, 30}});
   old.mutable_sublists(1)->mutable_shards(0)->set_shard(section.shard.value());
-  old.mutable_sublists(2)->mutable_shards(0)->set_shard(log.shard.value());
+  old.mutable_sublists(2)->mutable_shards(0)->set_shard(
+      net::compacted_log_of(compacted).shard.value());
   ASSERT_EQ(publish(old), Errc{});
   apply(encode_drop_shard(kKey));
   apply(encode_open_shard({.key = kKey}));
+  apply(encode_open_shard({.key = compacted}));
   apply(encode_take_shard(section, Shard(), wall_time(1)));
-  for (const ShardKey key : {kKey, section, log}) {
-    const Shard* const reopened = state.find(key);
-    ASSERT_NE(reopened, nullptr);
-    EXPECT_GT(reopened->start, state.tier().ranges(key).back().end);
-  }
+  EXPECT_TRUE(state.shards().empty());
   EXPECT_EQ(publish(run({})), Errc{});
+}
+
+TEST_F(TierTableTest, OnlyAPermanentDropKeepsAnUnlistedShardClosed) {
+  const ShardKey section = net::stored_key(kKey, 1);
+  for (const bool permanent : {false, true}) {
+    apply(encode_drop_shard(kKey, permanent));
+    apply(encode_drop_shard(section, permanent));
+    apply(encode_open_shard({.key = kKey}));
+    apply(encode_take_shard(section, Shard(), wall_time(1)));
+    EXPECT_EQ(state.shards().size(), permanent ? 0U : 2U);
+  }
+  apply(encode_take_shard(net::stored_key(kKey, 2), Shard(), wall_time(1)));
+  EXPECT_EQ(state.shards().size(), 1U) << "a section that the group has never had";
+}
+
+TEST(DroppedShards, ForgetsTheEarliestDropEvenAfterARestart) {
+  // The oldest stream is deleted last.
+  const auto nth = [](std::uint64_t n) { return ShardKey{.stream = StreamId(1'000'000 - n)}; };
+  constexpr std::uint64_t kLast = DroppedShards::kShardsMax + 1;
+  DroppedShards full;
+  for (std::uint64_t n = 1; n < kLast; ++n) full.add(nth(n), Index(n));
+  DroppedShards loaded;
+  full.for_each([&](auto key, auto value) { ASSERT_TRUE(loaded.restore(key, value)); });
+  loaded.add(nth(kLast), Index(kLast));
+  EXPECT_FALSE(loaded.contains(nth(1)));
+  EXPECT_TRUE(loaded.contains(nth(2)) && loaded.contains(nth(kLast)));
+  std::vector<storage::StateWrite> writes;
+  loaded.take_changes(writes);
+  ASSERT_EQ(writes.size(), 2U);
+  EXPECT_TRUE(writes[0].value && !writes[1].value);
 }
 
 TEST_F(TierTableTest, MalformedPublicationsAreIgnored) {
