@@ -1,6 +1,5 @@
 #include "server/state/shard/dropped_shards.h"
 
-#include <charconv>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -13,6 +12,7 @@
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/node/state_store.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server {
 
@@ -47,8 +47,7 @@ void DroppedShards::for_each(
 
 Result<void> DroppedShards::restore(std::string_view key, std::string_view value) {
   TRY_ASSIGN(parsed, parse_state_key("s" + std::string(key.substr(1))));
-  std::uint64_t at = 0;
-  std::from_chars(value.data(), value.data() + value.size(), at);
+  const std::uint64_t at = parse_integer<std::uint64_t>(value).value_or(0);
   if (parsed.producer || std::to_string(at) != value || contains(parsed.shard))
     return fail(Errc::kCorrupt, "the record of a dropped shard cannot be read");
   dropped_at_.emplace(parsed.shard, Index(at));
