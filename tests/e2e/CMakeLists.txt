@@ -114,7 +114,9 @@ if(TARGET logd AND TARGET logctl)
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     add_test(NAME tier_console COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/tier_console_test.py
       ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(backup_s3 tier_console tier_s3 PROPERTIES
+    add_test(NAME tutorial COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(backup_s3 tier_console tier_s3 tutorial PROPERTIES
       LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
   endif()
 

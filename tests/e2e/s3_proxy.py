@@ -80,8 +80,8 @@ class FaultProxy(http.server.ThreadingHTTPServer):
     latency = 0.03
     fault, share = None, 1
 
-    def __init__(self, target):
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, target, address=("127.0.0.1", 0), handler=Handler):
+        super().__init__(address, handler)
         self.target = target
         # The requests that have reached the store.
         self.requests = []

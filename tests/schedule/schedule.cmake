@@ -33,7 +33,7 @@ set_tests_properties(
   audit_Outages audit_coverage backup_s3 tier_console tier_s3
   client_install compaction disk_limit_load elasticsearch.PythonClient elasticsearch.Rsyslog
   elasticsearch.JavaClient elasticsearch.NodeClients ingest_rules.Cluster ingest_rules.Retries
-  syslog.Senders
+  syslog.Senders tutorial
   elasticsearch.SyslogNg follow_namespaces forwarding group_reader_KafkaClients
   group_reader_Resuming http_certificate_expiry http_console http_console_features http_counts
   http_isolation http_loki_limits_of_counts http_loki_limits_of_memory http_many_streams
@@ -52,7 +52,7 @@ set_tests_properties(
   Memory.SurvivesOverloadInSmallContainer SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
   backup_s3 compaction demo disk_limit_load follow_namespaces http_console http_console_features
   http_memory http_page http_reference http_search_limits peers scale search_progress upgrade
-  alerts_missed_records http_counts demo_keep
+  alerts_missed_records http_counts demo_keep tutorial
   PROPERTIES PROCESSORS 2)
 
 # ctest starts the longest tests first, but a new build directory has no timings yet.
