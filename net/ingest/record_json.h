@@ -1,7 +1,7 @@
 #pragma once
 
 // Converts records to and from JSON objects, for `logctl read -o json` and `logctl append
-// --records`. The schema is in docs/cli.md.
+// --records`. The schema is in docs/cli-reference.md.
 
 #include <boost/json/object.hpp>
 #include <cstddef>

@@ -1,7 +1,7 @@
 #pragma once
 
 // Replaces secrets in log text with "***", for `--mask` of `logctl append` and `logctl follow`,
-// and for the stage `mask`. docs/cli.md describes the rules from the user's side.
+// and for the stage `mask`. docs/cli-reference.md describes the rules from the user's side.
 
 #include <cstddef>
 #include <functional>

@@ -149,7 +149,7 @@ struct MemberClient {
     const std::vector<ClusterMember>& members, std::string_view cluster_id,
     const ClientOptions& access);
 
-// The state of the cluster as a JSON object. docs/cli.md describes the members.
+// The state of the cluster as a JSON object. docs/cli-reference.md describes the members.
 [[nodiscard]] boost::json::object json_cluster(const std::vector<NodeView>& nodes,
                                                const std::vector<GroupView>& groups);
 
