@@ -106,7 +106,7 @@ class GroupBackupReader {
   // `machine_` as a ShardState. Null for the metadata group.
   const ShardState* const shards_;
   FooterLoader footer_loader_{replica_, env_};
-  // A backup needs the metadata as of one index. If each page were read anew, a large state that
+  // A backup needs the metadata as of one index. If each page were read later, a large state that
   // changes a few times a second could never be copied.
   Pages unread_pages_;
   MonotonicTime last_page_at_;

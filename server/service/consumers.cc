@@ -1,5 +1,7 @@
 // The requests about consumer groups that `logctl consumers` and `logctl tail --group` send.
 
+#include "server/service/consumers.h"
+
 #include <fmt/format.h>
 
 #include <cstddef>
@@ -36,7 +38,6 @@
 #include "server/group/router.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
-#include "server/service/consumers.h"
 #include "server/service/cursor_commit.h"
 #include "server/service/dispatch.h"
 #include "server/service/request_handlers.h"

@@ -51,7 +51,8 @@ TEST_F(AsioEnvTest, OthersOvertakeAUserWhoHasUsedUpItsSlice) {
   for (const std::string account : {"eve", "eve", "ada", "__node", "__node"}) {
     env_.run_in_slice(account, [&order, account] {
       order += account.front();
-      std::this_thread::sleep_for(net::FairCpuScheduler::kQuantum);
+      const auto spent = std::chrono::steady_clock::now() + net::FairCpuScheduler::kQuantum;
+      while (std::chrono::steady_clock::now() <= spent) std::this_thread::yield();
     });
   }
   io_.run();
