@@ -4,7 +4,7 @@
     tests/bench/disk_bench.py build/release/bin --victoria-logs ~/go/bin/victoria-logs
 
 Both servers receive the same records. Sizes are taken after compression, and exclude what an empty
-server takes. See docs/design/0037-columns.md for results.
+server takes. See docs/design/history/search-benchmarks.md for results.
 """
 
 import argparse

@@ -5,7 +5,7 @@
 
 All ingest the same JSON lines, and then answer each question in turn. A time is the median of the
 rounds after a first one that fills the caches. The exit status is 1 if any answers differ. See
-docs/design/0054-executor.md for results.
+docs/design/history/search-benchmarks.md for results.
 """
 
 import argparse
