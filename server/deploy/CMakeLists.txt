@@ -6,7 +6,7 @@ target_link_options(lignum_static_runtime INTERFACE LINKER:--wrap=getaddrinfo)
 if(LIGNUM_STATIC)
   foreach(program logd logctl)
     target_link_libraries(${program} PRIVATE lignum_static_runtime)
-    # third_party.sh reads the link map.
+    # used_libraries.sh reads the link map.
     target_link_options(${program} PRIVATE
       LINKER:--gc-sections,--build-id,-Map=${PROJECT_BINARY_DIR}/${program}.map)
   endforeach()

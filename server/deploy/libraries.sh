@@ -97,9 +97,9 @@ fingerprint() {
   apt-cache -c "$WORK/apt/apt.conf" show --no-all-versions "${PACKAGES[@]}" | grep '^Filename:'
 }
 
-# Besides the files, writes the two tables from which third_party.sh works:
+# Besides the files, writes the two tables from which used_libraries.sh works:
 #   packages: PACKAGE SOURCE_PACKAGE SOURCE_VERSION
-#   owners:   PACKAGE FILE, for each archive and object file
+#   owners:   PACKAGE FILE, for each archive, object file and header
 unpack_packages() {
   local deb package
   mkdir -p "$WORK/debs" "$SYSROOT"
@@ -113,7 +113,7 @@ unpack_packages() {
     # With --touch, Ninja sees that the headers have changed.
     dpkg-deb --fsys-tarfile "$deb" |
       tar -xv --touch --no-same-owner -C "$SYSROOT" --exclude='*.so' ./usr |
-      sed -n "s|^\./\(.*\.[ao]\)$|$package \1|p" >>"$SYSROOT/owners"
+      sed -nE "s,^\./(.*\.[ao]|.*/include/.*[^/])$,$package \1,p" >>"$SYSROOT/owners"
   done
 }
 
@@ -169,6 +169,7 @@ build_cctz() {
 #include <absl/time/internal/cctz/include/cctz/time_zone.h>
 namespace cctz = absl::time_internal::cctz;
 TEXT
+  echo "libabsl-dev usr/include/cctz/time_zone.h" >>"$SYSROOT/owners"
 }
 
 # Only the checksums.

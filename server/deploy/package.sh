@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Packages the static programs that `./dev dist` has built:
 #   server/deploy/package.sh amd64|arm64
-# Writes the .tar.gz, .deb, .rpm and SHA256SUMS to build/dist-packages, and the files of the
+# Writes the .tar.gz, .deb, .rpm, SBOM and SHA256SUMS to build/dist-packages, and the files of the
 # container image to build/dist-ARCH/root.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -37,7 +37,7 @@ stage_root() {
   install -D --strip --strip-program="$CPU-linux-gnu-strip" -t "$ROOT/usr/bin" \
     "$BUILD"/bin/{logd,logctl}
   put "$ROOT/usr/share/doc/lignum/copyright" <LICENSE
-  server/deploy/third_party.sh "build/sysroot-$ARCH" "$BUILD"/{logd,logctl}.map |
+  server/deploy/third_party.sh "build/sysroot-$ARCH" <"$STAGE/libraries" |
     put "$ROOT/usr/share/doc/lignum/THIRD-PARTY"
 }
 
@@ -111,13 +111,20 @@ make_rpms() {
   mv "$STAGE/rpmbuild/RPMS/$CPU"/*.rpm "$STAGE/packages"
 }
 
+make_sbom() {
+  server/deploy/sbom.py "$VERSION" "$ROOT"/usr/bin/{logd,logctl} <"$STAGE/libraries" \
+    >"$STAGE/packages/lignum-$VERSION-linux-$ARCH.cdx.json"
+}
+
 rm -rf "$ROOT" "$STAGE"
 mkdir -p "$STAGE/packages" "$OUTPUT"
+server/deploy/used_libraries.sh "build/sysroot-$ARCH" "$BUILD" >"$STAGE/libraries"
 stage_root
 stage_common
 make_archive
 make_debs
 make_rpms
+make_sbom
 
 # The packages of the other architecture stay.
 rm -f "$OUTPUT"/lignum*{"$ARCH","$CPU"}.*

@@ -31,6 +31,7 @@ deb=$(compgen -G "$PACKAGES/lignum_*_$arch.deb")
 rpm=$(compgen -G "$PACKAGES/lignum-[0-9]*.$cpu.rpm")
 agent_deb=$(compgen -G "$PACKAGES/lignum-agent_*_$arch.deb")
 agent_rpm=$(compgen -G "$PACKAGES/lignum-agent-*.$cpu.rpm")
+sbom=${archive%.tar.gz}.cdx.json
 emulator=""
 [ "$cpu" = "$(uname -m)" ] || emulator=qemu-$cpu-static
 
@@ -70,7 +71,7 @@ start_in_root() {
 test_checksums_match() {
   (cd "$PACKAGES" && sha256sum --check --quiet SHA256SUMS)
   local package
-  for package in "$archive" "$deb" "$rpm" "$agent_deb" "$agent_rpm"; do
+  for package in "$archive" "$deb" "$rpm" "$agent_deb" "$agent_rpm" "$sbom"; do
     expect " ${package##*/}$" cat "$PACKAGES/SHA256SUMS"
   done
 }
@@ -95,10 +96,23 @@ test_archive_has_licenses_manuals_and_completions() {
   expect 'complete ' cat "$root/share/bash-completion/completions/logctl"
 }
 
+test_sbom_describes_the_packaged_programs() {
+  local name
+  for name in logd logctl; do
+    expect "$(sha256sum <"$root/bin/$name" | cut -c 1-64)" cat "$sbom"
+  done
+  # The last two consist of headers.
+  for name in glibc openssl curl cli11 tomlplusplus; do
+    expect "pkg:deb/debian/$name@[0-9].*distro=debian-12" cat "$sbom"
+  done
+  # These are in the sysroot, but the programs contain no code of theirs.
+  ! grep -E 'debian/(linux|base-files)@' "$sbom" || die "the SBOM lists an unused package"
+}
+
 test_unlisted_archive_is_rejected() {
   echo '0 0 10 1 /usr/lib/libunknown.a(file.o):(.text)' >"$work_dir/link.map"
-  ! server/deploy/third_party.sh "build/sysroot-$arch" "$work_dir/link.map" \
-    >/dev/null 2>"$work_dir/errors" || die "third_party.sh accepted an unknown archive"
+  ! server/deploy/used_libraries.sh "build/sysroot-$arch" "$work_dir" \
+    >/dev/null 2>"$work_dir/errors" || die "used_libraries.sh accepted an unknown archive"
   expect 'libunknown.a is linked' cat "$work_dir/errors"
 }
 
