@@ -263,8 +263,12 @@ step() { # function
 main() {
   local wanted library
   configure_apt
-  private_apt update --error-on=any ||
+  if ! private_apt update --error-on=any; then
+    # A developer may work offline, but SECURITY.md promises that a release has the current fixes.
+    [ -z "${LIGNUM_RELEASING:-}" ] ||
+      die "cannot update the package lists, so the release could lack security fixes; check the mirror"
     say "cannot update the package lists; security fixes may be missing"
+  fi
   wanted=$(fingerprint) ||
     die "cannot find Debian's packages; check the network, or set LIGNUM_DEBIAN_MIRROR"
   [ "$wanted" != "$(cat "$SYSROOT/fingerprint" 2>/dev/null)" ] || return 0

@@ -132,5 +132,5 @@ for package in "$STAGE"/packages/*; do
   mv "$package" "$OUTPUT"
   echo "package: build/dist-packages/${package##*/}" >&2
 done
-(cd "$OUTPUT" && sha256sum lignum* >SHA256SUMS)
+server/deploy/checksums.sh "$OUTPUT"
 rm -rf "$STAGE"
