@@ -40,11 +40,11 @@ jobs:
     steps:
       # test-upgrade builds a release from the history. Without Git, checkout downloads an archive.
       - run: apt-get update && apt-get install --yes --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@93cb6efe18208431cddfb8368fd83d5badbf9bfd # v5.0.1
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/cache@v4
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: /ccache
           key: test-${{ matrix.system }}-${{ runner.arch }}-${{ github.sha }}
@@ -74,11 +74,11 @@ jobs:
       CCACHE_MAXSIZE: 3G
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@93cb6efe18208431cddfb8368fd83d5badbf9bfd # v5.0.1
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/cache@v4
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: /ccache
           key: nightly-${{ matrix.name }}-${{ github.sha }}
@@ -87,7 +87,7 @@ jobs:
       - run: ${{ matrix.command }}
       # The seeds and inputs that reproduce a failure. Commit the seeds, so that they block a release.
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: failures-${{ matrix.name }}
           path: |
@@ -109,15 +109,15 @@ jobs:
     env:
       CCACHE_DIR: /ccache
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/cache@v4
+      - uses: actions/checkout@93cb6efe18208431cddfb8368fd83d5badbf9bfd # v5.0.1
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: /ccache
           key: dist-${{ matrix.arch }}-${{ github.sha }}
           restore-keys: dist-${{ matrix.arch }}-
       - run: ./dev setup --dev
       - run: ./dev test-dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: packages-${{ matrix.arch }}
           path: build/dist-packages
@@ -129,8 +129,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/checkout@93cb6efe18208431cddfb8368fd83d5badbf9bfd # v5.0.1
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
           name: packages-amd64
           path: build/dist-packages
@@ -139,7 +139,7 @@ jobs:
           mkdir -p build/dist-amd64/root/usr
           tar -xf build/dist-packages/*.tar.gz --strip-components=1 -C build/dist-amd64/root/usr
       - run: sudo apt-get update && sudo apt-get install --yes podman runc aardvark-dns busybox-static
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         id: tools
         with:
           environment-name: tools
@@ -158,7 +158,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@93cb6efe18208431cddfb8368fd83d5badbf9bfd # v5.0.1
       - run: docker compose up --detach
       - run: test "$(docker wait lignum-welcome-1)" = 0
       - run: docker compose run --rm -T logctl cluster status
