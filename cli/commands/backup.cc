@@ -564,15 +564,42 @@ ExitCode run_backup_create_key(Terminal& terminal) {
   return ExitCode::kOk;
 }
 
-Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions& options,
-                                   const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
+// Opens a store that must have backups of `cluster`.
+Result<std::unique_ptr<storage::ObjectStore>> open_with_cluster(
+    const std::string& url, const std::string& cluster, const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, storage::open_store(url, interrupted));
   TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
-  if (std::ranges::find(clusters, options.cluster) == clusters.end()) {
+  if (std::ranges::find(clusters, cluster) == clusters.end()) {
     return fail(Errc::kNotFound,
                 fmt::format("{} has no backup of a cluster '{}'; 'logctl backups ls' shows the ids",
-                            options.url, options.cluster));
+                            url, cluster));
   }
+  return store;
+}
+
+Result<ExitCode> run_backup_resume_expiry(Terminal& terminal, const BackupDeleteOptions& options,
+                                          const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, open_with_cluster(options.url, options.cluster, interrupted));
+  net::BackupRepository repository(*store, options.cluster);
+  TRY_ASSIGN(forked, repository.is_forked());
+  if (!forked) {
+    terminal.status("expiry is not suspended");
+    return ExitCode::kOk;
+  }
+  if (!options.yes) {
+    TRY(confirm(terminal,
+                "This gives up the offloaded records of every copy of the cluster, except the one "
+                "that makes the next backup",
+                options.cluster));
+  }
+  TRY(repository.resolve_fork());
+  terminal.status("old backups will expire again");
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions& options,
+                                   const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, open_with_cluster(options.url, options.cluster, interrupted));
   net::BackupRepository repository(*store, options.cluster);
   if (!options.yes) {
     TRY(net::check_removable(repository, options.including_tier));
@@ -657,11 +684,15 @@ void BackupArguments::declare(CLI::App& app) {
   }
   backup->add_subcommand("create-key", "Print a new key for encrypting backups");
   CLI::App* remove = add_command("delete", "Delete all backups of one cluster");
-  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backups ls'")
-      ->required();
   remove->add_flag("--including-tier", including_tier,
                    "Also delete the only copy of its offloaded records");
-  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+  for (CLI::App* activity :
+       {remove,
+        add_command("resume-expiry", "Let backups expire again after a clone or a rollback")}) {
+    activity->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backups ls'")
+        ->required();
+    activity->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+  }
 }
 
 Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
@@ -676,11 +707,12 @@ Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
   if (name == "create-key") {
     return [](Runtime& runtime) -> Outcome { return run_backup_create_key(runtime.terminal); };
   }
-  if (name == "delete") {
+  if (name == "delete" || name == "resume-expiry") {
+    const auto run = name == "delete" ? run_backup_delete : run_backup_resume_expiry;
     const BackupDeleteOptions options{
         .url = url, .cluster = cluster, .yes = yes, .including_tier = including_tier};
-    return [options](Runtime& runtime) {
-      return run_backup_delete(runtime.terminal, options, runtime.interrupted);
+    return [run, options](Runtime& runtime) {
+      return run(runtime.terminal, options, runtime.interrupted);
     };
   }
   TRY_ASSIGN(bytes, rate_flag("--rate", rate));

@@ -771,6 +771,9 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *backups delete* _URL_ _CLUSTER_ [*--including-tier*] [*-y*, *--yes*]
 	Delete all backups of one cluster, after confirmation. If the cluster offloads records to this
 	location, they have no other copy, and *--including-tier* is required.
+*backups resume-expiry* _URL_ _CLUSTER_ [*-y*, *--yes*]
+	Let backups expire again after a clone or a rolled-back copy of a cluster with tiered streams has
+	used the location. Only the copy that makes the next backup keeps its offloaded records.
 
 # ENVIRONMENT
 

@@ -92,6 +92,10 @@ class BackupJob {
   [[nodiscard]] Result<void> locate_tier();
   // Compares that decision with the groups' sublists, and writes the marker.
   [[nodiscard]] Result<void> claim_tier();
+  // Marks the tier as forked if a group lacks a publication that the store knows of. This must
+  // precede the backup's own publications, after which the tier versions no longer show it.
+  [[nodiscard]] Result<void> detect_fork();
+  [[nodiscard]] Result<bool> has_missed(const schema::BackupRecord& backup);
   [[nodiscard]] bool publishes() const { return outcome_.backup.published(); }
   [[nodiscard]] bool is_tiered() const { return outcome_.backup.format() > kFirstBackupFormat; }
   [[nodiscard]] std::int64_t version_of(const Source& source) const {
@@ -159,8 +163,9 @@ class BackupJob {
   std::map<GroupId, Source> sources_;
   std::string last_name_;
   WallTime last_order_;
-  // Whether the newest readable backup holds the tier; empty if there is none.
-  std::optional<bool> last_published_;
+  // The newest readable backup and its name, whoever has signed it: a clone may have another token.
+  schema::BackupRecord newest_;
+  std::string newest_name_;
   // The bundles of the last backup, and until when they are locked.
   std::set<std::string> last_bundles_;
   WallTime last_locked_until_;
@@ -250,7 +255,7 @@ Result<void> BackupJob::claim_tier() {
   if (found) return repository_.put_tier_marker();
   if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
   // Once a loss is accepted, expiry would delete what may be the last copy of those records.
-  if (!last_published_.value_or(true)) {
+  if (!newest_name_.empty() && !newest_.published()) {
     return fail(Errc::kUnavailable,
                 "this location holds an independent backup, from which the nodes cannot read "
                 "offloaded records; copy the files from the previous backup.url. If they are lost, "
@@ -266,6 +271,39 @@ Result<void> BackupJob::claim_tier() {
   if (!options_.accepted_losses->contains(kWholeTier))
     outcome_.losses.emplace(kWholeTier, kTierIsElsewhere);
   return repository_.put_tier_marker();
+}
+
+Result<bool> BackupJob::has_missed(const schema::BackupRecord& backup) {
+  if (!backup.published()) return false;
+  for (const schema::GroupBackup& group : backup.groups()) {
+    const GroupId id(group.group());
+    if (!group.has_list() || std::ranges::count(info_.groups, id) == 0 || !sources_[id].now)
+      continue;
+    // A publication sets a version that is later than its cutoff. If it may have failed, the group
+    // had at least the version that the backup has read.
+    std::int64_t reached = backup.cutoff_us();
+    if (!group.missing().empty()) {
+      const auto list = repository_.list(group);
+      if (!list && !is_corruption(list.error())) return std::unexpected(list.error());
+      reached = list ? list->tier_version_us() : 0;
+    }
+    if (version_of(sources_[id]) < reached) return true;
+  }
+  return false;
+}
+
+Result<void> BackupJob::detect_fork() {
+  TRY_ASSIGN(forked, repository_.is_forked());
+  if (!forked) {
+    // That backup was read before the versions, so it cannot be a concurrent one of this cluster.
+    TRY_ASSIGN(missed, has_missed(newest_));
+    if (!missed) return {};
+    TRY_ASSIGN(resolved, repository_.resolved_backups());
+    if (resolved.contains(newest_name_)) return {};
+    TRY(repository_.mark_forked());
+  }
+  outcome_.warnings.push_back(repository_.fork_warning());
+  return {};
 }
 
 TieredGroupBackup::TierDeps BackupJob::tier_deps(GroupId group) {
@@ -346,7 +384,10 @@ Result<void> BackupJob::find_last() {
       outcome_.warnings.push_back(backup.error().message());
       continue;
     }
-    if (!last_published_.has_value()) last_published_ = backup->published();
+    if (newest_name_.empty()) {
+      newest_ = *backup;
+      newest_name_ = name;
+    }
     // A forgotten setting must not publish all records.
     if (!backup->key_id().empty() && options_.keys.empty()) {
       return fail(Errc::kInvalidArgument,
@@ -905,6 +946,7 @@ Result<BackupResult> BackupJob::run(int attempt) {
   // next stream that becomes tiered is offloaded into it at once.
   if (!is_tiered() && info_.has_tiered_streams && info_.feature_level >= kTieringLevel)
     return BackupJob(cluster_, store_, options_, info_).run(attempt);
+  if (publishes()) TRY(detect_fork());
   if (is_tiered()) TRY(claim_tier());
   TRY(copy_metadata());
   TRY(hold_last());

@@ -40,7 +40,13 @@ class Expiry {
   Result<Expired> run(Duration keep, const storage::StoredObjects& data) {
     TRY_ASSIGN(open, repository_.objects(Part::kOpen));
     TRY(repository_.check_open_versions(open));
-    TRY(check_single_history(newest_record_));
+    if (newest_record_.published()) {
+      TRY_ASSIGN(forked, repository_.is_forked());
+      if (forked) return fail(Errc::kOtherHistory, repository_.fork_warning());
+      TRY_ASSIGN(resolved, repository_.resolved_backups());
+      resolved_ = std::move(resolved);
+    }
+    TRY(check_single_history(newest_, newest_record_));
     TRY(remove_backups_before(now_ - keep));
     for (const auto& [name, object] : data) {
       if (!is_recent(object)) unneeded_.insert(name);
@@ -74,14 +80,14 @@ class Expiry {
     return false;
   }
 
-  // Fails if this backup and one from an earlier call are recent, and from different histories.
+  // Marks the tier as forked, and fails, if this backup and one from an earlier call are from
+  // different histories. The jobs miss that if they run at once, or if their clocks differ.
   //
   // A publication extends the current tier version, and sets one that is later than its cutoff. In
   // one history the periods from version to cutoff therefore never overlap, even if jobs run
   // concurrently or clocks are wrong. A rollback looks like a clone that has stopped.
-  Result<void> check_single_history(const schema::BackupRecord& backup) {
-    if (!backup.published() || backup_start_time(backup) + storage::kUnfinishedExpiry <= now_)
-      return {};
+  Result<void> check_single_history(const std::string& name, const schema::BackupRecord& backup) {
+    if (!newest_record_.published() || !backup.published() || resolved_.contains(name)) return {};
     for (const schema::GroupBackup& group : backup.groups()) {
       if (!group.has_list() || !group.missing().empty()) continue;
       const auto list = repository_.list(group);
@@ -90,11 +96,8 @@ class Expiry {
       auto& periods = versions_by_cutoff_[group.group()];
       const auto next = periods.upper_bound(list->tier_version_us());
       if (next != periods.end() && next->second < backup.cutoff_us()) {
-        return fail(
-            Errc::kOtherHistory,
-            "another cluster with this identity writes to this location, or this one was "
-            "rolled back; stop any clone of the data directories. Expiry resumes three days "
-            "after the other's last backup");
+        TRY(repository_.mark_forked());
+        return fail(Errc::kOtherHistory, repository_.fork_warning());
       }
       periods.emplace(backup.cutoff_us(), list->tier_version_us());
     }
@@ -114,7 +117,7 @@ class Expiry {
       if ((backup ? backup_start_time(*backup) : object.written) < limit) old.push_back(name);
       // The marker may have been lost.
       if (backup && backup->published()) has_tier = true;
-      if (backup) TRY(check_single_history(*backup));
+      if (backup) TRY(check_single_history(name, *backup));
     }
     if (has_tier && !newest_record_.published()) {
       return fail(Errc::kUnavailable,
@@ -227,6 +230,7 @@ class Expiry {
   const schema::BackupRecord newest_record_;
   // The periods that check_single_history() has seen for each group, in microseconds.
   std::map<std::uint32_t, std::map<std::int64_t, std::int64_t>> versions_by_cutoff_;
+  std::set<std::string> resolved_;
   std::set<std::string> unneeded_;
   // The hashes of the lists and sublists whose objects are kept.
   std::set<std::string> lists_read_;

@@ -56,8 +56,8 @@ struct Expired {
 // In a directory that holds a tier, this fails unless `newest` was published. It then deletes only
 // objects in `listed_before`: the listing of data/ from before that backup read the groups' states.
 // No later publication can name such an object, unless this one does. That does not hold for a
-// clone of the cluster, so this fails with kOtherHistory and deletes nothing if two histories have
-// published within kUnfinishedExpiry.
+// clone of the cluster, so this fails with kOtherHistory and deletes nothing if the tier is
+// forked (BackupRepository::is_forked()), or if its backups reveal a fork.
 [[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
                                              const std::string& newest, Duration keep,
                                              const storage::StoredObjects& listed_before = {});

@@ -35,6 +35,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -108,7 +109,19 @@ class BackupRepository {
   // format, and therefore writes and deletes nothing. objects() and backups() leave it out.
   [[nodiscard]] Result<bool> has_tier_marker();
   [[nodiscard]] Result<void> put_tier_marker();
+  // Also removes the files that record a fork.
   [[nodiscard]] Result<void> remove_tier_marker();
+
+  // A tier is forked once two histories of the cluster have used it, such as a cluster and a clone
+  // of its disks. Neither knows what the other needs, so nothing expires until resolve_fork().
+  [[nodiscard]] Result<bool> is_forked();
+  [[nodiscard]] Result<void> mark_forked();
+  // Records the operator's word that only one history remains in use.
+  [[nodiscard]] Result<void> resolve_fork();
+  // Returns the backups that existed at the last resolve_fork(). They are no sign of a new fork.
+  [[nodiscard]] Result<std::set<std::string>> resolved_backups();
+  // Tells the operator of a forked tier what to do.
+  [[nodiscard]] std::string fork_warning() const;
 
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();

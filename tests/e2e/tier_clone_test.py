@@ -58,6 +58,15 @@ class Clone(secrets_test.Case):
         self.assertEqual(self.original.logctl("read", "app", "-o", "raw"), "only here\n")
         for message in messages:
             self.assertIn(WARNING, message)
+        self.original.stop()
+        resume = "backups", "resume-expiry", self.store, next(self.store.glob("*/data")).parent.name
+        self.assertNotEqual(self.clone.run(*resume).returncode, 0)
+        self.clone.logctl(*resume, "--yes")
+        self.assertRegex(self.back_up(self.clone, "--retention", "1ms"), r"^deleted \d+ old backups")
+        self.assertTrue(self.original.start())
+        # Even a backup that fails reveals that the original is still in use.
+        self.original.run("backups", "create", self.store)
+        self.assertIn(WARNING, self.back_up(self.clone))
 
 
 if __name__ == "__main__":

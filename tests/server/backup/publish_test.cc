@@ -191,6 +191,37 @@ TEST_F(PublishTest, OffloadedRecordsSurviveExpiryAndAreNotCopiedAgain) {
   EXPECT_EQ(bytes_of(0), bytes);
 }
 
+TEST_F(PublishTest, MissedPublicationStopsExpiryUntilTheOperatorDecides) {
+  offload();
+  schema::BackupRecord foreign = back_up().backup;
+  // Without a readable list, only the check before a publication can find this backup.
+  foreign.mutable_groups(1)->mutable_list()->set_sha256(std::string(32, 'x'));
+  foreign.set_cutoff_us(tier().tier_version_us() + 1);
+  auto own = repository();
+  ASSERT_TRUE(own.put_backup(foreign, [this](const auto& digest) { return reader.sign(digest); }));
+  for (int year = 0; year < 2; ++year) {
+    store->clock += 365 * kDay;
+    const net::BackupResult made = back_up();
+    EXPECT_THAT(made.warnings, ::testing::Contains(own.fork_warning()));
+    EXPECT_FALSE(net::expire_backups(own, made.name, kDay, made.listed_before));
+  }
+  ASSERT_TRUE(own.resolve_fork());
+  expect_intact();
+}
+
+TEST_F(PublishTest, TwoBackupsOfOneVersionStopExpiryHoweverOldTheyAre) {
+  schema::BackupRecord twin = back_up().backup;
+  twin.set_cutoff_us(twin.cutoff_us() - 1);
+  auto own = repository();
+  ASSERT_TRUE(own.put_backup(twin, [this](const auto& digest) { return reader.sign(digest); }));
+  store->clock += 365 * kDay;
+  const net::BackupResult made = back_up();
+  EXPECT_FALSE(net::expire_backups(own, made.name, kDay, made.listed_before));
+  EXPECT_TRUE(own.is_forked().value());
+  ASSERT_TRUE(own.resolve_fork());
+  expect_intact();
+}
+
 TEST_F(PublishTest, UnchangedPublicationShutsOutEarlierVersion) {
   back_up();
   const schema::BundleList old = tier();
