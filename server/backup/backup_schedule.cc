@@ -1,16 +1,14 @@
 #include "server/backup/backup_schedule.h"
 
-#include <sys/resource.h>
-#include <sys/types.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <future>
 #include <memory>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -25,6 +23,7 @@
 #include "net/backup/runner.h"
 #include "net/client/client.h"
 #include "net/proto/cluster.pb.h"
+#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -35,6 +34,7 @@
 #include "server/service/dispatch.h"
 #include "server/service/internal_client.h"
 #include "server/settings/options.h"
+#include "server/state/meta/stream_config.h"
 #include "storage/io/thread_name.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
@@ -44,14 +44,18 @@ namespace lignum::server {
 
 class BackupSchedule::Worker {
  public:
-  Worker(Options options, std::string cluster)
-      : options_(std::move(options)), cluster_(std::move(cluster)) {}
+  Worker(Options options, std::string cluster, YieldHandlerFactory yield_handler)
+      : options_(std::move(options)),
+        cluster_(std::move(cluster)),
+        yield_handler_(std::move(yield_handler)) {}
 
   struct Node {
     bool leads = false;
     // A cluster that has never had a stream needs no backup. Often it is about to be deleted,
     // because its node was meant to join another one.
     bool has_streams = false;
+    // Immutable; may be null.
+    std::shared_ptr<const net::RoutingTable> table;
     // Options for a client with full access to the cluster.
     ClientOptions client;
     std::string cluster_key;
@@ -86,15 +90,19 @@ class BackupSchedule::Worker {
   Result<bool> is_publication_due(storage::ObjectStore& store, const Node& node);
   Result<void> back_up(storage::ObjectStore& store, const Node& node, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
+  // Calls back_up(), at low priority unless a stream is tiered.
+  Result<void> back_up_with_priority(storage::ObjectStore& store, const Node& node,
+                                     const net::BackupKeys& keys) EXCLUDES(mutex_);
   void expire(net::BackupRepository repository, const net::BackupResult& newest) EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
   void report(Severity severity, const std::string& text) EXCLUDES(mutex_);
 
   const Options options_;
   const std::string cluster_;
+  const YieldHandlerFactory yield_handler_;
   // Cancels the current iteration.
   std::atomic<bool> interrupted_ = false;
-  // Accessed only by the worker thread.
+  // Accessed only by the worker thread, or by a thread that it waits for.
   Clock::time_point next_expiry_;
   Clock::time_point next_publication_;
 
@@ -118,9 +126,7 @@ class BackupSchedule::Worker {
 };
 
 void BackupSchedule::Worker::run() {
-  // Give appends priority for the CPU. On Linux, priorities are per thread.
-  constexpr int kNice = 10;
-  ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
+  const auto handler = yield_handler_();
   const Duration check_interval =
       std::clamp<Duration>(options_.backup_interval / 4, kCheckIntervalMin, kCheckIntervalMax);
   Duration retry = kFirstRetry;
@@ -179,7 +185,7 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
     TRY_ASSIGN(must_publish, is_publication_due(*store, node));
     if (!must_publish) return due;
   }
-  const auto made = back_up(*store, node, keys);
+  const auto made = back_up_with_priority(*store, node, keys);
   {
     const MutexLock lock(mutex_);
     progress_.clear();
@@ -213,6 +219,28 @@ Result<Duration> BackupSchedule::Worker::check_backups(storage::ObjectStore& sto
   if (ages.newest > warnings_of_) warnings_.clear();
   ages_ = std::move(ages);
   return ages_.due(now, options_.backup_interval) - now;
+}
+
+Result<void> BackupSchedule::Worker::back_up_with_priority(storage::ObjectStore& store,
+                                                           const Node& node,
+                                                           const net::BackupKeys& keys) {
+  // Only backups make room for tiered streams, so starving them would in the end stop appends.
+  if (node.table && std::ranges::any_of(node.table->streams(),
+                                        [](const auto* stream) { return is_tiered(*stream); })) {
+    return back_up(store, node, keys);
+  }
+  // This takes another thread, because an unprivileged one cannot raise its priority again.
+  const auto at_low_priority = [&] {
+    constexpr int kNice = 10;
+    lower_thread_priority(kNice);
+    const auto handler = yield_handler_();
+    return back_up(store, node, keys);
+  };
+  try {
+    return std::async(std::launch::async, at_low_priority).get();
+  } catch (const std::system_error& error) {
+    return fail(Errc::kOverloaded, fmt::format("cannot start a thread: {}", error.what()));
+  }
 }
 
 Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const Node& node,
@@ -337,10 +365,9 @@ wire::BackupStatus BackupSchedule::Worker::status() const {
 
 BackupSchedule::BackupSchedule(const Options& options, std::string cluster,
                                const YieldHandlerFactory& yield_handler)
-    : worker_(std::make_shared<Worker>(options, std::move(cluster))),
-      thread_([worker = worker_, yield_handler] {
+    : worker_(std::make_shared<Worker>(options, std::move(cluster), yield_handler)),
+      thread_([worker = worker_] {
         set_thread_name("backup");
-        const auto handler = yield_handler();
         worker->run();
       }) {}
 
@@ -361,6 +388,7 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
   const Worker::Lines lines =
       worker_->update({.leads = node.router.meta_leader() == NodeId(node.info.node_id),
                        .has_streams = table != nullptr && table->has_streams(),
+                       .table = table,
                        .client = std::move(client),
                        .cluster_key = node.info.cluster_key()});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
