@@ -24,6 +24,7 @@
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
 #include "server/group/data/data_group.h"
+#include "server/group/data/tier_reader.h"
 #include "server/group/requests.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
@@ -92,6 +93,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     // The client's byte limit for this partition, minus the bytes already in the reply.
     std::size_t capacity = 0;
     bool tiered = false;
+    // Whether it has had its turn since the last poll().
+    bool was_read = false;
     Fetched* response = nullptr;
     [[nodiscard]] bool has_new_records() const {
       return response->error == Code::kNone && std::cmp_greater(response->watermark, next.value());
@@ -174,6 +177,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     if (job_.link().draining) deadline_ = MonotonicTime();
     wait_cancelled_ = std::make_shared<std::atomic<bool>>(false);
     polling_ = parts_.size();
+    for (Part& part : parts_) part.was_read = false;
     for (const auto& [group, indexes] : by_group_) {
       std::vector<std::pair<ReadRequest, Exchange::Completion<Read>>> reads;
       reads.reserve(indexes.size());
@@ -227,8 +231,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     std::size_t planned = bytes_;
     wave_.clear();
     for (; index < parts_.size() && !full_ && wave_.size() < kReadsAtOnceMax; ++index) {
-      const Part& part = parts_[index];
-      if (!part.has_new_records()) continue;
+      Part& part = parts_[index];
+      if (part.was_read || !part.has_new_records()) continue;
       if (planned >= limit_ && planned > 0) break;
       ReadRequest request = request_for(part);
       request.bytes_max = std::max<std::size_t>(1, std::min(part.capacity, limit_ - planned));
@@ -241,6 +245,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       auto back = job_.back<Read>([this, slot = wave_.size()](std::optional<Read> read) {
         wave_[slot].read = std::move(read);
       });
+      part.was_read = true;
       wave_.push_back({.index = index, .memory = request.memory});
       if (part.next < part.first) {
         read_older(part, request, std::move(back));
@@ -272,8 +277,11 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                       .next = Offset(static_cast<std::uint64_t>(part.response->watermark))};
     serve_in_sections(job_.router(), std::move(call),
                       [outcome, back = std::move(back)](ServiceReply response) mutable {
-                        if (auto error = net::failure_of(response.response))
-                          return back(Read(refuse(*std::move(error))));
+                        if (auto error = net::failure_of(response.response)) {
+                          const Offset readable(response.response.failure().readable_offset());
+                          return back(Read(std::unexpect, Refusal{.error = *std::move(error),
+                                                                  .readable_from = readable}));
+                        }
                         for (const wire::BatchInfo& info : response.response.read().batches()) {
                           Entry batch;
                           batch.header.base_offset = Offset(info.base_offset());
@@ -285,12 +293,27 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                       });
   }
 
+  // The protocol cannot report a gap, so accepted losses are skipped like compacted records.
+  // Returns true if the part must be read again.
+  static bool skip_accepted_loss(Part& part, const std::optional<Read>& read) {
+    if (!read || *read || !is_accepted_loss(read->error().error)) return false;
+    const Offset readable = read->error().readable_from.value_or(part.next);
+    if (readable <= part.next) return false;
+    part.next = readable;
+    part.was_read = false;
+    return true;
+  }
+
   void after_wave(std::size_t next_index) {
     bool was_short = false;
     for (auto& [index, memory, read] : wave_) {
       Part& part = parts_[index];
       if (read && !*read && read->error().error.code() == Errc::kOverloaded) {
         was_short = true;
+        continue;
+      }
+      if (skip_accepted_loss(part, read)) {
+        next_index = std::min(next_index, index);
         continue;
       }
       note(part, read);

@@ -454,11 +454,7 @@ void ShardReader::fetch_offloaded(const ReadRequest& request, const TierReader::
   const schema::BundleShard& part = *bundle.part;
   const Offset intact = std::min(Offset(part.first() + part.lost()), bounds->local_start);
   if (part.lost() > 0 && request.from < intact) {
-    return reply(std::unexpected(Refusal{
-        .error =
-            Error(Errc::kCorrupt, fmt::format("offsets {} to {} were lost in the backup location",
-                                              request.from.value(), intact.value() - 1)),
-        .readable_from = intact}));
+    return reply(std::unexpected(accepted_loss(request.from, intact)));
   }
   bounds->next = Offset(part.end());
   bounds->last_append = last_append_of(part);

@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include <fmt/format.h>
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -26,6 +27,8 @@ namespace {
 
 // The end of a download wakes its waiters. Free space, deadlines and cancellation are polled.
 constexpr Duration kTierPoll = 20 * kMillisecond;
+// Other nodes recognize the error by this ending, so it must not change.
+constexpr const char* kAcceptedLossEnding = "were lost in the backup location";
 
 std::unexpected<Refusal> not_in_tier() {
   return std::unexpected(
@@ -101,6 +104,16 @@ std::optional<WallTime> last_append_of(const schema::BundleShard& part) {
 Refusal tier_unavailable(const std::string& reason) {
   return {.error = Error(Errc::kUnavailable,
                          "cannot read offloaded records from the backup location: " + reason)};
+}
+
+Refusal accepted_loss(Offset from, Offset to) {
+  return {.error = Error(Errc::kCorrupt, fmt::format("offsets {} to {} {}", from.value(),
+                                                     to.value() - 1, kAcceptedLossEnding)),
+          .readable_from = to};
+}
+
+bool is_accepted_loss(const Error& error) {
+  return error.code() == Errc::kCorrupt && error.message().ends_with(kAcceptedLossEnding);
 }
 
 TierReader::TierReader(Deps deps) : deps_(std::move(deps)) {

@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -130,5 +131,10 @@ class TierReader {
 
 // The error for offloaded records that cannot be read now.
 [[nodiscard]] Refusal tier_unavailable(const std::string& reason);
+// The error for the offsets [from, to), whose loss the operator has accepted. Unlike the records of
+// a corrupt segment, they never return.
+[[nodiscard]] Refusal accepted_loss(Offset from, Offset to);
+// Recognizes that error, also if it comes from another node.
+[[nodiscard]] bool is_accepted_loss(const Error& error);
 
 }  // namespace lignum::server

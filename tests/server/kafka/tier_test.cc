@@ -46,7 +46,30 @@ class KafkaTier : public ::testing::Test {
     for (int i = 0; i < 4; ++i) client->call(produce_of(testing::make_batch(1, std::nullopt)));
     tier = std::make_unique<testing::ManualTier>(*node,
                                                  node->host().router().table()->find(kTopic)->id);
-    tier->offload(3);
+    offload();
+  }
+  virtual void offload() { tier->offload(3); }
+  void move_shard() {
+    node->host().router().set_internal_client([this](net::Call call, Duration limit) {
+      call.request.set_deadline_ms(static_cast<std::uint32_t>(to_millis(limit) + 1));
+      dispatch(broker->context,
+               {.request = call.request,
+                .payload = call.payload,
+
+                .caller = Caller::node()},
+               [done = std::move(call.done)](const ServiceReply& reply) {
+                 done({.error = net::failure_of(reply.response),
+                       .response = reply.response,
+                       .payload = {}});
+               });
+    });
+    const GroupId target(3 - group().value());
+    wire::Request request;
+    request.mutable_shards()->mutable_move()->set_stream(kTopic);
+    request.mutable_shards()->mutable_move()->set_group(target.value());
+    node->send(request);
+    node->world.advance(5 * kSecond);
+    ASSERT_EQ(group(), target);
   }
   MonotonicTime now() { return node->host().router().now().monotonic; }
   GroupId group() { return node->host().router().table()->find(kTopic)->shards.at(0); }
@@ -80,32 +103,42 @@ TEST_F(KafkaTier, FailureIsRetriableAndDelaysTheNextFetch) {
 }
 
 TEST_F(KafkaTier, OlderSectionDelaysAFetchOnlyBriefly) {
-  node->host().router().set_internal_client([this](net::Call call, Duration limit) {
-    call.request.set_deadline_ms(static_cast<std::uint32_t>(to_millis(limit) + 1));
-    dispatch(broker->context,
-             {.request = call.request,
-              .payload = call.payload,
-
-              .caller = Caller::node()},
-             [done = std::move(call.done)](const ServiceReply& reply) {
-               done({.error = net::failure_of(reply.response),
-                     .response = reply.response,
-                     .payload = {}});
-             });
-  });
-  const GroupId target(3 - group().value());
-  wire::Request request;
-  request.mutable_shards()->mutable_move()->set_stream(kTopic);
-  request.mutable_shards()->mutable_move()->set_group(target.value());
-  node->send(request);
-  node->world.advance(5 * kSecond);
-  ASSERT_EQ(group(), target);
+  move_shard();
   node->world.slow(Pool::kStore, kMinute);
   const MonotonicTime before = now();
   EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kNotLeaderOrFollower);
   EXPECT_LT(now(), before + 2 * kSecond);
   node->world.slow(Pool::kStore, Duration::zero());
   EXPECT_FALSE(first_of(client->call(fetch_of({0}))).records.buffers.empty());
+}
+
+// All four records are offloaded, and their loss is accepted.
+class KafkaTierLoss : public KafkaTier {
+ protected:
+  void offload() override {
+    for (auto& bundle : tier->bundles) {
+      bundle.clear_object();
+      bundle.clear_sidecar();
+      bundle.mutable_shards(0)->set_lost(2);
+    }
+    tier->offload(4);
+  }
+  void expect_only_the_next_record() {
+    const auto empty = first_of(client->call(fetch_of({1})));
+    EXPECT_EQ(empty.error, Code::kNone);
+    EXPECT_TRUE(empty.records.buffers.empty());
+    client->call(produce_of(testing::make_batch(1, std::nullopt)));
+    const auto next = first_of(client->call(fetch_of({1})));
+    EXPECT_EQ(next.error, Code::kNone);
+    EXPECT_EQ(next.records.buffers.size(), 1U);
+  }
+};
+
+TEST_F(KafkaTierLoss, FetchSkipsIt) { expect_only_the_next_record(); }
+
+TEST_F(KafkaTierLoss, FetchSkipsItInAnOlderSection) {
+  move_shard();
+  expect_only_the_next_record();
 }
 
 }  // namespace
