@@ -49,6 +49,14 @@ class Clone(secrets_test.Case):
         self.back_up(self.clone)
         self.offload_while_backing_up(self.clone)
 
+    def test_policy_tiers_no_stream_in_a_clone_without_the_location(self):
+        self.clone.logctl("policies", "add", "new-*", "--local-retention", "1h")
+        self.clone.stop()
+        self.clone.flags = ()
+        self.assertTrue(self.clone.start())
+        self.clone.logctl("streams", "create", "new-app")
+        self.assertNotIn("local_retention_ms", self.clone.logctl("streams", "describe", "new-app", "-o", "json"))
+
     def test_clone_does_not_expire_the_records_of_the_original(self):
         self.offload_while_backing_up(self.original)
         # Expiry spares new objects in any case.

@@ -472,10 +472,12 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const Result<void> can_tier = check_can_tier();
   net::StreamDefaults defaults = defaults_;
-  if (!can_tier || is_internal_stream(request.name)) defaults.local_retention_ms.reset();
+  if (is_internal_stream(request.name)) defaults.local_retention_ms.reset();
   net::StreamSettings settings = with_defaults(
       with_policies(request.settings, *router_.documents()->policies, request.name, defaults),
       defaults, request.for_logs);
+  // A policy can outlive backup.url, for example in a restored cluster.
+  if (!can_tier) settings.local_retention_ms.reset();
   const std::uint32_t shards = settings.shards.value_or(0);
   const bool exists = state_->table()->find(request.name) != nullptr;
   // A stream from a restored backup may have a name that is no longer allowed.
