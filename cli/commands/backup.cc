@@ -213,10 +213,10 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
     terminal.flush();
   }
   for (const std::string& remark : outcome.warnings) terminal.status("warning: " + remark);
-  terminal.data(fmt::format("backup of {}: {} records, {} (copied now: {})\n",
+  terminal.data(fmt::format("backup of {}: {} record{}, {} (copied now: {})\n",
                             rfc3339(wall_time(backup.cutoff_us()), global.zone),
-                            grouped(backup.records()), human_bytes(backup.bytes()),
-                            human_bytes(outcome.copied.bytes_done)));
+                            grouped(backup.records()), backup.records() == 1 ? "" : "s",
+                            human_bytes(backup.bytes()), human_bytes(outcome.copied.bytes_done)));
 }
 
 // Estimates the restore time on this machine by reading, verifying and decompressing bundles of one

@@ -267,9 +267,10 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
   for (const std::string& warning : outcome.warnings) report(Severity::kWarn, warning);
   report(
       Severity::kInfo,
-      fmt::format("{} records, {} stored in {} (copied now: {} in {})",
-                  grouped(outcome.backup.records()), human_bytes(outcome.backup.bytes()),
-                  options_.backup_url, human_bytes(outcome.copied.bytes_done),
+      fmt::format("{} record{}, {} stored in {} (copied now: {} in {})",
+                  grouped(outcome.backup.records()), outcome.backup.records() == 1 ? "" : "s",
+                  human_bytes(outcome.backup.bytes()), options_.backup_url,
+                  human_bytes(outcome.copied.bytes_done),
                   human_duration(std::chrono::ceil<std::chrono::seconds>(Clock::now() - started))));
   {
     const MutexLock lock(mutex_);
