@@ -9,8 +9,18 @@
 
 #include "raft/base/mutex.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/frame_page.h"
 
 namespace lignum::columns {
+
+namespace {
+
+std::size_t cached_page_bytes(const FramePagePtr& frames) {
+  constexpr std::size_t kFixedBytes = 256;
+  return kFixedBytes + frames->capacity() * sizeof(StoredFrame);
+}
+
+}  // namespace
 
 FileMetadata::FileMetadata(const FileHeader& of, Head decoded)
     : header(of), head(std::move(decoded)) {}
@@ -75,6 +85,29 @@ bool ColumnCache::remove(const FileHeader& header, const BatchKey& batch) {
   return found.has_value();
 }
 
+FramePagePtr ColumnCache::find_page(const FileHeader& header, std::size_t page) {
+  const MutexLock lock(mutex_);
+  const auto found = pages_.find({key_of(header), page});
+  return found == pages_.end() ? nullptr : found->second;
+}
+
+void ColumnCache::insert_page(const FileHeader& header, std::size_t page, FramePagePtr frames) {
+  const PageKey key(key_of(header), page);
+  const std::size_t size = cached_page_bytes(frames);
+  const std::size_t limit = bytes_max_ / 4;
+  const MutexLock lock(mutex_);
+  if (size > limit || !pages_.emplace(key, std::move(frames)).second) return;
+  page_order_.push_back(key);
+  page_bytes_ += size;
+  while (page_bytes_ > limit) erase_oldest_page();
+  while (bytes_ + page_bytes_ > bytes_max_) erase(std::prev(entries_.end()));
+}
+
+void ColumnCache::erase_oldest_page() {
+  page_bytes_ -= cached_page_bytes(pages_.extract(page_order_.front()).mapped());
+  page_order_.pop_front();
+}
+
 std::size_t ColumnCache::begin_read(const FileHeader& header) {
   constexpr std::size_t kLatestReads = 12;
   const MutexLock lock(mutex_);
@@ -85,7 +118,7 @@ std::size_t ColumnCache::begin_read(const FileHeader& header) {
 
 std::size_t ColumnCache::bytes() const {
   const MutexLock lock(mutex_);
-  return bytes_;
+  return bytes_ + page_bytes_;
 }
 
 std::optional<ColumnCache::Position> ColumnCache::locate(const FileHeader& header,
@@ -104,10 +137,12 @@ void ColumnCache::add(Cached entry) {
   const MutexLock lock(mutex_);
   if (const auto old = positions_.find(entry.key); old != positions_.end()) erase(old->second);
   if (entry.bytes > bytes_max_) return;
+  // A large dictionary costs more to decode again than the pages.
+  while (entry.bytes + page_bytes_ > bytes_max_) erase_oldest_page();
   bytes_ += entry.bytes;
   entries_.push_front(std::move(entry));
   positions_.emplace(entries_.front().key, entries_.begin());
-  while (bytes_ > bytes_max_) erase(std::prev(entries_.end()));
+  while (bytes_ + page_bytes_ > bytes_max_) erase(std::prev(entries_.end()));
 }
 
 void ColumnCache::erase(Position entry) {

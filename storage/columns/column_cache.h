@@ -1,6 +1,7 @@
 #pragma once
 
-// Keeps what was decoded from column files between reads: heads, dictionaries and rebuilt batches.
+// Keeps what was decoded from column files between reads: heads, dictionaries, frame pages and
+// rebuilt batches.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,6 +18,7 @@
 #include "raft/base/types.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/frame_page.h"
 #include "storage/columns/run_counts.h"
 
 namespace lignum::columns {
@@ -62,6 +64,8 @@ struct RebuiltBatches {
   std::vector<Batch> batches;
 };
 
+using FramePagePtr = std::shared_ptr<const std::vector<StoredFrame>>;
+
 // An LRU cache, usually for all logs of a node. A file is identified by the key and the checksums
 // in its header, so entries need no invalidation when files are replaced. The cache holds no open
 // files, which would keep deleted ones on the disk. Thread-safe.
@@ -81,6 +85,12 @@ class ColumnCache {
   // Removes the entry that has the batch. Returns false if there is none.
   bool remove(const FileHeader& header, const BatchKey& batch) EXCLUDES(mutex_);
 
+  // A frame page lists the batches of all shards, so each shard's reader needs it. Pages take at
+  // most a quarter of the cache, or one long read would evict all heads. Null if it is not cached.
+  [[nodiscard]] FramePagePtr find_page(const FileHeader& header, std::size_t page) EXCLUDES(mutex_);
+  void insert_page(const FileHeader& header, std::size_t page, FramePagePtr frames)
+      EXCLUDES(mutex_);
+
   // Announces a read of the file's batches. Returns how many bytes it may read ahead: its share of
   // half of the cache, if the files of the latest reads get equal shares.
   [[nodiscard]] std::size_t begin_read(const FileHeader& header) EXCLUDES(mutex_);
@@ -99,6 +109,7 @@ class ColumnCache {
     std::shared_ptr<const RebuiltBatches> rebuilt = nullptr;
     std::size_t bytes = 0;
   };
+  using PageKey = std::pair<FileKey, std::size_t>;
   using Position = std::list<Cached>::iterator;
 
   [[nodiscard]] static FileKey key_of(const FileHeader& header);
@@ -106,6 +117,7 @@ class ColumnCache {
       REQUIRES(mutex_);
   void add(Cached entry) EXCLUDES(mutex_);
   void erase(Position entry) REQUIRES(mutex_);
+  void erase_oldest_page() REQUIRES(mutex_);
 
   const std::size_t bytes_max_;
   mutable Mutex mutex_;
@@ -114,6 +126,11 @@ class ColumnCache {
   std::map<Key, Position> positions_ GUARDED_BY(mutex_);
   std::size_t bytes_ GUARDED_BY(mutex_) = 0;
   std::deque<FileKey> latest_reads_ GUARDED_BY(mutex_);
+  std::map<PageKey, FramePagePtr> pages_ GUARDED_BY(mutex_);
+  // Readers pass through a file in order, so the oldest page, which is first, is evicted first.
+  std::deque<PageKey> page_order_ GUARDED_BY(mutex_);
+  // Not included in bytes_.
+  std::size_t page_bytes_ GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace lignum::columns

@@ -75,18 +75,30 @@ Result<std::size_t> ColumnFile::read_at(std::uint64_t position, std::span<std::b
 
 // ---------------------------------------------------------------- frames
 
+Result<FramePagePtr> ColumnFile::load_page(std::size_t page) const {
+  ColumnCache* const cache = reader_->cache();
+  if (cache != nullptr) {
+    if (auto cached = cache->find_page(reader_->header(), page)) return cached;
+  }
+  TRY_ASSIGN(decoded, empty_if_corrupt(reader_->read_frame_page(page)));
+  auto frames = std::make_shared<const std::vector<StoredFrame>>(std::move(decoded));
+  // A repaired file has the same key, so a corrupt page must not be remembered.
+  if (cache != nullptr && !frames->empty()) cache->insert_page(reader_->header(), page, frames);
+  return frames;
+}
+
 Result<void> ColumnFile::read_frames(const Request& request) const {
   const std::span<const SegmentPart> pages = reader_->head().frame_pages;
   for (std::size_t page = first_part_after(pages, request.position);
        page < pages.size() && pages[page].range.position < request.end(); ++page) {
     if (page_.number != page) {
-      TRY_ASSIGN(frames, empty_if_corrupt(reader_->read_frame_page(page)));
+      TRY_ASSIGN(frames, load_page(page));
       page_ = {.number = page, .frames = std::move(frames)};
     }
     auto frame =
-        std::ranges::upper_bound(page_.frames, request.position, {},
+        std::ranges::upper_bound(*page_.frames, request.position, {},
                                  [](const StoredFrame& each) { return each.range().end(); });
-    for (; frame != page_.frames.end() && frame->range().position < request.end(); ++frame) {
+    for (; frame != page_.frames->end() && frame->range().position < request.end(); ++frame) {
       TRY(read_frame(*frame, request));
     }
   }
@@ -188,10 +200,10 @@ std::size_t ColumnFile::shard_bytes_ahead(const StoredFrame& stored) const {
   // The sample is the part of the window that lies in the frame's page. Near the end of the page,
   // it is extended backwards.
   const std::uint64_t end =
-      std::min(stored.range().position + window_bytes_, page_.frames.back().range().end());
+      std::min(stored.range().position + window_bytes_, page_.frames->back().range().end());
   std::uint64_t all_bytes = 1;
   std::uint64_t shard_bytes = 0;
-  for (const StoredFrame& other : page_.frames) {
+  for (const StoredFrame& other : *page_.frames) {
     const FileRange range = other.range();
     if (range.position >= end || range.end() + window_bytes_ <= end) continue;
     const auto* const entry = std::get_if<EntryHeader>(&other.frame.body);

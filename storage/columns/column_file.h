@@ -62,7 +62,7 @@ class ColumnFile final : public ReadOnlyFile {
   // These are empty if the part is corrupt.
   struct CachedPage {
     std::optional<std::size_t> number;
-    std::vector<StoredFrame> frames;
+    FramePagePtr frames;
   };
   struct CachedChunk {
     std::optional<std::size_t> number;
@@ -70,6 +70,7 @@ class ColumnFile final : public ReadOnlyFile {
     std::vector<Extent> extents;
   };
 
+  [[nodiscard]] Result<FramePagePtr> load_page(std::size_t page) const;
   [[nodiscard]] Result<void> read_frames(const Request& request) const REQUIRES(mutex_);
   [[nodiscard]] Result<void> read_frame(const StoredFrame& stored, const Request& request) const
       REQUIRES(mutex_);

@@ -318,6 +318,28 @@ class CountingFile final : public ReadOnlyFile {
   std::uint64_t& bytes_;
 };
 
+TEST(ColumnFile, ReadersShareFramePagesWithinAQuarterOfTheCache) {
+  SegmentBuilder builder;
+  for (std::uint32_t batch = 0; batch < 100; ++batch) {
+    builder.add_records(shard_number(batch), numbered_records(1));
+  }
+  const Payload stored(convert(builder.seal()));
+  const auto cache = std::make_shared<ColumnCache>(1 << 20);
+  for (const bool is_first : {true, false}) {
+    std::uint64_t bytes = 0;
+    const ColumnFile file(
+        must(ColumnReader::open(std::make_unique<CountingFile>(stored, bytes), cache)));
+    bytes = 0;
+    static_cast<void>(must(read_range(file, {.position = storage::kFramesStart, .bytes = 1})));
+    EXPECT_EQ(bytes > 0, is_first);
+  }
+  const auto header = must(ColumnReader::open(std::make_unique<MemoryFile>(stored)))->header();
+  const FramePagePtr frames = cache->find_page(header, 0);
+  for (std::size_t page = 1; page < 1000; ++page) cache->insert_page(header, page, frames);
+  EXPECT_NE(cache->find(header), nullptr);
+  EXPECT_LT(cache->bytes(), cache->bytes_max() / 3);
+}
+
 // A follower reads like this: in the order of the log, and with a new object for each read.
 TEST(ColumnFile, DecodesEachBlockAboutOncePerWindowAcrossReads) {
   constexpr std::size_t kReadBytes = 8 << 10;
@@ -334,7 +356,7 @@ TEST(ColumnFile, DecodesEachBlockAboutOncePerWindowAcrossReads) {
       std::uint64_t bytes = 0;
       const ColumnFile file(
           must(ColumnReader::open(std::make_unique<CountingFile>(stored, bytes), cache)));
-      // Loads the frame page, which is not cached.
+      // Loads the frame page, so that only blocks are counted.
       static_cast<void>(must(read_range(file, {.position = storage::kFramesStart, .bytes = 1})));
       bytes = 0;
       EXPECT_TRUE(text_of(must(read_range(file, {.position = at, .bytes = kReadBytes})).bytes()) ==
