@@ -92,7 +92,8 @@ Result<void> SimClient::append(std::string_view stream, const Record& record,
                         .key = key,
                         .value = record.value,
                         .level = record.level,
-                        .fields = fields},
+                        .fields = fields,
+                        .shard = record.shard},
                        {.callback = std::move(done)}, producer_now()));
   turn();
   return {};

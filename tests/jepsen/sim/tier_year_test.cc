@@ -2,7 +2,8 @@
 //
 // The run is to scale. A day lasts two seconds on the node, and brings one record for each shard.
 // Those of one group fill about one bundle, which stands for 64 MiB. Groups share no objects, so
-// one group stands for the eight of a cluster with 400 shards; kGroups scales the run.
+// kStreamShards = 17 gives one group of a cluster with 400 shards, and the figures in
+// docs/design/0057-tiering.md. The default is smaller, to save time.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -59,7 +60,7 @@ class TierYear : public testing::Test, public NodeObserver {
                                                       {.name = "year", .days = 365}}};
   static constexpr Duration kNodeDay = 2 * kSecond;
   static constexpr std::uint32_t kGroups = 1;
-  static constexpr std::uint32_t kStreamShards = 17 * kGroups;
+  static constexpr std::uint32_t kStreamShards = 2;
   static constexpr std::uint64_t kShards = kStreams.size() * kStreamShards;
   static constexpr std::size_t kValueBytes = 1000;
   // A day's records of one group, with room for their frames.
@@ -123,6 +124,7 @@ class TierYear : public testing::Test, public NodeObserver {
         sum.state_bytes += key.size() + value.size();
       });
       for (const auto& [key, shard] : hosted->data()->state().shards()) {
+        EXPECT_GT(shard.next, Offset()) << "the records must reach all shards";
         sum.retained += shard.next - shard.start;
         sum.local += shard.next - shard.local_from();
       }
