@@ -18,6 +18,7 @@
 #include "net/client/admin/cluster_view.h"
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
+#include "net/routing/routing_table.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -141,12 +142,15 @@ net::Grant wait_for_parser(const net::Budget& parsers, const std::string& accoun
 }
 
 Result<KnownStream> KnownStreams::find(const std::string& name, bool create,
-                                       AuthorizedClient& client) {
+                                       const net::RoutingTable& table, AuthorizedClient& client) {
   TRY(client.check_append(name));
   {
     const MutexLock lock(mutex_);
     const auto known = streams_.find(name);
-    if (known != streams_.end()) return known->second;
+    if (known != streams_.end()) {
+      if (!table.is_deleted(known->second.id)) return known->second;
+      streams_.erase(known);
+    }
   }
   auto described = client.describe_stream(name);
   if (!described && described.error().code() == Errc::kNotFound && create) {

@@ -21,6 +21,7 @@
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
@@ -109,9 +110,10 @@ class KnownStreams {
 
   // Returns the stream, or an error if the user of `client` may not append to it. A missing stream
   // is created with the default settings if `create` is true; otherwise the call fails with
-  // kNotFound.
+  // kNotFound. A cached stream is looked up again if `table` shows that it was deleted.
   [[nodiscard]] Result<KnownStream> find(const std::string& name, bool create,
-                                         AuthorizedClient& client) EXCLUDES(mutex_);
+                                         const net::RoutingTable& table, AuthorizedClient& client)
+      EXCLUDES(mutex_);
   // Evicts a stream that an append has found to be deleted.
   void forget(const std::string& name) EXCLUDES(mutex_);
 

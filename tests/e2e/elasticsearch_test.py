@@ -20,6 +20,7 @@ import re
 import socket
 import subprocess
 import sys
+import time
 import unittest
 import urllib.parse
 
@@ -68,6 +69,10 @@ class Bulk(ElasticsearchCase):
         statuses = [result["status"] for item in reply["items"] for result in item.values()]
         self.assertEqual(reply["errors"], any(status >= 400 for status in statuses))
         return statuses
+
+    def push_line(self, labels, text):
+        body = {"streams": [{"stream": labels, "values": [[str(time.time_ns()), text]]}]}
+        return self.call("/loki/api/v1/push", json.dumps(body).encode(), JSON, self.admin).status
 
     def logql_count(self, query):
         reply = self.call("/loki/api/v1/query_range?end=4000000000&query=" + urllib.parse.quote(query), key=self.admin)
@@ -293,6 +298,22 @@ class Bulk(ElasticsearchCase):
             self.assertIn(self.call(path, body, content_type, self.admin).status, (200, 204))
             self.assertCountEqual([record["msg"][:10] for record in self.records(f"odd-{name}")],
                                   ["plain", r"cut \ud83d", "[" * 10])
+
+    def test_first_write_after_a_deletion_is_stored(self):
+        def append(name, query=""):
+            return self.call(f"/v1/streams/{name}/records{query}", b"{}", JSON, self.admin).status
+
+        names = "gone-pushed", "gone-sequenced", "gone-plain", "gone-replaced"
+        for name in *names, "gone-forever":
+            self.assertEqual(append(name), 200)
+            self.logctl("streams", "delete", name, "--yes")
+        self.logctl("streams", "create", "gone-replaced")
+        producer = json.loads(self.call("/v1/producers", b"{}", JSON, self.admin).body)["producer"]
+        self.assertEqual([append("gone-plain"), append("gone-replaced", "?create=false"),
+                          append("gone-sequenced", f"?producer={producer}&sequence=0"),
+                          self.push_line({"app": "gone-pushed"}, "x"), append("gone-forever", "?create=false")],
+                         [200, 200, 200, 204, 404])
+        self.assertEqual([len(self.records(name)) for name in names], [1] * len(names))
 
     def test_compacted_stream_does_not_cost_the_records_of_other_streams(self):
         self.logctl("streams", "create", "a-table", "--config", "cleanup.policy=compact")

@@ -349,6 +349,26 @@ Result<std::shared_ptr<const ingest::IngestRules>> rules_for_request(const Handl
   return rules->any_applies_to(stream) ? rules : nullptr;
 }
 
+// Appends to the stream that now has this name. The cluster client learns of a deletion only when
+// an append to the old stream fails, which can be days later. That must not become a 404, after
+// which shippers discard their batch.
+Result<RequestAppender::Outcome> append_by_name(const HandlerContext& backend,
+                                                const std::string& stream, bool create,
+                                                const std::vector<BorrowedRecord>& records) {
+  RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
+  for (bool is_retry = false;; is_retry = true) {
+    run.add(stream, records);
+    RequestAppender::Outcome outcome = run.wait();
+    if (!outcome.error || outcome.error->code() != Errc::kNotFound) return outcome;
+    backend.streams.forget(stream);
+    if (is_retry || outcome.appended > 0) {
+      outcome.error = Error(Errc::kUnavailable, outcome.error->message());
+      return outcome;
+    }
+    TRY(backend.streams.find(stream, create, *backend.node.router.table(), backend.client));
+  }
+}
+
 }  // namespace
 
 HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) {
@@ -377,7 +397,7 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
   }
   TRY_ASSIGN(body, std::move(parsed));
   const std::vector<BorrowedRecord>& records = body.records;
-  TRY(backend.streams.find(stream, create, backend.client));
+  TRY(backend.streams.find(stream, create, *backend.node.router.table(), backend.client));
   if (records.empty() && body.dropped == 0) return acknowledged(0, {}, false);
   if (runner) {
     backend.node.ingest_rules->add_counts(*runner);
@@ -389,13 +409,8 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
                         ack.duplicate);
   }
-  RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
-  run.add(stream, records);
-  const RequestAppender::Outcome outcome = run.wait();
-  if (outcome.error) {
-    if (outcome.error->code() == Errc::kNotFound) backend.streams.forget(stream);
-    return failed_append(*outcome.error, outcome.appended);
-  }
+  TRY_ASSIGN(outcome, append_by_name(backend, stream, create, records));
+  if (outcome.error) return failed_append(*outcome.error, outcome.appended);
   json::array positions;
   for (const RequestAppender::Position& location : outcome.positions) {
     positions.push_back(position(location.shard, location.offset, location.records));

@@ -614,7 +614,8 @@ KnownStream with_added_shards(KnownStream stream, const net::RoutingTable& table
 // Pushed records have no keys. If only the append noticed that a stream needs them, the whole
 // request would fail.
 Result<KnownStream> find_push_stream(const HandlerContext& backend, const std::string& name) {
-  TRY_ASSIGN(stream, backend.streams.find(name, true, backend.client));
+  TRY_ASSIGN(stream,
+             backend.streams.find(name, true, *backend.node.router.table(), backend.client));
   const auto table = backend.node.router.table();
   if (const net::StreamRoute* const route = table->find(stream.id);
       route != nullptr && requires_keys(*route)) {

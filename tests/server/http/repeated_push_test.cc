@@ -91,8 +91,9 @@ TEST_F(RepeatedPushTest, DeletedLinesCanBePushedAgain) {
   push(both);
   EXPECT_EQ(records("shop"), "{\"records\":3}\n");
   ASSERT_TRUE((*client)->delete_stream("shop"));
-  // The node learns of the deletion from its next append, which fails; the client then retries.
-  EXPECT_EQ(call("POST", kPush, both, kJson).status, 503);
+  // The push fails if the node's routing table still has the stream; the client then retries.
+  const auto status = call("POST", kPush, both, kJson).status;
+  EXPECT_TRUE(status == 204 || status == 503) << status;
   push(both);
   EXPECT_EQ(records("shop"), "{\"records\":2}\n");
 }
