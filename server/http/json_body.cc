@@ -91,7 +91,8 @@ std::size_t reading_bytes(const json::value& value) {
 JsonBody::JsonBody(std::shared_ptr<Memory> memory, std::shared_ptr<const json::value> root)
     : memory_(std::move(memory)), root_(std::move(root)) {}
 
-Result<JsonBody> JsonBody::parse(std::string_view text, net::MemoryMeter& meter) {
+Result<JsonBody> JsonBody::parse(std::string_view text, net::MemoryMeter& meter,
+                                 storage::UniqueNames unique) {
   auto memory = std::make_shared<Memory>(meter);
   try {
     json::parse_options options;
@@ -126,7 +127,7 @@ Result<JsonBody> JsonBody::parse(std::string_view text, net::MemoryMeter& meter)
     if (!root->is_object()) return fail(Errc::kInvalidArgument, "the body is not a JSON object");
     TRY(meter.scratch(reading_bytes(*root)));
     // The parser has kept only the last one.
-    TRY(storage::check_names_once(text));
+    TRY(storage::check_names_once(text, unique));
     return JsonBody(std::move(memory), std::move(root));
   } catch (const std::exception&) {
     TRY(meter.check());

@@ -15,6 +15,7 @@
 
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "storage/parse/json_members.h"
 
 namespace lignum::server::http {
 
@@ -24,10 +25,12 @@ class JsonBody {
   // Deeper objects and arrays become strings with their text.
   static constexpr std::size_t kDepthMax = 256;
 
-  // kInvalidArgument if `text` is not a JSON object, or an object in it has a member twice. The
-  // memory of the result is charged to `meter` while the result lives. If the meter refuses the
-  // charge, its error is returned.
-  [[nodiscard]] static Result<JsonBody> parse(std::string_view text, net::MemoryMeter& meter);
+  // kInvalidArgument if `text` is not a JSON object, or an object in it repeats a name that must be
+  // `unique`. Of other members with one name, the last counts. The memory of the result is charged
+  // to `meter` while the result lives. If the meter refuses the charge, its error is returned.
+  [[nodiscard]] static Result<JsonBody> parse(
+      std::string_view text, net::MemoryMeter& meter,
+      storage::UniqueNames unique = storage::UniqueNames::kAll);
 
   // Always an object.
   [[nodiscard]] const boost::json::value& root() const { return *root_; }

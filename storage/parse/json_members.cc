@@ -121,7 +121,7 @@ Result<std::vector<JsonMember>> checked_members(std::string_view text, JsonRules
   return json_members(text);
 }
 
-Result<void> check_names_once(std::string_view json) {
+Result<void> check_names_once(std::string_view json, UniqueNames which) {
   constexpr std::size_t kShownBytesMax = 256;
   // The member names of each open object, innermost last.
   std::vector<std::set<std::string>> names;
@@ -135,7 +135,9 @@ Result<void> check_names_once(std::string_view json) {
     // A string followed by a colon is a name.
     if (next == std::string_view::npos || json[next] != ':') continue;
     std::string name = characters_of(quoted);
-    if (names.back().insert(name).second) continue;
+    const bool must_be_unique =
+        which == UniqueNames::kAll || strip_left(json.substr(next + 1)).starts_with('[');
+    if (must_be_unique ? names.back().insert(name).second : !names.back().contains(name)) continue;
     return fail(Errc::kInvalidArgument,
                 fmt::format("an object has the member '{}' more than once; rename or remove one",
                             name.substr(0, kShownBytesMax)));

@@ -5,6 +5,7 @@
 // numbers.
 
 #include <boost/json/object.hpp>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -38,8 +39,11 @@ struct JsonRules {
 // Fails like parse_object(), but takes less time.
 [[nodiscard]] Result<void> check_object(std::string_view text, JsonRules rules);
 
+// The members of an object whose name no later member may repeat.
+enum class UniqueNames : std::uint8_t { kAll, kOfArrays };
 // Returns kInvalidArgument naming a duplicate member, at any depth. `json` must be valid.
-[[nodiscard]] Result<void> check_names_once(std::string_view json);
+[[nodiscard]] Result<void> check_names_once(std::string_view json,
+                                            UniqueNames which = UniqueNames::kAll);
 
 // All members in their order, including repeated names. `object` must be a valid JSON object.
 [[nodiscard]] std::vector<JsonMember> json_members(std::string_view object);

@@ -315,6 +315,12 @@ class Bulk(ElasticsearchCase):
                          [200, 200, 200, 204, 404])
         self.assertEqual([len(self.records(name)) for name in names], [1] * len(names))
 
+    def test_repeated_label_does_not_cost_the_records_of_a_push(self):
+        body = b'{"streams":[{"stream":{"app":"x","app":"twice"},"values": [["0","x",{"a":"1","a":"2"}]]%s}]}'
+        for more, status in (b"", 204), (b',"values":[]', 400), (b',"values":null', 400):
+            self.assertEqual(self.call("/loki/api/v1/push", body % more, JSON, self.admin).status, status)
+        self.assertEqual([record["fields"] for record in self.records("twice")], [{"app": "twice", "a": "2"}])
+
     def test_compacted_stream_does_not_cost_the_records_of_other_streams(self):
         self.logctl("streams", "create", "a-table", "--config", "cleanup.policy=compact")
         self.assertEqual(self.statuses(bulk_of(("a-table", {}), ("near-table", {}))), [400, 201])

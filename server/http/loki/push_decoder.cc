@@ -27,6 +27,7 @@
 #include "server/http/proto_reader.h"
 #include "server/logql/lexer.h"
 #include "storage/format/compression.h"
+#include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/text/encoding.h"
@@ -266,7 +267,9 @@ void read_value(const json::value& value, LokiLines& lines) {
 }
 
 Result<void> read_json(std::string_view body, LokiLines& lines) {
-  TRY_ASSIGN(parsed, JsonBody::parse(body, lines.memory()));
+  // The names of labels come from the logged data, so a repeated one must not cost the whole
+  // request. A repeated array would silently hide the lines of the first one.
+  TRY_ASSIGN(parsed, JsonBody::parse(body, lines.memory(), storage::UniqueNames::kOfArrays));
   if (parsed.root().get_object().empty()) {
     return fail(Errc::kInvalidArgument,
                 "the JSON is not a Loki push request: it has no member 'streams'");
