@@ -321,6 +321,10 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(self.call("/loki/api/v1/push", body % more, JSON, self.admin).status, status)
         self.assertEqual([record["fields"] for record in self.records("twice")], [{"app": "twice", "a": "2"}])
 
+    def test_label_severity_gives_the_level(self):
+        self.push_line({"app": "severe", "severity": "error"}, "refused")
+        self.assertEqual(self.logql_count('{app="severe", severity="error"} | detected_level="error"'), 1)
+
     def test_compacted_stream_does_not_cost_the_records_of_other_streams(self):
         self.logctl("streams", "create", "a-table", "--config", "cleanup.policy=compact")
         self.assertEqual(self.statuses(bulk_of(("a-table", {}), ("near-table", {}))), [400, 201])

@@ -27,6 +27,7 @@
 #include "server/http/proto_reader.h"
 #include "server/logql/lexer.h"
 #include "storage/format/compression.h"
+#include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/loki_field_names.h"
@@ -71,6 +72,12 @@ class LokiLines {
       if (label_names_.contains(query::label_name(field.name))) field.name += "_extracted";
     }
     add_fields(labels_, sent.record);
+    // Loggers also name the level `severity` or `lvl`. Such a label stays, because queries use it.
+    for (const Field& field : sent.record.fields) {
+      if (!sent.record.level && storage::role_of(field.name) == storage::MemberRole::kLevel) {
+        sent.record.level = storage::level_from_word(field.value);
+      }
+    }
     if (!sent.record.level) sent.record.level = records_.level_in(line);
     records_.add(std::move(sent));
   }
