@@ -207,8 +207,26 @@ bool names_label(const LabelFilter& filter, const LokiLabel* label) {
   return names(filter, label->value);
 }
 
+// Returns the label with the value that `label` may have in Loki, if that is another one, or null.
+const LokiLabel* displaced_by(const LokiLabel& label, const LokiLabels& labels) {
+  // The name of the stream takes the place of a container's "stdout" or "stderr".
+  if (label.origin == LokiLabel::Origin::kStream) return labels.find("stream_extracted");
+  if (label.name != "level" || label.origin != LokiLabel::Origin::kParsed) return nullptr;
+  // A parser has replaced the level with the line's way to write it: pino sends the label "error"
+  // with a line that says 50. If the line names another level, only that one counts.
+  const LokiLabel* const stored = labels.find("detected_level");
+  if (stored == nullptr || stored->value == kUnknownLevel) return nullptr;
+  const auto parsed = storage::level_from_word(label.value);
+  const bool agrees = parsed ? level_name(*parsed) == stored->value
+                             : measure(label.value, MeasureUnit::kNone).has_value();
+  return agrees ? stored : nullptr;
+}
+
 bool names_any_label(const LabelFilter& filter, const LokiLabels& labels) {
   const LokiLabel* const found = labels.find(filter.label);
+  const LokiLabel* const displaced = found == nullptr ? nullptr : displaced_by(*found, labels);
+  if (displaced != nullptr && !displaced->value.empty() && names_label(filter, displaced))
+    return true;
   const LokiLabel* const other = other_level(filter, labels);
   if (other == nullptr) return names_label(filter, found);
   return names(filter, other->value) || (found != nullptr && names_label(filter, found));
@@ -501,7 +519,7 @@ bool LabelFilter::passes(LokiLabels& labels) const {
 
 void LabelFilter::add_labels(std::vector<std::string>& labels) const {
   if (parts.empty()) labels.push_back(label);
-  if (label == "level") labels.emplace_back(kOtherLevel);
+  if (label == "level") labels.insert(labels.end(), {std::string(kOtherLevel), "detected_level"});
   for (const LabelFilter& part : parts) part.add_labels(labels);
 }
 

@@ -325,6 +325,19 @@ class Bulk(ElasticsearchCase):
         self.push_line({"app": "severe", "severity": "error"}, "refused")
         self.assertEqual(self.logql_count('{app="severe", severity="error"} | detected_level="error"'), 1)
 
+    def test_parser_does_not_hide_the_labels_level_and_stream(self):
+        for text in '{"level":50}', '{"level":"ERROR"}', '{"level":"debug"}':
+            self.push_line({"app": "parsed", "level": "error", "stream": "stderr"}, text)
+        self.push_line({"app": "parsed"}, '{"stream":"stdout"}')
+        for condition, lines in {'level="error"': 2, 'level!="error"': 2, 'level="50"': 1, 'level="debug"': 1,
+                                 'stream="stderr"': 3, 'stream!="stdout"': 3, 'stream="parsed"': 4}.items():
+            with self.subTest(condition):
+                query = '{app="parsed"} | json | ' + condition
+                self.assertEqual(self.logql_count(query), lines)
+                metric = urllib.parse.quote(f"sum(count_over_time({query} [1h]))")
+                reply = json.loads(self.call("/loki/api/v1/query?query=" + metric, key=self.admin).body)
+                self.assertEqual(reply["data"]["result"][0]["value"][1], str(lines))
+
     def test_compacted_stream_does_not_cost_the_records_of_other_streams(self):
         self.logctl("streams", "create", "a-table", "--config", "cleanup.policy=compact")
         self.assertEqual(self.statuses(bulk_of(("a-table", {}), ("near-table", {}))), [400, 201])
