@@ -338,6 +338,10 @@ class Bulk(ElasticsearchCase):
                 reply = json.loads(self.call("/loki/api/v1/query?query=" + metric, key=self.admin).body)
                 self.assertEqual(reply["data"]["result"][0]["value"][1], str(lines))
 
+    def test_plain_line_among_json_lines_stays_one_record(self):
+        self.call("/v1/streams/mixed-lines/records", b'{"msg":"a"}\npanic: out of memory\n', JSON, self.admin)
+        self.assertEqual([record["msg"] for record in self.records("mixed-lines")], ["a", "panic: out of memory"])
+
     def test_compacted_stream_does_not_cost_the_records_of_other_streams(self):
         self.logctl("streams", "create", "a-table", "--config", "cleanup.policy=compact")
         self.assertEqual(self.statuses(bulk_of(("a-table", {}), ("near-table", {}))), [400, 201])

@@ -276,6 +276,15 @@ Result<BodyForm> form_of(std::string_view media) {
                           media));
 }
 
+// Outside of an array, only objects count. Otherwise a line of plain text among JSON lines would
+// become one record for each of its words.
+bool is_array_or_objects(std::string_view body) {
+  skip(body, kSpace);
+  return visit_json_items(body, [body](std::string_view item) {
+    return body.starts_with('[') || item.starts_with('{');
+  });
+}
+
 // Sets the format in `options`, which must outlive the result.
 Result<ParsedBody> read_body(const Request& request, ingest::InputOptions& options,
                              const std::optional<std::string>& tenant, net::MemoryMeter& memory) {
@@ -289,7 +298,7 @@ Result<ParsedBody> read_body(const Request& request, ingest::InputOptions& optio
   BodyRecords records(options, tenant, memory);
   if (form == BodyForm::kOneRecord) {
     TRY(records.add({.text = body}));
-  } else if (form == BodyForm::kJson && visit_json_items(body, [](auto) { return true; })) {
+  } else if (form == BodyForm::kJson && is_array_or_objects(body)) {
     Result<void> added;
     visit_json_items(body, [&](std::string_view item) {
       added = records.add({.text = item});
