@@ -342,6 +342,13 @@ class Bulk(ElasticsearchCase):
         self.call("/v1/streams/mixed-lines/records", b'{"msg":"a"}\npanic: out of memory\n', JSON, self.admin)
         self.assertEqual([record["msg"] for record in self.records("mixed-lines")], ["a", "panic: out of memory"])
 
+    def test_unset_time_of_go_does_not_hide_a_record(self):
+        body = b"\x09" + (-62135596800 * 10**9 % 2**64).to_bytes(8, "little")
+        for field in 2, 2, 1:
+            body = bytes([field << 3 | 2, len(body)]) + body
+        self.call("/v1/logs", body, {"Content-Type": "application/x-protobuf", "X-Lignum-Stream": "unset"}, self.admin)
+        self.assertEqual(self.logql_count('{stream="unset"}'), 1)
+
     def test_compacted_stream_does_not_cost_the_records_of_other_streams(self):
         self.logctl("streams", "create", "a-table", "--config", "cleanup.policy=compact")
         self.assertEqual(self.statuses(bulk_of(("a-table", {}), ("near-table", {}))), [400, 201])

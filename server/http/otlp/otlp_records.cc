@@ -68,6 +68,14 @@ void OtlpRecords::begin_scope(std::string name, std::string version,
 void OtlpRecords::add(OtlpLogRecord log) {
   PushRecord sent{.stream = stream_, .record = {}};
   Record& record = sent.record;
+  // Go programs send an unset time as a negative number. Read without its sign, it would be in the
+  // year 2339, where no search of recent records and no alert looks.
+  const auto keep_if_negative = [&](std::string_view name, std::uint64_t& nanos) {
+    if (std::in_range<std::int64_t>(nanos)) return;
+    add_attribute(name, std::to_string(std::exchange(nanos, 0)), log.attributes);
+  };
+  keep_if_negative("timeUnixNano", log.time);
+  keep_if_negative("observedTimeUnixNano", log.observed_time);
   const std::uint64_t time = log.time != 0 ? log.time : log.observed_time;
   if (time != 0) {
     record.time = static_cast<TimeMs>(time / kNanosPerMilli);
