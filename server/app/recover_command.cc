@@ -28,6 +28,7 @@ namespace {
 struct GroupPlan {
   raft::RecoveryPlan plan;
   std::vector<raft::Survivor> survivors;
+  std::string remarks;
 };
 using Plans = std::map<GroupId, GroupPlan>;
 
@@ -65,6 +66,18 @@ Result<OpenedNode> open_node(const RecoverDeps& deps) {
   return opened;
 }
 
+void print_missing_records(OfflineQuorumRecovery& node, GroupId group, const RecoverDeps& deps) {
+  const auto remark = [&](const std::string& text) {
+    deps.print(print_remark(group, fmt::format("node {} {}", node.node().value(), text)));
+  };
+  const auto missing = node.missing_records(group);
+  // One unreadable file must not prevent the recovery of everything else.
+  if (!missing) return remark("MAY LACK RECORDS: " + missing.error().message());
+  for (const std::string& range : *missing) {
+    remark(fmt::format("LACKS {}; if its log is kept, restore that stream from a backup", range));
+  }
+}
+
 Result<void> print_report(const RecoverRequest& request, const RecoverDeps& deps) {
   TRY_ASSIGN(opened, open_node(deps));
   bool any = false;
@@ -72,6 +85,7 @@ Result<void> print_report(const RecoverRequest& request, const RecoverDeps& deps
     if (!wanted(request, each.group)) continue;
     any = true;
     deps.print(print_survivor(each) + "\n");
+    print_missing_records(*opened.node, each.group, deps);
   }
   for (const GroupId group : opened.node->unread()) {
     if (!wanted(request, group)) continue;
@@ -93,6 +107,7 @@ Result<Plans> read_plans(const RecoverRequest& request, const RecoverDeps& deps)
         plans[each.group].survivors.push_back(std::move(each.survivor));
       }
     }
+    for (auto& [group, each] : plans) each.remarks += remarks_in(text, group);
   }
   if (plans.empty()) {
     return fail(
@@ -139,7 +154,7 @@ Result<void> recover_groups(const RecoverRequest& request, const RecoverDeps& de
   }
   TRY_ASSIGN(plans, read_plans(request, deps));
   for (const auto& [group, each] : plans) {
-    deps.print(print_plan(group, each.plan, each.survivors));
+    deps.print(print_plan(group, each.plan, each.survivors) + each.remarks);
   }
   if (!request.dry_run) return carry_out(plans, deps);
   deps.print("dry run: nothing was changed\n");

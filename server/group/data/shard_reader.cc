@@ -802,7 +802,10 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
   if (fetched.error) {
     Refusal refusal = unreadable_offsets(*fetched.error, request.shard);
     // The group keeps serving intact records, but refuses appends until the operator intervenes.
-    if (refusal.error.code() == Errc::kCorrupt) replica_.halt_unreadable(refusal.error);
+    // The survivor of a lost quorum, however, can lack records although its disk is sound.
+    const bool was_lost = fetched.error->missing && replica_.core().recovery() > 0;
+    if (refusal.error.code() == Errc::kCorrupt && !was_lost)
+      replica_.halt_unreadable(refusal.error);
     if (!fetched.entries) return reply(std::unexpected(std::move(refusal)));
   }
   const auto bounds = bounds_of_(request.shard);

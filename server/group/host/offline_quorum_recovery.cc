@@ -9,11 +9,14 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include <fmt/format.h>
 #include "net/peer/peer_message.h"
+#include "net/routing/shard_moves.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -21,13 +24,19 @@
 #include "raft/entry.h"
 #include "raft/quorum_loss_recovery.h"
 #include "server/base/env.h"
+#include "server/group/data/data_group.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/group_host.h"
+#include "server/group/host/hosted_group.h"
 #include "server/group/host/quorum_recovery_report.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
+#include "server/state/meta/stream_config.h"
+#include "server/state/shard/compaction_state.h"
+#include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
+#include "storage/format/offset_set.h"
 #include "storage/log/log.h"
 #include "storage/node/identity_file.h"
 
@@ -74,6 +83,59 @@ raft::Survivor survivor_of(const raft::Core& core, GroupIncarnation incarnation)
           .membership = core.membership()};
 }
 
+// Gives the empty `state` the contents that `group` has once its whole log is committed.
+Result<void> replay_log(DataGroup& group, ShardState& state) {
+  constexpr std::size_t kReadBytes = std::size_t{4} << 20;
+  Result<void> copied;
+  group.state().for_each([&](std::string_view key, std::string_view value) {
+    if (copied) copied = state.restore(key, value);
+  });
+  TRY(copied);
+  storage::Log& log = group.replica().log();
+  for (Index applied = group.replica().applied().index; applied < log.last().index;) {
+    TRY_ASSIGN(entries, log.read(applied.next(), log.last().index, kReadBytes)->run());
+    if (entries.empty()) return fail(Errc::kCorrupt, "entries after the checkpoint are missing");
+    for (const Entry& entry : entries) TRY(state.apply(entry));
+    applied = entries.back().header.index;
+  }
+  return {};
+}
+
+// Returns the parts of `range` for which `log` has no batch of `shard`.
+Result<std::vector<OffsetRange>> holes_in(storage::Log& log, ShardKey shard, OffsetRange range) {
+  std::vector<OffsetRange> holes;
+  while (range.from < range.to) {
+    // No batch matches an empty mask, so this reads only footers, up to the next hole.
+    const auto plan =
+        log.read_shard(shard, {.from = range.from, .below = range.to, .level_mask = 0});
+    static_cast<void>(plan->run());
+    const auto& error = plan->error();
+    if (!error) break;
+    if (!error->missing || !error->offsets) return std::unexpected(error->error);
+    holes.push_back({.from = error->offsets->from, .to = error->offsets->to});
+    range.from = holes.back().to;
+  }
+  return holes;
+}
+
+// The same for all records of `shard`, including those in its compacted log.
+Result<std::vector<OffsetRange>> holes_of(storage::Log& log, ShardKey key, const Shard& shard) {
+  std::vector<OffsetRange> holes;
+  if (shard.compaction) {
+    const CompactedRange& copy = shard.compaction->current;
+    TRY_ASSIGN(stored,
+               holes_in(log, net::compacted_log_of(key),
+                        {.from = copy.stored_at, .to = copy.stored(shard.start, copy.below)}));
+    for (const auto& [from, to] : stored) {
+      holes.push_back({.from = shard.start + (from - copy.stored_at),
+                       .to = shard.start + (to - copy.stored_at)});
+    }
+  }
+  TRY_ASSIGN(dirty, holes_in(log, key, {.from = shard.local_from(), .to = shard.next}));
+  holes.insert(holes.end(), dirty.begin(), dirty.end());
+  return holes;
+}
+
 }  // namespace
 
 OfflineQuorumRecovery::OfflineQuorumRecovery(Deps deps)
@@ -117,6 +179,30 @@ std::vector<GroupSurvivor> OfflineQuorumRecovery::survivors() {
                    .survivor = survivor_of(replica->core(), group_incarnation(cluster, group))});
   }
   return all;
+}
+
+Result<std::vector<std::string>> OfflineQuorumRecovery::missing_records(GroupId group) {
+  std::vector<std::string> missing;
+  if (group == kMetaGroup || find(group) == nullptr) return missing;
+  DataGroup& data = *host_->router().hosted_group(group)->data();
+  ShardState state;
+  TRY(replay_log(data, state));
+  const auto table = host_->router().table();
+  for (const auto& [key, shard] : state.shards()) {
+    // The metadata is that of its last checkpoint, so an unknown stream may be compacted too. The
+    // other streams can lack only records that were deleted on purpose.
+    const net::StreamRoute* const stream = table ? table->find(key.stream) : nullptr;
+    const bool may_be_compacted = shard.compaction || stream == nullptr || is_compacted(*stream);
+    if (!may_be_compacted || net::is_compacted_log(key)) continue;
+    TRY_ASSIGN(holes, holes_of(data.replica().log(), key, shard));
+    for (const auto& [from, to] : holes) {
+      missing.push_back(fmt::format(
+          "offsets {} to {} of {}/{}", from.value(), to.value() - 1,
+          stream != nullptr ? stream->name : fmt::format("stream {}", key.stream.value()),
+          net::shard_of(key).shard.value()));
+    }
+  }
+  return missing;
 }
 
 Replica* OfflineQuorumRecovery::find(GroupId group) {

@@ -56,6 +56,10 @@ class OfflineQuorumRecovery {
   // The replicas of all groups that could be opened. Corrupt replicas are omitted; open() has
   // reported them.
   [[nodiscard]] std::vector<GroupSurvivor> survivors();
+  // Describes each range of a compacted shard that the replica lacks, although it would have to
+  // serve it as the seed. A compaction that it has not received had replaced those records when its
+  // log was repaired, or when it made room for a snapshot. Fails if the log cannot be read.
+  [[nodiscard]] Result<std::vector<std::string>> missing_records(GroupId group);
   // Groups that could not be read this time. Their replicas may have more entries than any other.
   [[nodiscard]] const std::vector<GroupId>& unread() const { return unread_; }
   [[nodiscard]] NodeId node() const { return host_->identity().node; }

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -132,6 +133,8 @@ std::string nodes(const std::vector<ReplicaId>& replicas) {
   return text;
 }
 
+std::string remark_prefix(GroupId group) { return fmt::format("# group {}: ", group.value()); }
+
 std::string print_one(const raft::RecoveryPlan& plan, const raft::Survivor& survivor) {
   std::string text =
       fmt::format("  node {}: log ends at {}/{} (term/entry), known to be committed up to entry {}",
@@ -177,6 +180,20 @@ Result<std::vector<GroupSurvivor>> parse_survivors(std::string_view text, std::s
     survivors.push_back(*std::move(found));
   }
   return survivors;
+}
+
+std::string print_remark(GroupId group, std::string_view remark) {
+  return fmt::format("{}{}\n", remark_prefix(group), remark);
+}
+
+std::string remarks_in(std::string_view text, GroupId group) {
+  const std::string prefix = remark_prefix(group);
+  std::string remarks;
+  for (const auto part : std::views::split(text, '\n')) {
+    const std::string_view line(part.begin(), part.end());
+    if (line.starts_with(prefix)) remarks += fmt::format("  {}\n", line.substr(prefix.size()));
+  }
+  return remarks;
 }
 
 std::string print_plan(GroupId group, const raft::RecoveryPlan& plan,

@@ -43,6 +43,12 @@ struct GroupSurvivor {
 [[nodiscard]] Result<std::vector<GroupSurvivor>> parse_survivors(std::string_view text,
                                                                  std::string_view source);
 
+// Returns a line of the report, with its line break, that the plan of `group` repeats. It has the
+// form of a comment, so that version 1.0 skips it.
+[[nodiscard]] std::string print_remark(GroupId group, std::string_view remark);
+// Returns the remarks on `group` in the report `text`, as lines to follow print_plan().
+[[nodiscard]] std::string remarks_in(std::string_view text, GroupId group);
+
 // Describes `plan` for the operator. Several lines, each with a line break.
 [[nodiscard]] std::string print_plan(GroupId group, const raft::RecoveryPlan& plan,
                                      const std::vector<raft::Survivor>& survivors);

@@ -595,6 +595,57 @@ TEST(LostQuorum, DoesNotCreateDataDirectory) {
   EXPECT_EQ(disk.operations(), 0U);
 }
 
+TEST(LostQuorum, ReportsLostKeysAndKeepsServing) {
+  LostQuorum trial(3);
+  SimCluster& cluster = trial.cluster;
+  ASSERT_NO_FATAL_FAILURE(trial.serve());
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(trial.append(1000));
+  wire::Request request;
+  request.mutable_change_stream()->set_name("app");
+  auto& policy = *request.mutable_change_stream()->add_config();
+  policy.set_name("cleanup.policy");
+  policy.set_value("compact");
+  const auto other = cluster.make_stream(create_request("other"), kData);
+  ASSERT_TRUE(other);
+  testing::greet(cluster);
+  testing::InternalClients clients(cluster);
+  clients.call(*cluster.leader(kMetaGroup), request);
+  const std::uint64_t compacted = std::exchange(trial.stream, *other);
+  // This is how a follower makes room for a snapshot with a compaction that it has missed.
+  for (Replica* const replica : cluster.node(2).host().replicas()) {
+    const ShardKey key{.stream = StreamId(compacted), .shard = ShardNumber(0)};
+    if (replica->group() == kData)
+      replica->log().set_future_starts({{key, Offset(20'003)}}, Index(1'000'000));
+    for (int i = 0; i < 2; ++i) {
+      ASSERT_TRUE(trial.append(1));
+      replica->checkpoint();
+      cluster.advance(kSecond);
+    }
+  }
+  ASSERT_TRUE(trial.append(1));
+  trial.kill_all();
+  const auto missing_on = [&](std::size_t i) {
+    return Opened(*cluster.cell(i).disk, *cluster.cell(i).store)
+        .node->missing_records(kData)
+        .value();
+  };
+  EXPECT_TRUE(missing_on(0).empty());
+  EXPECT_THAT(missing_on(2),
+              ::testing::ElementsAre(::testing::MatchesRegex("offsets 0 to [0-9]+ of app/0")));
+
+  ASSERT_TRUE(trial.recover_on(2, trial.facts_of({2})));
+  ASSERT_TRUE(cluster.start(2));
+  cluster.advance(15 * kSecond);
+  EXPECT_EQ(testing::code_of(cluster.call(2, read_request(compacted, 0, 0))), Errc::kCorrupt);
+  EXPECT_TRUE(trial.append(1));
+}
+
+TEST(RecoveryReportTest, RemarksReachThePlanOfTheirGroup) {
+  const std::string report = print_remark(kData, "one") + print_remark(GroupId(11), "other");
+  EXPECT_TRUE(parse_survivors(report, "report"));
+  EXPECT_EQ(remarks_in(report, kData), "  one\n");
+}
+
 TEST(RecoveryReportTest, RejectsModifiedLine) {
   const raft::Survivor survivor{
       .self = {.node = NodeId(3), .incarnation = NodeIncarnation(0xABC)},
