@@ -46,9 +46,9 @@ DiskSpaceGuard::DiskSpaceGuard(const Deps& deps, Host& host)
       host_(host) {}
 
 bool DiskSpaceGuard::claim(std::size_t bytes, std::size_t all) {
-  if (!large_commands_ || !log_.prepare_error() || all <= log_.space_in_segment()) return false;
+  if (!log_.prepare_error() || all <= log_.space_in_segment()) return false;
   claimed_ = true;
-  if (bytes + kLogEntryOverheadBytes <= kReserveBytes) return false;
+  if (!large_commands_ || bytes + kLogEntryOverheadBytes <= kReserveBytes) return false;
   log_.expect_housekeeping(all);
   return true;
 }
@@ -63,6 +63,10 @@ storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
     found = use == EntryUse::kTakesSpace ? log_.space(total_bytes)
                                          : log_.housekeeping_space(total_bytes);
     if (large && found == storage::SpaceStatus::kNoSpace) found = storage::SpaceStatus::kPreparing;
+    if (use == EntryUse::kFreesSpace && claimed_ && found != storage::SpaceStatus::kReady &&
+        bytes + kLogEntryOverheadBytes <= kReserveBytes) {
+      housekeeper_.free_command_segments(found == storage::SpaceStatus::kNoSpace);
+    }
   }
   if (found == storage::SpaceStatus::kReady) return found;
   missed_ = bytes;

@@ -78,9 +78,9 @@ class DiskSpaceGuard {
   // From now on, such an entry also finds space if it is too large for the reserve. A group with a
   // tier needs that, because it cannot offload records before their sublists are published.
   void allow_large_commands() { large_commands_ = true; }
-  // True from the time that such a group needs the reserve or the work space until the disk has
-  // room again. Appends would otherwise fill each new segment, and so cause the next publication,
-  // until no work space is left for the commands that could empty the disk.
+  // True from the time that the group needs the reserve or the work space until the disk has room
+  // again. Appends would otherwise fill each new segment, which could then not be freed, until no
+  // space is left for the commands that could empty the disk.
   [[nodiscard]] bool is_claimed() const { return claimed_; }
   // Counts the bytes of a proposed entry until on_staged() reports that all proposals are staged.
   void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }

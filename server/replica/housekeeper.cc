@@ -121,6 +121,15 @@ void Housekeeper::make_room(Index snapshot) {
   clean();
 }
 
+void Housekeeper::free_command_segments(bool is_stuck) {
+  const MonotonicTime now = env_.now().monotonic;
+  // Each refused request comes here.
+  if ((is_stuck || error_) && now < next_try_) return;
+  next_try_ = now + kCheckpointRetry;
+  if (!is_stuck) return checkpoint();
+  make_room(std::max(awaited_snapshot_, applied_.id.index.next()));
+}
+
 void Housekeeper::clean() {
   if (clean_job_ != nullptr || stopping_ || halted_ || held_) return;
   const Index snapshot_file = applied_.id.index < awaited_snapshot_

@@ -96,6 +96,10 @@ class Housekeeper {
   // A replica that receives no entries cannot write two new snapshot files, so until it has reached
   // that index, it gives up the ability to start from its older one.
   void make_room(Index snapshot);
+  // Called when deletions have filled a segment on a full disk. Works toward freeing the earlier
+  // such segments, whose space the next ones need. If the log `is_stuck`, it cannot even take the
+  // entry that must precede a second snapshot file, so this acts like make_room().
+  void free_command_segments(bool is_stuck);
   // Has the log retry the removals that have failed, and reports a new failure. Call it
   // periodically. Returns the time of the next attempt, or nullopt if no removal has failed.
   std::optional<MonotonicTime> retry_removals(MonotonicTime now);

@@ -45,6 +45,15 @@ class DiskReserve {
     return outcome;
   }
 
+  Result<void> resize(File& file, std::uint64_t bytes) {
+    auto outcome = file.resize(bytes);
+    while (!outcome && outcome.error().code() == Errc::kNoSpace && bytes <= kBorrowedFileBytesMax &&
+           give(bytes, wanted_ / 2)) {
+      outcome = file.resize(bytes);
+    }
+    return outcome;
+  }
+
   // Replenishes the reserve, using at most half of the free space.
   void refill() EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
@@ -59,12 +68,12 @@ class DiskReserve {
   }
 
  private:
-  // Shrinks the reserve. Returns false if it is empty.
-  bool give(std::uint64_t bytes) EXCLUDES(mutex_) {
+  // Shrinks the reserve. Returns false if it is empty, or would fall below `kept_bytes`.
+  bool give(std::uint64_t bytes, std::uint64_t kept_bytes = 0) EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
     if (!open() || size_ == 0) return false;
     const std::uint64_t left = round_down(size_ - std::min(size_, bytes + kSlackBytes));
-    if (!file_->resize(left)) return false;
+    if (left < kept_bytes || !file_->resize(left)) return false;
     size_ = left;
     return true;
   }
@@ -116,7 +125,7 @@ class ReservedFile final : public File {
   }
   Result<void> sync() override { return file_->sync(); }
   Result<std::uint64_t> size() const override { return file_->size(); }
-  Result<void> resize(std::uint64_t bytes) override { return file_->resize(bytes); }
+  Result<void> resize(std::uint64_t bytes) override { return reserve_->resize(*file_, bytes); }
   [[nodiscard]] bool direct() const override { return file_->direct(); }
 
  private:

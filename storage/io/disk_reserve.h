@@ -15,6 +15,9 @@
 //
 // Files opened in any mode but kWriteDirect may use the reserve. Segments are preallocated in that
 // mode, so appends never consume it.
+//
+// A trim is itself a log entry, and may need a new segment. File::resize() therefore borrows from
+// the reserve for a small file. It leaves half of the reserve for the writes that return the loan.
 
 #include <cstdint>
 #include <memory>
@@ -24,6 +27,8 @@
 namespace lignum::storage {
 
 inline constexpr std::uint64_t kDiskReserveBytes = std::uint64_t{16} << 20;
+// The largest file size for which File::resize() borrows from the reserve.
+inline constexpr std::uint64_t kBorrowedFileBytesMax = std::uint64_t{256} << 10;
 
 // Wraps `root`, and every directory opened through it, with a reserve of `bytes` stored in `root`.
 // Called by the process that owns the directory. If the disk is too full, the reserve is created

@@ -13,6 +13,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/frame_codec.h"
+#include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
 #include "storage/io/huge_page_pool.h"
 #include "storage/log/log.h"
@@ -127,13 +128,21 @@ Result<void> SegmentPreallocator::reserve_space() {
 
 Result<void> SegmentPreallocator::make_file() {
   TRY(directory_.check_path());
-  TRY(reserve_space());
+  // If other files have taken the work space, a small segment for trims takes whatever is left, or
+  // borrows from the node's reserve. Otherwise the first user to fill the active segment with trims
+  // would keep all others from deleting anything. The segment gets no records, so it is soon freed.
+  static_assert(kSegmentBytesMin <= kBorrowedFileBytesMax);
+  auto granted = reserve_space();
+  const bool borrows = !granted && granted.error().code() == Errc::kNoSpace &&
+                       plan_.use == SpaceUse::kTrims && plan_.bytes <= kBorrowedFileBytesMax;
+  if (!granted && !borrows) return granted;
   TRY(manifest_->reserve());
   // Never reuse an existing file, which would be a segment of the log.
   TRY_ASSIGN(made, directory_.open(plan_.file_name, OpenMode::kCreate));
   file_ = std::move(made);
-  if (plan_.blocks == Blocks::kReserved) {
+  if (borrows || plan_.blocks == Blocks::kReserved) {
     auto reserved = file_->resize(plan_.bytes);
+    if (borrows && !reserved) return granted;
     if (reserved || reserved.error().code() != Errc::kUnsupported) {
       filled_ = plan_.bytes;
       space_.on_written(filled_);
@@ -225,6 +234,8 @@ SpaceStatus SpareSegments::space(std::size_t needed, const Demand& demand) {
   if (const auto preparation = preparing_) preparation->expedite();
   if (spare_fits()) return SpaceStatus::kReady;
   if (!error_) return SpaceStatus::kPreparing;
+  // That records have found no space says nothing about trims, which may use more of the disk.
+  if (demand.use == SpaceUse::kTrims && !trims_refused_) return SpaceStatus::kPreparing;
   return error_->code() == Errc::kNoSpace ? SpaceStatus::kNoSpace : SpaceStatus::kFailed;
 }
 
@@ -296,6 +307,7 @@ void SpareSegments::prepared(const Result<void>& outcome) {
   const auto preparation = std::exchange(preparing_, nullptr);
   steps_before_ += preparation->steps();
   const bool failed_before = error_.has_value();
+  if (outcome || preparation->plan().use == SpaceUse::kTrims) trims_refused_ = !outcome;
   if (outcome) {
     // A segment from the work space does not show that the disk has room again.
     if (preparation->plan().use != SpaceUse::kTrims) error_.reset();

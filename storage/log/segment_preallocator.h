@@ -297,6 +297,8 @@ class SpareSegments {
   bool short_of_space_ = false;
   // kReplicated if that was requested during the current preallocation.
   SpaceUse next_use_ = SpaceUse::kRecords;
+  // True if not even a segment for trims could be made, until a preallocation succeeds.
+  bool trims_refused_ = false;
   std::function<void()> changed_;
 };
 

@@ -563,10 +563,14 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
     const auto updated = update_stream(*current, settings);
     const auto applies = updated ? check_retention_applies(*updated, settings) : Result<void>();
     if (!applies) return reply(refuse(applies.error()));
-    // The reserve of a full disk holds only about 50 entries, so it is kept for the changes that
+    // The reserve of a full disk is small, and slow to renew, so it is kept for the changes that
     // decide which records are deleted. Stricter settings free the disk, and more generous ones
     // cannot wait either, because the records that they protect would be gone by then.
-    if (updated && !settings.shards && affects_deletion(*current, *updated))
+    // A retry changes nothing here, but has yet to reach a data group that was waiting for space.
+    const bool sets_limit = settings.retention_ms || settings.retention_bytes ||
+                            settings.config.contains(kRetentionMs) ||
+                            settings.config.contains(kRetentionBytes);
+    if (updated && !settings.shards && (sets_limit || affects_deletion(*current, *updated)))
       use = EntryUse::kFreesSpace;
     if (updated && !was_tiered) settings.local_retention_ms = updated->local_retention_ms;
   }

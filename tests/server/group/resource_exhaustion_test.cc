@@ -126,6 +126,41 @@ TEST_F(ResourceExhaustionTest, RestartsOnFullDiskAndTrimFreesSpace) {
   }
 }
 
+// Each change takes an entry in group 0 and in the data group. Together they exceed the reserve.
+TEST_F(ResourceExhaustionTest, FloodOfRetentionChangesLeavesRoomForTrims) {
+  node.reset();
+  cell.reserve_bytes = std::uint64_t{1} << 20;
+  ASSERT_NO_FATAL_FAILURE(start());
+  for (int i = 0; i < 30; ++i) ASSERT_EQ(append(), std::nullopt);
+  take_the_rest();
+  ASSERT_EQ(append_until_refused(), Errc::kNoSpace);
+  const auto eventually = [this](const auto& succeeds) {
+    for (int i = 0; i < 10; ++i) {
+      if (succeeds()) return true;
+      node->world.advance(kSecond / 2);
+    }
+    return false;
+  };
+  wire::Request request;
+  request.mutable_change_stream()->set_name("app");
+  for (int i = 0; i < 3000; ++i) {
+    request.mutable_change_stream()->set_retention_ms(to_millis(kDay) + i);
+    std::string error;
+    ASSERT_TRUE(eventually([&] {
+      const auto answer = node->call(request);
+      error = answer ? answer->response.failure().message() : "no reply";
+      return answer && answer->response.has_change_stream();
+    })) << i
+        << ": " << error;
+    // A record would keep its borrowed segment from being freed.
+    if (i % 50 == 0) ASSERT_EQ(append(), Errc::kNoSpace) << i;
+  }
+  EXPECT_TRUE(eventually([&] { return trim(20); }));
+  node.reset();
+  ASSERT_NO_FATAL_FAILURE(start());
+  EXPECT_EQ(read_all(20), next);
+}
+
 TEST_F(ResourceExhaustionTest, RejectsAppendsWhileOutOfFileDescriptors) {
   for (int round = 0; round < 3; ++round) {
     SCOPED_TRACE(round);
