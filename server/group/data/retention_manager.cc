@@ -344,6 +344,11 @@ void RetentionManager::trim_confirmed(const Due& due) {
     // is about to give the shard the new setting, and retention resumes with that. A lowered limit
     // needs no such care, because it deletes at least the same records.
     if (limit < 0 || limit > trim.limit) continue;
+    // The same holds for a limit per shard while shards are being added, because the stream's limit
+    // counts them only once they exist.
+    const bool will_rise =
+        !stream->planned_shards.empty() && stream->config.contains(kRetentionBytes);
+    if (trim.kind == TrimCause::Kind::kSize && will_rise) continue;
     // A trim that cannot be proposed now is found again by a later tick.
     const auto id =
         trimmer_.trim(trim.key, trim.start, retention_cause(trim.kind, limit), trim.last_trimmed);

@@ -285,5 +285,29 @@ TEST(StreamSize, NodeRetainsUpToLimitInOneShard) {
   EXPECT_GT(bytes, kLimit - 9000);
 }
 
+TEST(StreamSize, LimitPerShardWaitsForPlannedShards) {
+  testing::Cell cell;
+  cell.logs = {.make = make_segmented_log({}), .open = open_segmented_log({})};
+  testing::SimNode node(cell);
+  ASSERT_TRUE(node.start()) << node.error;
+  auto request = testing::create_request("app");
+  request.mutable_create_stream()->set_shards(1);
+  const std::uint64_t stream = node.call(request)->response.create_stream().stream().id();
+  for (int i = 0; i < 20; ++i) {
+    ASSERT_TRUE(node.call(testing::append_request(stream, 0),
+                          testing::make_batch(1, {}, std::string(1000, 'x'))));
+  }
+  request.mutable_change_stream()->set_name("app");
+  request.mutable_change_stream()->set_shards(8);
+  auto& limit = *request.mutable_change_stream()->add_config();
+  limit.set_name("retention.bytes");
+  limit.set_value("5000");
+  // The node has no internal client, so the growth never ends.
+  const auto pending = node.send(request);
+  node.world.advance(30 * kSecond);
+  ASSERT_EQ(node.host().router().table()->find("app")->retention_bytes, 5000);
+  EXPECT_TRUE(node.call(testing::read_request(stream, 0, 0))->response.has_read());
+}
+
 }  // namespace
 }  // namespace lignum::server
