@@ -314,7 +314,8 @@ Result<Expired> remove_backups(BackupRepository& repository,
                    static_cast<double>(removed.objects) / static_cast<double>(objects.size())));
     }
   }
-  // The marker goes last, so that `logctl backups ls` shows what an interruption has left.
+  TRY(repository.remove_retention_marker());
+  // The tier marker goes last, so that `logctl backups ls` shows what an interruption has left.
   if (including_tier) TRY(repository.remove_tier_marker());
   return removed;
 }

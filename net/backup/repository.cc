@@ -46,6 +46,8 @@ namespace lignum::net {
 
 namespace {
 
+constexpr const char* kRetentionMarkerPath = "/markers/retention";
+
 constexpr std::size_t kHashBytes = 32;
 constexpr std::size_t kClusterDigits = 32;
 constexpr std::size_t kDateDigits = 8;
@@ -400,6 +402,22 @@ std::string BackupRepository::fork_warning() const {
       "or this one was rolled back; once only one of them is needed, run 'logctl backups "
       "resume-expiry URL {}'",
       cluster_);
+}
+
+Result<bool> BackupRepository::has_retention_marker() {
+  const auto found = store_.find(cluster_ + kRetentionMarkerPath);
+  if (found || found.error().code() == Errc::kNotFound) return found.has_value();
+  return std::unexpected(found.error());
+}
+
+Result<void> BackupRepository::put_retention_marker() {
+  constexpr std::string_view kText = "Only nodes that set backup.retention delete these backups.\n";
+  return store_.put(cluster_ + kRetentionMarkerPath, std::as_bytes(std::span(kText)));
+}
+
+Result<void> BackupRepository::remove_retention_marker() {
+  TRY_ASSIGN(exists, has_retention_marker());
+  return exists ? store_.remove(cluster_ + kRetentionMarkerPath) : Result<void>();
 }
 
 Result<std::vector<std::string>> BackupRepository::backups() {

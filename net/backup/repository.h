@@ -10,6 +10,7 @@
 //                                    GroupState and BundleList
 //     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
 //     CLUSTER/open/TIME[-GROUP]      OpenBackup
+//     CLUSTER/markers/retention      see has_retention_marker(); its text is ignored
 //
 // Format 2 is for clusters that offload records to the store, which is then called their tier. It
 // has other bundles, with sidecars (storage/log/column_bundle.h), and sublists (sublist.h).
@@ -122,6 +123,12 @@ class BackupRepository {
   [[nodiscard]] Result<std::set<std::string>> resolved_backups();
   // Tells the operator of a forked tier what to do.
   [[nodiscard]] std::string fork_warning() const;
+
+  // This marker says that a node has been configured to keep backups longer than by default. It
+  // needs no seal, because it only prevents deletions.
+  [[nodiscard]] Result<bool> has_retention_marker();
+  [[nodiscard]] Result<void> put_retention_marker();
+  [[nodiscard]] Result<void> remove_retention_marker();
 
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();

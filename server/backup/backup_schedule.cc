@@ -4,6 +4,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <expected>
 #include <future>
 #include <memory>
 #include <optional>
@@ -35,6 +36,7 @@
 #include "server/service/internal_client.h"
 #include "server/settings/options.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/thread_name.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
@@ -44,8 +46,9 @@ namespace lignum::server {
 
 class BackupSchedule::Worker {
  public:
-  Worker(Options options, std::string cluster, YieldHandlerFactory yield_handler)
-      : options_(std::move(options)),
+  Worker(const Settings& settings, std::string cluster, YieldHandlerFactory yield_handler)
+      : options_(settings.options),
+        retention_is_default_(!settings.sources.contains("backup.retention")),
         cluster_(std::move(cluster)),
         yield_handler_(std::move(yield_handler)) {}
 
@@ -59,6 +62,7 @@ class BackupSchedule::Worker {
     // Options for a client with full access to the cluster.
     ClientOptions client;
     std::string cluster_key;
+    FeatureLevel feature_level;
   };
 
   void run() EXCLUDES(mutex_);
@@ -93,11 +97,17 @@ class BackupSchedule::Worker {
   // Calls back_up(), at low priority unless a stream is tiered.
   Result<void> back_up_with_priority(storage::ObjectStore& store, const Node& node,
                                      const net::BackupKeys& keys) EXCLUDES(mutex_);
+  // Whichever node leads deletes the old backups. These two keep one that lacks backup.retention
+  // from deleting what another was told to keep. They communicate through the store, because that
+  // other node is typically down when this one takes over.
+  Result<void> mark_long_retention(net::BackupRepository repository) const;
+  Result<void> check_may_expire(net::BackupRepository& repository) const;
   void expire(net::BackupRepository repository, const net::BackupResult& newest) EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
   void report(Severity severity, const std::string& text) EXCLUDES(mutex_);
 
   const Options options_;
+  const bool retention_is_default_;
   const std::string cluster_;
   const YieldHandlerFactory yield_handler_;
   // Cancels the current iteration.
@@ -179,6 +189,10 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
     const MutexLock lock(mutex_);
     is_needed = is_needed || ages_.newest;
     if (!is_needed) age_from_ = Clock::now();
+  }
+  if (is_needed && node.feature_level >= kRetentionMarkerLevel) {
+    const auto marked = mark_long_retention({*store, cluster_});
+    if (!marked && !interrupted_) report(Severity::kWarn, marked.error().message());
   }
   if (!node.leads || !is_needed) return due;
   if (due > Duration::zero()) {
@@ -281,6 +295,22 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
   return {};
 }
 
+Result<void> BackupSchedule::Worker::mark_long_retention(net::BackupRepository repository) const {
+  const auto& retention = options_.backup_retention;
+  if (retention && retention <= Options().backup_retention) return {};
+  TRY_ASSIGN(marked, repository.has_retention_marker());
+  return marked ? Result<void>() : repository.put_retention_marker();
+}
+
+Result<void> BackupSchedule::Worker::check_may_expire(net::BackupRepository& repository) const {
+  if (!retention_is_default_) return {};
+  TRY_ASSIGN(marked, repository.has_retention_marker());
+  if (!marked) return {};
+  return fail(Errc::kInvalidArgument,
+              "backup.retention is not set on this node, but has been longer than the default in "
+              "this cluster; set it on every node");
+}
+
 void BackupSchedule::Worker::expire(net::BackupRepository repository,
                                     const net::BackupResult& newest) {
   // Expiry reads the object lists of all backups, so it does not run after each of frequent
@@ -291,7 +321,10 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository,
   Duration keep = options_.backup_retention.value_or(std::chrono::days(36500));
   // If this is a clone, the original needs their last common backup until it has made its next one.
   if (newest.backup.published()) keep = std::max<Duration>(keep, 2 * options_.backup_interval);
-  const auto expired = net::expire_backups(repository, newest.name, keep, newest.listed_before);
+  const auto allowed = check_may_expire(repository);
+  const auto expired =
+      allowed ? net::expire_backups(repository, newest.name, keep, newest.listed_before)
+              : std::unexpected(allowed.error());
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min(keep, 30 * kDay) / kExpiriesPerKeep;
   const std::string error = expired ? expired->error : expired.error().message();
@@ -364,9 +397,9 @@ wire::BackupStatus BackupSchedule::Worker::status() const {
   return status;
 }
 
-BackupSchedule::BackupSchedule(const Options& options, std::string cluster,
+BackupSchedule::BackupSchedule(const Settings& settings, std::string cluster,
                                const YieldHandlerFactory& yield_handler)
-    : worker_(std::make_shared<Worker>(options, std::move(cluster), yield_handler)),
+    : worker_(std::make_shared<Worker>(settings, std::move(cluster), yield_handler)),
       thread_([worker = worker_] {
         set_thread_name("backup");
         worker->run();
@@ -391,7 +424,8 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
                        .has_streams = table != nullptr && table->has_streams(),
                        .table = table,
                        .client = std::move(client),
-                       .cluster_key = node.info.cluster_key()});
+                       .cluster_key = node.info.cluster_key(),
+                       .feature_level = node.router.feature_level()});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
   for (const std::string& text : worker_->take_expiries()) {
     node.router.audit({.action = "expire backups", .name = {}, .detail = text});

@@ -25,7 +25,7 @@ namespace lignum::server {
 class BackupSchedule {
  public:
   // Starts the thread. `cluster` is the cluster's id as hexadecimal digits.
-  BackupSchedule(const Options& options, std::string cluster,
+  BackupSchedule(const Settings& settings, std::string cluster,
                  const YieldHandlerFactory& yield_handler);
   // Calls stop(), and waits for the thread, unless it hangs in the store for more than a second.
   ~BackupSchedule();

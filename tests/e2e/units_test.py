@@ -182,5 +182,16 @@ class BackupSchedule(BackupCase):
         self.assertLessEqual(sum(each - first > 4 + tolerance for each in left), 2)
 
 
+class LongBackupRetention(BackupCase):
+    flags = ("--backup-url", "{directory}/backups", "--backup-interval", "1s", "--backup-retention", "365d")
+
+    def test_a_node_without_the_setting_deletes_no_backup(self):
+        self.wait_until(self.backups, "there is a backup")
+        self.node.stop()
+        self.start_node(self.directory, ["--backup-url", self.directory / "backups", "--backup-interval", "1s"])
+        refusal = "cannot delete old backups: backup.retention is not set"
+        self.wait_until(lambda: refusal in (self.directory / "log").read_text(), "it refuses")
+
+
 if __name__ == "__main__":
     main()
