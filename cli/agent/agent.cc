@@ -46,6 +46,10 @@ namespace lignum::cli {
 
 namespace {
 
+constexpr const char* kErasedLinesWarning =
+    "if the last lines that this agent had sent were erased, it now sends them again; repeat the "
+    "erasure in that case";
+
 // Reads the files and the journal, appends their records, and persists its positions.
 //
 // The agent never blocks for long, so it notices rotations even during an outage, when it stops
@@ -578,6 +582,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
       journal_ ? fmt::format(" and {} entries of the journal", entries) : "",
       denied ? ". This user may not read the stream, so the lines that it has kept are repeated"
              : ""));
+  tell(kErasedLinesWarning);
   return {};
 }
 
@@ -590,8 +595,9 @@ Result<void> Agent::skip_sent_records() {
     return {};
   }
   TRY_ASSIGN(sent, std::move(found));
-  if (journal_) journal_->skip_sent(sent);
-  files_.skip_sent(sent);
+  if (journal_) journal_->skip_sent(sent.positions);
+  files_.skip_sent(sent.positions);
+  if (sent.some_erased) tell(kErasedLinesWarning);
   return {};
 }
 
@@ -617,6 +623,7 @@ Result<void> Agent::find_lost_positions() {
            : fmt::format("{} of the files have no recent record in the log, and are "
                          "read from their beginning",
                          agent.paths.size()));
+  tell(kErasedLinesWarning);
   return {};
 }
 

@@ -66,7 +66,7 @@ bool is_other_log(const Error& error) {
 }
 
 Result<void> read_shard(Client& client, std::string_view stream, const ShardOffset& from,
-                        Positions& positions) {
+                        const StreamDescription::Shard& shard, SentRecords& sent) {
   constexpr std::chrono::milliseconds kWait{100};
   auto tail =
       client.tail({.streams = {std::string(stream)},
@@ -75,12 +75,18 @@ Result<void> read_shard(Client& client, std::string_view stream, const ShardOffs
                    .skip_gaps = true});
   if (!tail && is_other_log(tail.error())) return {};
   if (!tail) return std::unexpected(std::move(tail).error());
-  for (;;) {
+  for (Offset next = std::max(Offset(from.offset), shard.start);;) {
     const auto item = (*tail)->next(kWait);
     if (!item && is_other_log(item.error())) return {};
     TRY(item);
-    if (std::holds_alternative<Tail::End>(*item)) return {};
-    if (const auto* record = std::get_if<ReadRecord>(&*item)) note(*record, positions);
+    if (std::holds_alternative<Tail::End>(*item)) {
+      if (next < shard.next) sent.some_erased = true;
+      return {};
+    }
+    if (const auto* record = std::get_if<ReadRecord>(&*item)) {
+      if (std::exchange(next, record->offset.next()) < record->offset) sent.some_erased = true;
+      note(*record, sent.positions);
+    }
   }
 }
 
@@ -246,10 +252,10 @@ Result<LastPositions> find_last_positions(Client& client, LostAgent agent) {
   return last;
 }
 
-Result<Positions> find_sent_records(Client& client, std::string_view stream,
-                                    const std::vector<ShardOffset>& locations) {
+Result<SentRecords> find_sent_records(Client& client, std::string_view stream,
+                                      const std::vector<ShardOffset>& locations) {
   TRY_ASSIGN(description, client.describe_stream(stream));
-  Positions positions;
+  SentRecords sent;
   std::vector<ShardOffset> all = locations;
   if (all.size() > 1) {
     const std::uint32_t last = std::ranges::max(all, {}, &ShardOffset::shard).shard;
@@ -263,9 +269,9 @@ Result<Positions> find_sent_records(Client& client, std::string_view stream,
                                          &StreamDescription::Shard::number);
     if (found == description.shards.end()) continue;
     TRY(await_accepted(client, stream, ShardNumber(location.shard)));
-    TRY(read_shard(client, stream, location, positions));
+    TRY(read_shard(client, stream, location, *found, sent));
   }
-  return positions;
+  return sent;
 }
 
 }  // namespace lignum::cli

@@ -25,6 +25,14 @@
 
 namespace lignum::cli {
 
+// The result of find_sent_records().
+struct SentRecords {
+  std::unordered_map<std::string, FilePosition> positions;
+  // True if some of the offsets had no record. An erasure removes a record's position too, so the
+  // agent cannot tell whether it was its own. It must then repeat a line rather than risk losing
+  // one.
+  bool some_erased = false;
+};
 // Determines which records of a killed run reached the log. Reads the shards from `locations` to
 // their ends, and returns the last position for each TrackedFile::name found.
 //
@@ -38,8 +46,8 @@ namespace lignum::cli {
 //
 // Several locations mean that the run did not know its shard yet. It may have written to a shard
 // that was added meanwhile, so all shards with higher numbers are then read from their start.
-[[nodiscard]] Result<std::unordered_map<std::string, FilePosition>> find_sent_records(
-    Client& client, std::string_view stream, const std::vector<ShardOffset>& locations);
+[[nodiscard]] Result<SentRecords> find_sent_records(Client& client, std::string_view stream,
+                                                    const std::vector<ShardOffset>& locations);
 
 // Returns an error, such as kPermissionDenied, if the stream would refuse the user's appends.
 // Appends nothing. `client` must not have ClientOptions::stop_at_failure.

@@ -148,6 +148,26 @@ class Agent(NodeCase):
         self.logctl(*follow)
         self.assertEqual(self.logctl("read", "app", "-o", "raw"), "kept\nlater\n")
 
+    def test_crashed_agent_warns_that_it_may_repeat_erased_lines(self):
+        file, state = self.directory / "crash.log", self.directory / "crash.state"
+        file.write_text("kept\n")
+        self.logctl("streams", "create", "crash", "--shards", "1")
+        follow = "follow", file, "crash", "--state-file", state
+        agent = subprocess.Popen([self.programs / "logctl", "--endpoints", self.node.endpoint, *follow])
+        self.addCleanup(agent.kill)
+        self.wait_until(lambda: "kept" in self.logctl("read", "crash"), "the first line arrives")
+        saved = state.read_bytes()
+        with file.open("a") as output:
+            output.write(f"{SECRET}\n")
+        self.wait_until(lambda: SECRET in self.logctl("read", "crash"), "the secret arrives")
+        agent.kill()
+        agent.wait()
+        state.write_bytes(saved)
+        self.assertNotIn("erasure", self.run_logctl(*follow, "--once").stderr)
+        self.logctl("erase", "crash", "--text", SECRET, "--yes")
+        state.write_bytes(saved)
+        self.assertIn("repeat the erasure", self.run_logctl(*follow, "--once").stderr)
+
 
 class Selection(NodeCase):
     def test_text_finds_a_secret_wherever_it_is(self):
