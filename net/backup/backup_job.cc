@@ -163,7 +163,7 @@ class BackupJob {
   std::map<GroupId, Source> sources_;
   std::string last_name_;
   WallTime last_order_;
-  // The newest readable backup and its name, whoever has signed it: a clone may have another token.
+  // The newest readable backup and its name, under any signature: a clone may have another token.
   schema::BackupRecord newest_;
   std::string newest_name_;
   // The bundles of the last backup, and until when they are locked.
