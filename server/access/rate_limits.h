@@ -21,14 +21,16 @@ namespace lignum::server {
 class RateLimits {
  public:
   // The quota that a bucket enforces. kSearchCpu counts microseconds of CPU time instead of bytes,
-  // and kProducerIds counts allocated producer ids. The last two count the bytes of audit events.
+  // and kProducerIds counts allocated producer ids. The next two count the bytes of audit events,
+  // and kCommit those of the requests that change consumer groups.
   enum class Flow : std::uint8_t {
     kWrite,
     kRead,
     kSearchCpu,
     kProducerIds,
     kAuditedChanges,
-    kBestEffortEvents
+    kBestEffortEvents,
+    kCommit
   };
 
   // Converts User::search_cpu into the rate of kSearchCpu.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -227,6 +228,11 @@ bool KafkaSession::start_next() {
 
 // As in Kafka, a user above its quota is delayed and never refused (KIP-219).
 bool KafkaSession::is_within_rate(const Waiting& next) {
+  // OffsetCommit, JoinGroup, SyncGroup and OffsetDelete write their contents to the log.
+  constexpr std::array<std::int16_t, 4> kCommitKeys = {8, 11, 14, 47};
+  if (std::ranges::count(kCommitKeys, next.header.key) > 0) {
+    return admit_commit(link_->broker.node, link_->caller, next.body.size()) == Duration::zero();
+  }
   const bool writes = next.header.key == kProduceKey;
   if (!writes && next.header.key != kFetchKey) return true;
   if (!writes && link_->broker.node.router.now().monotonic < link_->fetch_from) return false;

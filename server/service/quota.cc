@@ -32,6 +32,10 @@ namespace {
 using Flow = RateLimits::Flow;
 
 std::uint64_t rate_of(const User& user, Flow flow) {
+  // A Kafka heartbeat waits behind a delayed commit, so a very low rate would end the session.
+  constexpr std::uint64_t kCommitRateMin = std::uint64_t{64} << 10;
+  if (flow == Flow::kCommit)
+    return user.write_rate == 0 ? 0 : std::max(user.write_rate, kCommitRateMin);
   return flow == Flow::kWrite ? user.write_rate : user.read_rate;
 }
 
@@ -54,7 +58,19 @@ Duration admit_bytes(const ServiceContext& context, const Caller& caller, Flow f
                               context.router.now().monotonic, wait_max);
 }
 
+Duration admit_commit(const ServiceContext& context, const Caller& caller, std::uint64_t bytes) {
+  // Even the smallest request becomes a log entry, with a header and the name of the user.
+  constexpr std::uint64_t kEntryBytes = 128;
+  return admit_bytes(context, caller, Flow::kCommit, bytes + kEntryBytes);
+}
+
 std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Call& call) {
+  if (const auto& change = call.request.consumers();
+      change.has_commit() || change.has_set_offsets()) {
+    const Duration wait = admit_commit(context, call.caller, change.ByteSizeLong());
+    if (wait == Duration::zero()) return std::nullopt;
+    return retry_after(wait, "this user's commits have exceeded its write quota on this node");
+  }
   const bool writes = call.request.has_append();
   const bool reads = call.request.has_read() || call.request.bulk().has_read();
   if (call.from_kafka || (!writes && !reads)) return std::nullopt;

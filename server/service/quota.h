@@ -30,9 +30,14 @@ inline constexpr Duration kWriteDelayMax = 5 * kSecond;
                                    RateLimits::Flow flow, std::uint64_t bytes,
                                    Duration wait_max = Duration::zero());
 
-// Applies the user's quota to an append or read. Sets Call::not_before for an append that must
-// wait. Returns a refusal for a read that exceeds the quota, or for an append that would wait too
-// long.
+// Like admit_bytes(), for a request of `bytes` that changes a consumer group. These requests have
+// their own bucket: delayed appends keep theirs empty, and would starve the user's consumers.
+[[nodiscard]] Duration admit_commit(const ServiceContext& context, const Caller& caller,
+                                    std::uint64_t bytes);
+
+// Applies the user's quota to an append, read or commit. Sets Call::not_before for an append that
+// must wait. Returns a refusal for a read or commit that exceeds the quota, or for an append that
+// would wait too long.
 [[nodiscard]] std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context,
                                                              Call& call);
 

@@ -186,6 +186,20 @@ class ConsumerLists(secrets_test.Case):
         self.assertEqual(code_of(receive(connection)), OVERLOADED)
         self.assertEqual(error_of_fetch(), COORDINATOR_NOT_AVAILABLE)
 
+    def test_commits_count_against_the_write_rate(self):
+        node = self.start("first")
+        node.add_user("ada", "--admin")
+        eve = node.add_user("eve", "--read", "app", "--group", "*", "--write-rate", "1KiB/s")
+        node.logctl("streams", "create", "app")
+        node.logctl("consumers", "seek", "first", "app", "--from", "start")
+        connection = node.native(eve)
+        commit = {secrets_test.CONSUMERS: {1: "native", 120: {1: {1: connection.stream("app")[0], 3: 0}}}}
+        self.assertIsNone(code_of(ask(connection, commit)))
+        # This takes the quota of a minute.
+        offsets = array(1000 * [pack("iq", 0, 0) + text("x" * 4000)])
+        node.kafka(eve).ask(8, 2, text("kafka") + pack("i", -1) + text("") + pack("q", -1) + array([text("app") + offsets]))
+        self.assertEqual(code_of(ask(connection, commit)), OVERLOADED)
+
     def test_list_that_is_far_larger_than_the_stored_offsets_ends_early(self):
         node = self.start("first", "--limits-memory", "192MiB")
         node.add_user("ada", "--admin")
