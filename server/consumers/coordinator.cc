@@ -215,6 +215,11 @@ std::string Coordinator::creator_of(const ConsumerKey& key, const std::string& u
   return stored == nullptr || stored->creator.empty() ? user : stored->creator;
 }
 
+std::string Coordinator::creator(const ConsumerKey& key) const {
+  const auto live = active_groups_.find(key);
+  return creator_of(key, live == active_groups_.end() ? std::string() : live->second.creator);
+}
+
 bool Coordinator::has_capacity(const std::string& creator, const ConsumerMembership& members,
                                const schema::ConsumerMember& member) const {
   const std::size_t bytes = ConsumerMembership::bytes_of(member);

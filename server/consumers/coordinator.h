@@ -161,6 +161,8 @@ class Coordinator {
   [[nodiscard]] bool is_incremental(const ConsumerKey& key) const;
   // Returns the names of the consumer groups in a shard, in ascending order.
   [[nodiscard]] std::vector<std::string> names(ShardKey home) const;
+  // Returns the user against whom a consumer group counts. Empty if there is none.
+  [[nodiscard]] std::string creator(const ConsumerKey& key) const;
 
  private:
   struct ActiveGroup {

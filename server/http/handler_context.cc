@@ -1,5 +1,6 @@
 #include "server/http/handler_context.h"
 
+#include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -14,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/admin_client.h"
 #include "net/client/admin/admin_json.h"
 #include "net/client/admin/cluster_view.h"
 #include "net/client/asio_client.h"
@@ -27,6 +29,7 @@
 #include "server/base/stream_validation.h"
 #include "server/http/authorized_client.h"
 #include "server/process/access_log.h"
+#include "server/service/consumers.h"
 #include "storage/io/thread_name.h"
 #include "storage/text/secret_hash.h"
 
@@ -107,25 +110,40 @@ ConsumerLags::Groups ConsumerLags::groups() {
   const MutexLock lock(mutex_);
   if (std::chrono::steady_clock::now() < fresh_until_) return seen_;
   seen_ = nullptr;
-  ClientOptions options = clients_.options();
-  options.request_timeout = kTimeout;
-  net::AsioClient client(std::move(options));
-  if (client.start()) {
+  using Scope = net::AdminClient::ConsumerScope;
+  const auto list = [this](Scope scope) -> Result<ConsumerList> {
+    ClientOptions options = clients_.options();
+    options.request_timeout = kTimeout;
+    net::AsioClient client(std::move(options));
+    TRY(client.start());
+    std::size_t bytes = 0;
+    const auto admit = [&bytes](const ConsumerGroup& group) -> Result<void> {
+      bytes += consumer_group_bytes(group);
+      if (bytes <= kFairListBytes) return {};
+      return fail(Errc::kTooLarge, "the consumer groups have too many shards");
+    };
     // The list takes several rounds of requests, and each has its own time limit.
-    auto requested = std::async(std::launch::async, [&client] {
+    auto requested = std::async(std::launch::async, [&] {
       set_thread_name("http-consumers");
-      std::size_t bytes = 0;
-      return client.list_admitted_consumers(
-          {}, [&bytes](const ConsumerGroup& group) -> Result<void> {
-            bytes += consumer_group_bytes(group);
-            if (bytes <= kBytesMax) return {};
-            return fail(Errc::kTooLarge, "the consumer groups have too many shards");
-          });
+      return client.list_admitted_consumers({}, admit, scope);
     });
     if (requested.wait_for(kTimeout) != std::future_status::ready) client.cancel();
-    if (auto listed = requested.get(); listed && !listed->missing) {
-      seen_ = std::make_shared<const std::vector<ConsumerGroup>>(std::move(listed->groups));
+    return requested.get();
+  };
+  const auto has_all_lags = [](const ConsumerList& listed) {
+    return std::ranges::all_of(listed.groups, [](const ConsumerGroup& group) {
+      return std::ranges::none_of(group.shards,
+                                  [](const auto& shard) { return shard.unavailable.has_value(); });
+    });
+  };
+  if (auto fair = list(Scope::kFairShares)) {
+    // Each shard of the offsets stream has a fixed part of the memory. A large consumer group can
+    // exceed that, although there is enough for all.
+    if (fair->missing.transform(&Error::code) == Errc::kTooLarge && has_all_lags(*fair)) {
+      auto all = list(Scope::kAll);
+      if (all && !all->missing && has_all_lags(*all)) fair = std::move(all);
     }
+    seen_ = std::make_shared<const ConsumerList>(*std::move(fair));
   }
   fresh_until_ = std::chrono::steady_clock::now() + kFreshFor;
   return seen_;

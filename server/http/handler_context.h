@@ -71,7 +71,7 @@ class ClusterState {
 // kFreshFor. Thread-safe.
 class ConsumerLags {
  public:
-  using Groups = std::shared_ptr<const std::vector<ConsumerGroup>>;
+  using Groups = std::shared_ptr<const ConsumerList>;
 
   // `router` and `clients` must outlive this object.
   ConsumerLags(const Router& router, const InternalClients& clients)
@@ -79,15 +79,14 @@ class ConsumerLags {
 
   // False until the cluster has had a consumer group. Contacts no other node.
   [[nodiscard]] bool in_use() const;
-  // Returns the consumer groups, or null if they cannot be listed within kTimeout and kBytesMax.
-  // May block for that long. Does not check permissions.
+  // Returns the consumer groups, or null if they cannot be listed. If time or memory is short, the
+  // creators with the most shards lose theirs first. May block for twice kTimeout. Does not check
+  // permissions.
   [[nodiscard]] Groups groups() EXCLUDES(mutex_);
 
  private:
   static constexpr std::chrono::seconds kFreshFor{5};
   static constexpr std::chrono::seconds kTimeout{2};
-  // Enough for about 100,000 shards.
-  static constexpr std::size_t kBytesMax = std::size_t{32} << 20;
 
   const Router& router_;
   const InternalClients& clients_;

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -153,16 +154,25 @@ struct VisibleNames {
   StreamFilter stream;
 };
 
+std::set<StreamId> consumed_streams(const ConsumerGroupView& view) {
+  std::set<StreamId> streams;
+  for (const auto& [key, committed] : view.offsets) {
+    if (committed.offset >= 0) streams.insert(key.stream);
+  }
+  for (const schema::ConsumerMember& member : view.members.members()) {
+    for (const schema::ShardName& name : member.shards()) streams.insert(StreamId(name.stream()));
+  }
+  for (const std::uint64_t id : view.members.unread_streams()) streams.insert(StreamId(id));
+  return streams;
+}
+
 // Adds all shards of the visible streams that a consumer group reads. `shards` have an offset or a
 // member.
 void add_shards(const ConsumerGroupView& view, std::map<ShardKey, wire::ConsumedShard> shards,
                 const net::RoutingTable& table, const StreamFilter& visible,
                 wire::ConsumerGroupInfo& info) {
-  std::set<StreamId> streams;
-  for (const auto& [key, shard] : shards) streams.insert(key.stream);
-  for (const std::uint64_t id : view.members.unread_streams()) streams.insert(StreamId(id));
   // Shards without an offset are listed too, or their records would be missing from the lag.
-  for (const StreamId id : streams) {
+  for (const StreamId id : consumed_streams(view)) {
     const net::StreamRoute* const stream = table.find(id);
     if (stream == nullptr || !visible(stream->name)) continue;
     for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
@@ -203,9 +213,64 @@ void encode_view(const ConsumerGroupView& view, const net::RoutingTable& table,
   add_shards(view, std::move(shards), table, visible, info);
 }
 
-ServiceReply list_page(const Coordinator& coordinator, const ConsumerKey& key,
-                       const std::string& after, const VisibleNames& visible,
-                       const net::RoutingTable& table, net::Grant* memory) {
+// Estimates the memory of a listed consumer group in the client, without listing its shards.
+std::size_t listed_bytes(const std::string& name, const ConsumerGroupView& view,
+                         const net::RoutingTable& table) {
+  constexpr std::size_t kObjectBytes = 256;
+  std::size_t bytes = 2 * kObjectBytes + name.size() + view.members.protocol().size();
+  for (const schema::ConsumerMember& member : view.members.members()) {
+    bytes += kObjectBytes + member.instance().size() + member.client().size() +
+             member.id().size() * static_cast<std::size_t>(1 + member.shards_size());
+  }
+  for (const StreamId id : consumed_streams(view)) {
+    const net::StreamRoute* const stream = table.find(id);
+    if (stream != nullptr) bytes += stream->shards.size() * (kObjectBytes + stream->name.size());
+  }
+  return bytes;
+}
+
+// Implements ListConsumers.fair. The page is filled in the order of ranks, so the creator who needs
+// most space is the first to lose a consumer group, and loses its largest.
+wire::ConsumerGroups fair_page(const Coordinator& coordinator, ShardKey home,
+                               const VisibleNames& visible, const net::RoutingTable& table) {
+  struct Candidate {
+    ConsumerKey key;
+    std::size_t bytes = 0;
+    std::size_t rank = 0;
+  };
+  std::vector<Candidate> candidates;
+  for (const std::string& name : coordinator.names(home)) {
+    const ConsumerKey key{.home = home, .name = name};
+    const auto view = visible.group(name) ? coordinator.view(key) : std::nullopt;
+    if (view) candidates.push_back({.key = key, .bytes = listed_bytes(name, *view, table)});
+  }
+  std::ranges::sort(candidates, {}, &Candidate::bytes);
+  std::map<std::string, std::size_t> by_creator;
+  for (Candidate& each : candidates)
+    each.rank = by_creator[coordinator.creator(each.key)] += each.bytes;
+  std::ranges::sort(candidates, {}, &Candidate::rank);
+  wire::ConsumerGroups page;
+  std::map<std::string, std::size_t> ranks;
+  std::size_t free = kFairListBytes / kConsumersShards;
+  for (const Candidate& each : candidates) {
+    if (each.bytes > free) continue;
+    free -= each.bytes;
+    ranks[each.key.name] = each.rank;
+  }
+  page.set_omitted(ranks.size() < candidates.size());
+  for (const auto& [name, rank] : ranks) {
+    wire::ConsumerGroupInfo& info = *page.add_groups();
+    info.set_name(name);
+    info.set_rank(static_cast<std::uint32_t>(rank));
+    if (const auto view = coordinator.view({.home = home, .name = name}))
+      encode_view(*view, table, visible.stream, info);
+  }
+  return page;
+}
+
+wire::ConsumerGroups list_page(const Coordinator& coordinator, const ConsumerKey& key,
+                               const std::string& after, const VisibleNames& visible,
+                               const net::RoutingTable& table) {
   wire::ConsumerGroups page;
   std::size_t bytes = 0;
   for (const std::string& name :
@@ -222,6 +287,10 @@ ServiceReply list_page(const Coordinator& coordinator, const ConsumerKey& key,
     encode_view(*view, table, visible.stream, info);
     bytes += info.ByteSizeLong();
   }
+  return page;
+}
+
+ServiceReply page_reply(const wire::ConsumerGroups& page, net::Grant* memory) {
   ServiceReply reply = consumers_reply();
   const std::string text = page.SerializeAsString();
   // The reply may wait for its connection's turn behind thousands of others.
@@ -348,10 +417,13 @@ void call_coordinator(const ServiceContext& context, const Call& call, Router::T
           return coordinator.commit(key, {.user = user}, offsets, callback);
         read_coordinator(
             group, account,
-            [&coordinator, key, memory, after = request.list().after(), visible, table, callback,
+            [&coordinator, key, memory, list = request.list(), visible, table, callback,
              back](CoordinatorResult<void> current) {
               if (!current) return callback(current);
-              (*back)(list_page(coordinator, key, after, visible, *table, memory.get()));
+              (*back)(page_reply(list.fair()
+                                     ? fair_page(coordinator, key.home, visible, *table)
+                                     : list_page(coordinator, key, list.after(), visible, *table),
+                                 memory.get()));
             });
       });
   if (!sent) (*back)(failure(sent.error()));

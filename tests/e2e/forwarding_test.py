@@ -205,7 +205,8 @@ class ConsumerLists(secrets_test.Case):
         node.add_user("ada", "--admin")
         eve = node.add_user("eve", "--read", "app", "--group", "*")
         node.logctl("streams", "create", "app", "--shards", "1000")
-        node.logctl("consumers", "seek", "first", "app/0", "--from", "start")
+        node.logctl("streams", "create", "small")
+        node.logctl("consumers", "seek", "victim", "small", "--from", "start")
         connection = node.native(eve)
         commit = {1: {1: connection.stream("app")[0], 3: 0}}
         send(connection, [{secrets_test.CONSUMERS: {1: f"g{n}", 120: commit}} for n in range(3000)])
@@ -213,9 +214,10 @@ class ConsumerLists(secrets_test.Case):
         self.assertIn(b"lignum_consumer_lag_known 0", node.get("/metrics", eve).read())
         self.assertIn(node.get("/v1/consumers", eve).status, (413, 429))
         process = pathlib.Path(f"/proc/{node.process.pid}")
-        # Sanitizers multiply the memory of a process.
+        # Sanitizers multiply the memory of a process, and the time for the list.
         if not re.search(rb"__[at]san_init", (process / "exe").read_bytes()):
             self.assertLess(int(re.search(r"VmHWM:\s+(\d+)", (process / "status").read_text())[1]), 256 << 10)
+            wait_for(lambda: re.search(rb'lag_records{\w+="victim"', node.get("/metrics", eve).read()))
 
 
 if __name__ == "__main__":

@@ -595,6 +595,7 @@ ConsumerGroup consumers_of(const wire::ConsumerGroupInfo& info) {
                              .host = each.host()});
   }
   std::string stream;
+  group.shards.reserve(static_cast<std::size_t>(info.shards_size()));
   for (const wire::ConsumedShard& each : info.shards()) {
     if (!each.stream_name().empty()) stream = each.stream_name();
     ConsumerGroup::Shard shard{.stream = stream,
@@ -612,18 +613,21 @@ ConsumerGroup consumers_of(const wire::ConsumerGroupInfo& info) {
   return group;
 }
 
-std::future<CallResult> request_page(AdminClient& client, std::string_view name, ShardKey shard,
-                                     const std::string& after) {
+std::future<CallResult> request_page(
+    AdminClient& client, std::string_view name, ShardKey shard, const std::string& after,
+    AdminClient::ConsumerScope scope = AdminClient::ConsumerScope::kAll) {
   wire::Request request = consumers_request(name);
   wire::ListConsumers& list = *request.mutable_consumers()->mutable_list();
   list.set_shard(shard.shard.value());
   list.set_after(after);
+  list.set_fair(scope == AdminClient::ConsumerScope::kFairShares);
   return client.send_request_async(std::move(request), shard, Retry::kIdempotent, {});
 }
 
-// Adds the consumer groups of one shard, whose first page has already been requested.
-Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResult> first,
-                       const std::function<Result<void>(ConsumerGroup)>& add) {
+// Adds the consumer groups of one shard, whose first page has already been requested. Returns false
+// if the node has omitted some.
+Result<bool> add_pages(AdminClient& client, ShardKey shard, std::future<CallResult> first,
+                       const std::function<Result<void>(const wire::ConsumerGroupInfo&)>& add) {
   std::string after;
   for (CallResult result = first.get();; result = request_page(client, {}, shard, after).get()) {
     if (result.error) return std::unexpected(*result.error);
@@ -636,9 +640,9 @@ Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResu
       // The names must ascend, or a faulty server could keep this loop running forever.
       if (info.name() <= after) return std::unexpected(unexpected_reply());
       after = info.name();
-      TRY(add(consumers_of(info)));
+      TRY(add(info));
     }
-    if (!page.more() || page.groups().empty()) return {};
+    if (!page.more() || page.groups().empty()) return !page.omitted();
   }
 }
 
@@ -767,26 +771,30 @@ Result<ConsumerList> AdminClient::list_consumers(std::string_view name) {
 }
 
 Result<ConsumerList> AdminClient::list_admitted_consumers(std::string_view name,
-                                                          const AdmitConsumers& admit) {
+                                                          const AdmitConsumers& admit,
+                                                          ConsumerScope scope) {
   TRY_ASSIGN(home, find_home(*this, name, {}));
   std::vector<std::pair<ShardKey, std::future<CallResult>>> requested;
   for (int number = 0; home && number < home->shards_size(); ++number) {
     const ShardKey shard{.stream = StreamId(home->id()),
                          .shard = ShardNumber(static_cast<std::uint32_t>(number))};
     if (name.empty() || shard == shard_in(*home, name)) {
-      requested.emplace_back(shard, request_page(*this, name, shard, {}));
+      requested.emplace_back(shard, request_page(*this, name, shard, {}, scope));
     }
   }
   ConsumerList list;
   Result<void> admitted;
-  const auto add = [&](ConsumerGroup group) {
-    admitted = admit(list.groups.emplace_back(std::move(group)));
+  std::multimap<std::uint32_t, ConsumerGroup> by_rank;
+  bool complete = true;
+  const auto add = [&](const wire::ConsumerGroupInfo& info) {
+    admitted = admit(by_rank.emplace(info.rank(), consumers_of(info))->second);
     return admitted;
   };
   std::vector<std::uint32_t> silent;
   for (auto& [shard, first] : requested) {
     const auto added = add_pages(*this, shard, std::move(first), add);
     TRY(admitted);
+    complete = complete && added.value_or(true);
     if (added) continue;
     silent.push_back(shard.shard.value());
     if (!list.missing) list.missing = added.error();
@@ -798,10 +806,13 @@ Result<ConsumerList> AdminClient::list_admitted_consumers(std::string_view name,
                                      "of {} shards ({}) of their internal stream: {}",
                                      silent.size(), requested.size(), fmt::join(silent, ", "),
                                      list.missing->message()));
+  } else if (!complete) {
+    list.missing = Error(Errc::kTooLarge, "the largest consumer groups are omitted");
   }
+  for (auto& [rank, group] : by_rank) list.groups.push_back(std::move(group));
   if (!name.empty() && list.groups.empty()) return std::unexpected(no_such_consumers(name));
-  std::ranges::sort(list.groups, {}, &ConsumerGroup::name);
   add_lags(*this, list.groups);
+  std::ranges::sort(list.groups, {}, &ConsumerGroup::name);
   return list;
 }
 

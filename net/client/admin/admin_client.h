@@ -60,7 +60,12 @@ class AdminClient : public Client {
   // its first error. One stored offset lists all shards of its stream, so the list can be a
   // thousand times larger than the state, and a node must not collect it unchecked.
   using AdmitConsumers = std::function<Result<void>(const ConsumerGroup&)>;
-  Result<ConsumerList> list_admitted_consumers(std::string_view name, const AdmitConsumers& admit);
+  // With kFairShares, the nodes limit the list, and `missing` is kTooLarge if they have omitted
+  // anything. The lags of the creators with the fewest shards are requested first, so cancel()
+  // affects them last.
+  enum class ConsumerScope : std::uint8_t { kAll, kFairShares };
+  Result<ConsumerList> list_admitted_consumers(std::string_view name, const AdmitConsumers& admit,
+                                               ConsumerScope scope = ConsumerScope::kAll);
   Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                      const TailStart& to) override;
   Result<void> forget_consumers(std::string_view name) override;

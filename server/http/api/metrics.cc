@@ -405,17 +405,17 @@ void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Call
                        std::ranges::any_of(stat.groups(), [](const wire::GroupStatus& group) {
                          return group.group() == kMetaGroup.value() && group.role() == "leader";
                        });
-  const ConsumerLags::Groups groups = reports ? backend.consumers.groups() : nullptr;
+  const ConsumerLags::Groups list = reports ? backend.consumers.groups() : nullptr;
   const StreamFilter is_visible = [&](std::string_view stream) {
     const Requirement requirement{.permission = Permission::kAnyPermission,
                                   .name = std::string(stream)};
     return backend.authenticator.check(caller, requirement, Freshness::kCached).has_value();
   };
-  bool known = groups != nullptr;
+  bool known = list && !list->missing;
   std::vector<StreamLag> lags;
   out.begin(MetricType::kGauge, "consumer_members", "Members of the consumer group");
-  for (std::size_t i = 0; groups && i < groups->size(); ++i) {
-    const ConsumerGroup& group = (*groups)[i];
+  for (std::size_t i = 0; list && i < list->groups.size(); ++i) {
+    const ConsumerGroup& group = list->groups[i];
     const Requirement requirement{.permission = Permission::kGroup, .name = group.name};
     if (!backend.authenticator.check(caller, requirement, Freshness::kCached)) continue;
     out.add(static_cast<double>(group.members.size()), {label_of(group)});
