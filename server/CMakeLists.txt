@@ -351,6 +351,7 @@ lignum_library(lignum_alerts FRONT_END
     alerts/delivery_planner.cc
     alerts/evaluator.cc
     alerts/query_set.cc
+    alerts/recent_events.cc
     alerts/redactor.cc
     alerts/rule_plan.cc
     alerts/rule_scanner.cc

@@ -13,6 +13,7 @@
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
+#include "server/alerts/recent_events.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
 #include "server/state/meta/rule_table.h"
@@ -180,10 +181,20 @@ bool Redactor::redact(schema::AlertLogEntry& entry) {
       replaced += redact_value(*series.mutable_error());
     }
   }
-  for (schema::AlertEvent& event : *entry.mutable_events()) {
-    replaced += redact_labels(*event.mutable_labels());
-    replaced += redact_value(*event.mutable_message());
+  const auto redact_event = [this](schema::AlertEvent& event) {
+    const int labels = redact_labels(*event.mutable_labels());
+    return labels + redact_value(*event.mutable_message());
+  };
+  for (schema::AlertEvent& event : *entry.mutable_events()) replaced += redact_event(event);
+  // The history loses the events that contain the text, and so does its copy in the state.
+  schema::AlertRecentEvents recent = recent_events_of(state);
+  auto& events = *recent.mutable_events();
+  for (auto at = events.begin(); at != events.end();) {
+    const int values = redact_event(*at);
+    replaced += values;
+    at = values > 0 ? events.erase(at) : at + 1;
   }
+  state.set_recent_events(recent.SerializeAsString());
   return replaced > 0;
 }
 

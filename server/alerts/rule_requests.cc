@@ -30,6 +30,7 @@
 #include "server/alerts/erase_request.h"
 #include "server/alerts/evaluator.h"
 #include "server/alerts/notification_format.h"
+#include "server/alerts/recent_events.h"
 #include "server/alerts/rule_access.h"
 #include "server/alerts/rule_json.h"
 #include "server/alerts/rule_plan.h"
@@ -396,11 +397,16 @@ class RuleRequest {
     }
     ClusterRecords::Owner reader(deps_.records, own_name(), deps_.check);
     net::Grant memory = reader.memory();
+    const std::size_t limit = request_.limit() == 0 ? kHistoryEventsDefault : request_.limit();
+    // This comes first, or an event that follows the read would seem to be lost.
+    const EvaluatorStatus status = deps_.status();
     // Earlier events have labels from the streams of earlier versions.
-    TRY_ASSIGN(events, deps_.store.history(
-                           *rule, request_.limit() == 0 ? kHistoryEventsDefault : request_.limit(),
-                           [this](const schema::AlertRule& then) { return may_view(then); }, reader,
-                           memory));
+    TRY_ASSIGN(events,
+               deps_.store.history(
+                   *rule, limit, [this](const schema::AlertRule& then) { return may_view(then); },
+                   reader, memory));
+    const schema::AlertRuleState& state = state_of(*rule, status);
+    if (may_view(state.rule())) complete_history(state, limit, events);
     return history_json(events);
   }
 

@@ -44,8 +44,8 @@ std::size_t memory_of_state(const schema::AlertRuleState& state) {
   const std::size_t series = memory_of_series(state);
   // An alert that was admitted must be able to fire, so room for its notification is reserved.
   const std::size_t reserved = state.rule().query().metric() ? 0 : series;
-  return sizeof state + memory_of_rule(state.rule()) + state.coverage().ByteSizeLong() + series +
-         std::max(outbox, reserved);
+  return sizeof state + memory_of_rule(state.rule()) + state.coverage().ByteSizeLong() +
+         state.recent_events().size() + series + std::max(outbox, reserved);
 }
 
 }  // namespace

@@ -17,6 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/alerts/recent_events.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::server::alerts {
@@ -36,6 +37,7 @@ std::string encode_entry(const schema::AlertLogEntry& entry, FeatureLevel level)
   if (level >= kRuleCoverageLevel || !entry.has_state()) return entry.SerializeAsString();
   schema::AlertLogEntry older = entry;
   older.mutable_state()->clear_coverage();
+  older.mutable_state()->clear_recent_events();
   for (auto& series : *older.mutable_state()->mutable_series()) series.clear_updated_us();
   return older.SerializeAsString();
 }
@@ -103,7 +105,9 @@ Result<void> StateLog::replay() {
 
 void StateLog::replace_state(schema::AlertLogEntry entry) {
   const std::string name = entry.state().rule().name();
-  if (const auto old = states_.find(name); old != states_.end()) budget_.remove(*old->second);
+  const auto old = states_.find(name);
+  remember_events(old == states_.end() ? nullptr : old->second.get(), entry);
+  if (old != states_.end()) budget_.remove(*old->second);
   if (entry.state().removed() && entry.state().outbox().empty()) {
     states_.erase(name);
   } else {
@@ -154,7 +158,10 @@ void StateLog::enqueue(schema::AlertLogEntry& entry) {
 }
 
 void StateLog::enqueue_change(schema::AlertLogEntry& entry) {
+  // A replay derives the recent events from the checkpoint and the entries that follow it.
+  std::string recent = std::exchange(*entry.mutable_state()->mutable_recent_events(), {});
   enqueue(entry);
+  entry.mutable_state()->set_recent_events(std::move(recent));
   uncharged_[entry.state().rule().owner()] += queue_.back().value.size();
 }
 

@@ -48,7 +48,7 @@ inline constexpr FeatureLevel kDocumentsLevel{2};
 // Since version 1.1, a trim stores the append time of the last record that it deletes.
 inline constexpr FeatureLevel kTrimTimesLevel{2};
 // Since version 1.1, the series of a metric can expire, and the state of a rule stores what the
-// rule has missed.
+// rule has missed and its recent events.
 inline constexpr FeatureLevel kRuleCoverageLevel{2};
 // Since version 1.1, old records can leave the disks, and are then read from the backup location.
 inline constexpr FeatureLevel kTieringLevel{2};

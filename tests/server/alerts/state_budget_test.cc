@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <ctime>
 #include <string>
+#include <vector>
 
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
@@ -15,14 +16,18 @@
 #include "raft/base/time.h"
 #include "server/alerts/backtest.h"
 #include "server/alerts/delivery_planner.h"
+#include "server/alerts/recent_events.h"
+#include "server/alerts/redactor.h"
 #include "server/alerts/rule_state.h"
 #include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
+#include "storage/format/feature_level.h"
 #include "tests/server/alerts/simulation.h"
 
 namespace lignum::server::alerts::model {
 namespace {
 
+using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
 class StateBudgetTest : public ::testing::Test {
@@ -99,6 +104,67 @@ TEST_F(StateBudgetTest, HistoryReportsStateThatRetentionHasDeleted) {
   cluster.log_start = cluster.log.size() - 1;
   Leader(cluster).settle();
   EXPECT_THAT(cluster.history().at("m").back().message(), HasSubstr("retention of __alerts"));
+}
+
+class RecentEventsTest : public StateBudgetTest {
+ protected:
+  void SetUp() override { ASSERT_TRUE(log.load({})); }
+  void add(const std::string& owner, const std::string& message) {
+    schema::AlertLogEntry entry = log.edit("r");
+    *entry.mutable_state()->mutable_rule() = by_host(owner, "r", false);
+    entry.add_events()->set_message(message);
+    log.stage(entry);
+    ASSERT_TRUE(log.commit({}));
+  }
+  // Leaves only a checkpoint in the stream, as the writes of another owner would.
+  void displace() {
+    cluster.log_start = cluster.log.size();
+    ASSERT_TRUE(log.checkpoint({}));
+  }
+  std::vector<std::string> history_of_next_leader() {
+    StateLog next(cluster, "cluster");
+    EXPECT_TRUE(next.load({}));
+    std::vector<schema::AlertEvent> events;
+    complete_history(*next.states().at("r"), 100, events);
+    std::vector<std::string> messages;
+    messages.reserve(events.size());
+    for (const schema::AlertEvent& event : events) messages.push_back(event.message());
+    return messages;
+  }
+
+  StateLog log{cluster, "cluster"};
+};
+
+TEST_F(RecentEventsTest, OutliveTheirRecords) {
+  add("ada", "lost");
+  add("ada", std::string(kRecentEventBytes, 'x'));
+  add("ada", "displaced");
+  displace();
+  add("ada", "new");
+  EXPECT_FALSE(cluster.log.back().contains("displaced"));
+  EXPECT_THAT(history_of_next_leader(), ElementsAre("new", "displaced", HasSubstr("2 earlier")));
+}
+
+TEST_F(RecentEventsTest, DoNotReachNewOwner) {
+  add("ada", "private");
+  add("eve", "changed");
+  EXPECT_THAT(history_of_next_leader(), ElementsAre("changed"));
+}
+
+TEST_F(RecentEventsTest, AreErased) {
+  add("ada", "hunter2");
+  schema::AlertLogEntry entry = log.edit("r");
+  EXPECT_TRUE(Redactor("hunter2", *cluster.rules()).redact(entry));
+  log.stage(entry);
+  displace();
+  EXPECT_THAT(history_of_next_leader(), ElementsAre());
+}
+
+TEST_F(RecentEventsTest, AreNotStoredAtFirstLevel) {
+  cluster.level = kFirstFeatureLevel;
+  add("ada", "displaced");
+  displace();
+  EXPECT_THAT(history_of_next_leader(), ElementsAre());
 }
 
 TEST_F(StateBudgetTest, FullOwnerGetsNoNewSeriesUntilItDeletesRules) {
