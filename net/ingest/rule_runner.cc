@@ -19,6 +19,7 @@
 #include "net/ingest/ingest_rules.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
+#include "net/ingest/removed_members.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -387,6 +388,7 @@ Result<Record> RuleRunner::run_stages(std::size_t rule, const ReadRecord& view,
                              .value = std::string(field.value),
                              .null_value = field.null_value});
   }
+  TRY(mask_removed_members(rules_->all()[rule], result, *memory_));
   restore_protected(record, options, result);
   // An idle executor keeps the memory of its last record.
   if (!is_small) executor.reset();

@@ -290,6 +290,22 @@ class Bulk(ElasticsearchCase):
         self.assertEqual(self.logql_count('{stream="half-field", http_status="500"}'), 1)
         self.assertEqual(self.logql_count('{stream="half-line"} | json | message=~"cut.*"'), 1)
 
+    def test_removed_field_does_not_remain_in_a_document_that_is_stored_whole(self):
+        self.logctl("ingest-rules", "add", "whole", "whole", "| fields -password, -user.PIN")
+        documents = ['{"password": "Plum7", "a": "kept"}',
+                     r'{"pass\u0077ord": {"x": ["Plum7"]}, "password": "Plum7", "a": "kept"}',
+                     '{"user": {"PIN": "Plum7"}, "PIN": "kept"}',
+                     '{"message": "kept", "user": {"PIN": "Plum7"}}',
+                     '{"a": "kept", "password": "x,Plum7',
+                     '{"b": "un"even", "password" : "}Plum7", "user": {"PIN": "Plum7"}, "a": "kept"}',
+                     "x{password: 'x,Plum7', a: 'kept'}",
+                     '{"b": ' + "[" * 99 + "]" * 99 + ', "password": [1, "Plum7"], "a": "kept"}']
+        body = "".join('{"create":{"_index":"whole"}}\n' + document + "\n" for document in documents)
+        self.assertEqual(self.statuses(body.encode()), [201] * len(documents))
+        records = self.records("whole")
+        self.assertNotIn("Plum7", str(records))
+        self.assertEqual(sum("kept" in record["msg"] for record in records), len(documents))
+
     def test_odd_value_does_not_cost_the_other_records_of_a_push(self):
         for name in "loki-json", "otlp-json":
             path, content_type, encode = PUSH_FORMATS[name]

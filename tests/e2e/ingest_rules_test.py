@@ -194,7 +194,7 @@ class Inputs(RulesCase):
         self.assertEqual(len({record["fields"]["partial_id"] for record in self.records("hashes")}), 2)
 
     def test_trial_reports_shares_and_leftovers(self):
-        self.logctl("append", "trial", "--create", "--json", input='{"msg":"probe"}\n{"token":"abcdef"}\n')
+        self.logctl("append", "trial", "--create", "--json", input='{"msg":"probe"}\n{"msg":"got abcdef","token":"abcdef"}\n')
         rules = self.directory / "rules.yaml"
         rules.write_text("ingest_rules:\n- {name: a, streams: [trial], query: probe, drop: true}\n"
                          "- {name: b, streams: ['tri*'], query: '| fields -token'}\n")
