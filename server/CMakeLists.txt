@@ -117,6 +117,7 @@ lignum_library(lignum_search
 lignum_library(lignum_logql
   SOURCES
     logql/block_stages.cc
+    logql/derived_labels.cc
     logql/filter.cc
     logql/humanize.cc
     logql/labels.cc

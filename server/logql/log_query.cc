@@ -20,6 +20,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/logql/derived_labels.h"
 #include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
@@ -190,6 +191,7 @@ Result<void> LogQueryParser::read_pipe() {
   if (stage.only_drops_errors && found_.lines.stages.empty()) return {};
   labels_changed_ = true;
   line_changed_ = line_changed_ || stage.changes_line;
+  derive_labels(stage.labels, found_.lines.stages);
   found_.lines.stages.push_back(std::move(stage));
   return {};
 }
@@ -209,6 +211,7 @@ Result<void> LogQueryParser::read_unwrap() {
   }
   if (!name) return in_.refuse("expected a label, as in '| unwrap took'");
   found_.unwrap = *name;
+  derive_labels({&found_.unwrap, 1}, found_.lines.stages);
   const auto run = [unwrap = *name, unit](LokiRow& row) {
     const LokiLabel* const label = row.labels.find(unwrap);
     if (label == nullptr || label->value.empty()) return false;
@@ -235,7 +238,11 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
   if (!labels_changed_ && filter.label == "stream" && filter.is_matcher()) {
     return add_stream_condition(filter.comparison, filter.text, found_.lines, in_.memory());
   }
-  if (!labels_changed_ && push_down(filter.pushdown())) return {};
+  std::vector<std::string> needed;
+  const bool derives = rewrite_derived_labels(filter, needed);
+  const bool needs_stage = derive_labels(needed, found_.lines.stages);
+  found_.filters_labels = found_.filters_labels || needs_stage;
+  if (!labels_changed_ && !needs_stage && push_down(filter.pushdown())) return {};
   // Only a stage can set an error.
   if (LokiLabels none;
       is_error_label(filter.label) && found_.lines.stages.empty() && filter.passes(none)) {
@@ -244,6 +251,7 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
   const auto shared = std::make_shared<const LabelFilter>(std::move(filter));
   LokiStage& stage = found_.lines.stages.emplace_back();
   stage.kind = LokiStage::Kind::kFilter;
+  stage.derives_labels = derives;
   stage.run = [shared](LokiRow& row) { return shared->passes(row.labels); };
   stage.decide = [shared](std::span<const std::string_view> values, double& number) {
     return values.empty() ? shared->passes_number(number) : shared->decide(values);

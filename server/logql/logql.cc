@@ -18,6 +18,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/logql/derived_labels.h"
 #include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
@@ -129,6 +130,7 @@ class Parser {
 
   Result<LokiQuery> read_metric_query() {
     TRY_ASSIGN(expression, read_expression(0));
+    derive_grouped_labels(expression);
     LokiQuery query;
     query.metric = std::make_shared<const MetricExpression>(std::move(expression));
     return query;

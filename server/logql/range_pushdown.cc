@@ -79,6 +79,12 @@ std::span<const LokiStage> rejecting_stages(std::span<const LokiStage> stages) {
   return stages;
 }
 
+// Such stages run only in the handler. A node of version 1.0 would not derive the labels, and
+// RangeAggregation::text may lack the grouping that names them.
+bool has_derived_labels(std::span<const LokiStage> stages) {
+  return std::ranges::any_of(stages, &LokiStage::derives_labels);
+}
+
 }  // namespace
 
 CountBy range_request(const RangeAggregation& aggregation, const std::optional<MetricSteps>& steps,
@@ -90,7 +96,9 @@ CountBy range_request(const RangeAggregation& aggregation, const std::optional<M
     out.integer(to_micros(steps->end));
     out.integer(to_micros(steps->step));
   }
-  write_query(aggregation.text, named_streams, out);
+  // Without a query, the nodes return the records.
+  write_query(has_derived_labels(aggregation.source.lines.stages) ? "" : aggregation.text,
+              named_streams, out);
   return {.stages = std::string(kRangeRequestPrefix) + std::string(out.result())};
 }
 
@@ -112,7 +120,8 @@ query::SinkFactory range_sinks(std::string_view stages, net::MemoryMeter& memory
 }
 
 std::string line_request(const LokiQuery& lines) {
-  if (rejecting_stages(lines.stages).empty()) return {};
+  const auto rejecting = rejecting_stages(lines.stages);
+  if (rejecting.empty() || has_derived_labels(rejecting)) return {};
   query::StateWriter out;
   // A node whose stages compute something else could omit lines that the handler wants.
   out.count(kPipelineStateVersion);

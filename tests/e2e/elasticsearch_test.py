@@ -381,6 +381,28 @@ class Bulk(ElasticsearchCase):
             self.call(path, json.dumps(body).encode(), JSON, self.admin)
         self.assertEqual(self.logql_count('{service_name="caller"} | service_name_extracted="db"'), 2)
 
+    def test_labels_that_loki_derives_from_otlp(self):
+        logs = [{"severityNumber": number, "severityText": text, "body": {"stringValue": "a=1"}}
+                for number, text in ((17, "ERROR"), (17, "ERROR"), (13, "WARNING"), (13, "Gelb"), (0, ""))]
+        otlp = {"resourceLogs": [{"resource": {"attributes": {"service.name": "derived"}},
+                                  "scopeLogs": [{"scope": {"name": "cart", "version": "2"}, "logRecords": logs}]}]}
+        self.call("/v1/logs", json.dumps(otlp).encode(), JSON, self.admin)
+
+        def series(query):
+            reply = self.call(f"/loki/api/v1/query?time={int(time.time()) + 60}&query=" + urllib.parse.quote(query), key=self.admin)
+            return {"".join(each["metric"].values()): int(each["value"][1]) for each in json.loads(reply.body)["data"]["result"]}
+        for stage, count in {'severity_text="ERROR"': 2, 'severity_text!="ERROR"': 3, 'severity_text="WARNING"': 1,
+                             'severity_text=~"Gelb|ERROR"': 3, 'severity_text=""': 1, "severity_number>=17": 2,
+                             'severity_number="13"': 2, 'scope_name="cart", scope_version="2"': 5,
+                             'line_format "{{.severity_text}} {{.scope_name}}" |= "ERROR cart"': 2}.items():
+            for parser in "", "| logfmt":
+                query = f'{{stream="derived"}} {parser} | {stage}'
+                self.assertEqual(self.logql_count(query), count, query)
+                self.assertEqual(series(f"sum(count_over_time({query} [1h]))"), {"": count}, query)
+        for function in "sum", "max":
+            self.assertEqual(series(function + ' by (severity_text) (count_over_time({scope_name="cart"}[1h]))'),
+                             {"ERROR": 2, "WARN": 1, "Gelb": 1, "": 1})
+
     def test_http2_preface_gets_advice(self):
         advice = "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
         with socket.create_connection(("127.0.0.1", self.node.port()), 60) as connection:

@@ -1,0 +1,114 @@
+#include "server/logql/derived_labels.h"
+
+#include <algorithm>
+#include <array>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "server/logql/filter.h"
+#include "server/logql/labels.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/stages.h"
+#include "storage/format/level.h"
+#include "storage/parse/level_parser.h"
+
+namespace lignum::server::logql {
+
+namespace {
+
+struct DerivedLabel {
+  std::string_view name;
+  std::string_view source;
+};
+
+constexpr std::string_view kSeverityNumberLabel = "severity_number";
+constexpr std::array<DerivedLabel, 4> kDerivedLabels = {{
+    {.name = "severity_text", .source = "level"},
+    {.name = kSeverityNumberLabel, .source = "level"},
+    {.name = "scope_name", .source = "otel_scope_name"},
+    {.name = "scope_version", .source = "otel_scope_version"},
+}};
+
+const DerivedLabel* find_derived(std::string_view name) {
+  const auto* const found = std::ranges::find(kDerivedLabels, name, &DerivedLabel::name);
+  return found == kDerivedLabels.end() ? nullptr : found;
+}
+
+std::string derived_value(const DerivedLabel& label, std::string_view source) {
+  if (label.source != "level") return std::string(source);
+  const auto level = storage::level_from_word(source);
+  if (!level) return {};
+  if (label.name == kSeverityNumberLabel) return std::to_string(static_cast<int>(*level));
+  std::string capitals(level_name(*level));
+  for (char& c : capitals) c = static_cast<char>(c - 'a' + 'A');
+  return capitals;
+}
+
+}  // namespace
+
+bool rewrite_derived_labels(LabelFilter& filter, std::vector<std::string>& needed) {
+  bool found = false;
+  for (LabelFilter& part : filter.parts) found = rewrite_derived_labels(part, needed) || found;
+  const DerivedLabel* const derived = find_derived(filter.label);
+  if (derived == nullptr) return found;
+  if (!filter.is_matcher() || filter.label == kSeverityNumberLabel) {
+    needed.push_back(filter.label);
+    return true;
+  }
+  // With the source s, a="x" becomes a="x" or (a="" and s="x"). A comparison that accepts a missing
+  // label is the reverse: a!="x" and (a!="" or s!="x").
+  using Kind = LabelFilter::Kind;
+  LokiLabels none;
+  const bool accepts_missing = filter.passes(none);
+  const LabelFilter guard{
+      .kind = Kind::kText, .label = filter.label, .comparison = accepts_missing ? "!=" : "="};
+  LabelFilter of_source = filter;
+  of_source.label = derived->source;
+  const LabelFilter fallback{.kind = accepts_missing ? Kind::kAny : Kind::kAll,
+                             .parts = {guard, of_source}};
+  filter = {.kind = accepts_missing ? Kind::kAll : Kind::kAny, .parts = {filter, fallback}};
+  return true;
+}
+
+bool derive_labels(std::span<const std::string> labels, std::vector<LokiStage>& stages) {
+  bool found = false;
+  for (const DerivedLabel& label : kDerivedLabels) {
+    if (std::ranges::count(labels, label.name) == 0) continue;
+    found = true;
+    const auto run = [label](LokiRow& row) {
+      if (!row.labels.get(label.name).empty()) return true;
+      std::string value = derived_value(label, row.labels.get(label.source));
+      if (!value.empty()) row.labels.set(label.name, std::move(value));
+      return true;
+    };
+    stages.push_back({.run = run,
+                      .labels = {std::string(label.name), std::string(label.source)},
+                      .derives_labels = true});
+  }
+  return found;
+}
+
+void derive_grouped_labels(MetricExpression& expression, std::vector<std::string> outer) {
+  const auto add = [&outer](const LokiGrouping& grouping) {
+    for (const DerivedLabel& label : kDerivedLabels) {
+      if (!grouping.without && grouping.keeps(label.name)) outer.emplace_back(label.name);
+    }
+  };
+  if (auto* const range = std::get_if<RangeAggregation>(&expression.node)) {
+    if (range->by) add(*range->by);
+    derive_labels(outer, range->source.lines.stages);
+  } else if (const auto* const across = std::get_if<VectorAggregation>(&expression.node)) {
+    add(across->by);
+  } else if (const auto* const binary = std::get_if<BinaryOperation>(&expression.node)) {
+    add(binary->matching);
+  } else if (const auto* const replacement = std::get_if<LabelReplacement>(&expression.node)) {
+    add({.labels = {replacement->source}});
+  }
+  for (MetricExpression& operand : expression.operands) derive_grouped_labels(operand, outer);
+}
+
+}  // namespace lignum::server::logql
