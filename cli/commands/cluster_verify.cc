@@ -237,10 +237,14 @@ class Checker {
 }  // namespace
 
 ReplicaCheck check_replicas(const ReplicaCheckOptions& options) {
-  const auto end = steady_clock::now() + options.timeout;
   Checker checker(options);
-  while (!checker.run_round() && !options.interrupted && steady_clock::now() < end) {
+  // The first round asks about every stream, which can take longer than the timeout. If it counted,
+  // a busy shard would get no second chance to be seen at a common offset.
+  bool done = checker.run_round();
+  const auto end = steady_clock::now() + options.timeout;
+  while (!done && !options.interrupted && steady_clock::now() < end) {
     interruptible_sleep(kPause);
+    done = checker.run_round();
   }
   return checker.take_result();
 }

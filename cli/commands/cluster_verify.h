@@ -86,7 +86,7 @@ struct ReplicaCheckOptions {
   // One client per node, which must connect only to that node. Must not be empty.
   std::map<NodeId, Client*> nodes;
   std::vector<StreamDescription> streams;
-  // How long to wait until the replicas can be compared.
+  // How long to wait, after the first round, until the replicas can be compared.
   std::chrono::milliseconds timeout{0};
   // Ends the wait when it becomes true.
   const std::atomic<bool>& interrupted;
