@@ -2,6 +2,7 @@
 
 import atexit
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -57,7 +58,7 @@ def json_lines(text):
 
 
 def run(*command, stdin="", **options):
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120,
+    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=600,
                           check=False, **options)
 
 
@@ -159,14 +160,21 @@ class Cluster(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
+    @functools.cached_property
+    def tls(self):
+        """A context that trusts the certificates of the nodes."""
+        return ssl.create_default_context(cadata=self.logctl("cluster", "certificate"))
+
+    def key(self):
+        """Returns the key in the file `login`."""
+        return (self.directory / "login").read_text().partition("@")[0].rpartition(":")[2]
+
     def https(self, path, body=None, node=None):
         """Sends a request with the key in the file `login`, and verifies the node's certificate."""
         if not self.opener:
-            context = ssl.create_default_context(cadata=self.logctl("cluster", "certificate"))
             self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}),
-                                                      urllib.request.HTTPSHandler(context=context))
-        key = (self.directory / "login").read_text().partition("@")[0].rpartition(":")[2]
+                                                      urllib.request.HTTPSHandler(context=self.tls))
         request = urllib.request.Request((node or self.nodes[0]).address + path, body,
-                                         {"Authorization": f"Bearer {key}"})
+                                         {"Authorization": f"Bearer {self.key()}"})
         with self.opener.open(request, timeout=60) as reply:
             return reply.read().decode()

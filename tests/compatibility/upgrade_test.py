@@ -1,21 +1,27 @@
 #!/usr/bin/env -S python3 -B
 """Upgrades three nodes under load, rolls them back, upgrades them again and finalizes.
 
-    tests/compatibility/upgrade_test.py OLD_BIN NEW_BIN [--new-logd logd_next]
+    tests/compatibility/upgrade_test.py OLD_BIN NEW_BIN [--new-logd logd_next] [--streams 10000]
 
 The load comes from the old logctl and from HTTPS. The tests are steps that share one cluster. Those
-that need a new feature level are skipped if both versions support the same one.
+that need a new feature level are skipped if both versions support the same one. Each phase ends
+with a check of all acknowledged records and of the configuration (inventory.py).
 """
 
 import argparse
 import contextlib
+import copy
 import http.client
 import itertools
 import json
 import pathlib
 import re
+import shlex
+import shutil
 import signal
+import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -24,10 +30,35 @@ import urllib.error
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, Member, contents_of, json_lines, output_of, run, wait_until
+from cluster import HERE, Cluster, Member, contents_of, json_lines, output_of, run, wait_until
+from inventory import Inventory, assert_same
+
+sys.path.append(str(HERE.parent / "server/kafka/clients"))
+
+import raw  # noqa: E402
 
 LOGIN = ["--login-file", "login"]
 NEEDS_VERSION = r"install Lignum \S.* or later"
+# Commands that store something of feature level 2, each with a text that `logctl export` or `sso ls` then has.
+LEVEL_2_COMMANDS = {
+    "policies add 'team-*' --shards 3": "team-*",
+    "searches add slow app timeout --owner shop": "name: slow",
+    "ingest-rules add secrets 'team-*' '| mask \"password=(\\S+)\"'": "name: secrets",
+    "alerts add gauge kinds '| math n * 2 as m | stats max(m)' --window 1h --every 1s": "math n",
+    "alerts add shared app absent --viewers shop": "viewers:",
+    "alerts add sampled app absent --samples 3": "samples: 3",
+    "alerts add kept app absent --keep-firing-for 1m": "keep_firing_for: 1m",
+    "alerts add silent app '| stats count() by host' --absent --forget-after 1d": "forget_after: 1d",
+    "alerts add templated app absent '--annotation=a={{ $value | humanize }}'": "humanize",
+    "metrics add expiring app --expire 1h": "expire: 1h",
+    "receivers restrict pager --to shop": "allow: [shop]",
+    "roles add staff --read app --match 'corp:email=*@example.com'": "*@example.com",
+    "sso set corp --client-auth post --device-client-id television": "television",
+}
+# The same, but the test checks their effects.
+RESTRICT_OWNERS = "alerts restrict --admins"
+ADD_TO_SET, SET_FILE = "apply -f - --set team", "streams: [{name: counted}]"
+ENABLE_TIER = "streams set app --local-retention 0s"
 
 
 class Load:
@@ -109,6 +140,29 @@ class Load:
         wait_until(lambda: self.counts()[1] >= self.sent, "the reader has all records")
 
 
+class Kafka(raw.Connection):
+    """A connection of the user "ada" to the first node. Topic names must be shorter than 127 bytes."""
+
+    def __init__(self, cluster):
+        host, port = cluster.nodes[0].endpoint.split(":")
+        with cluster.tls.wrap_socket(socket.create_connection((host, port), 60), server_hostname=host) as opened:
+            self.file = cluster.enter_context(opened.makefile("rwb"))
+        login = f"\0ada\0{cluster.key()}".encode()
+        self.ask(17, 1, raw.text("PLAIN"))
+        assert self.ask(36, 0, raw.pack("i", len(login)) + login).take("h") == (0,)
+
+    def create_topic(self, name):
+        """Returns the ID of the new topic."""
+        reply = self.ask(19, 7, bytes([0, 2, len(name) + 1]) + name.encode()
+                         + raw.pack("ihbbbibb", 1, -1, 1, 1, 0, 60_000, 0, 0))
+        topic_id, error = reply.take(f"{7 + len(name)}x16sh")
+        assert error == 0, f"CreateTopics: error {error}"
+        return topic_id
+
+    def delete_topic(self, topic_id):
+        self.ask(20, 6, bytes([0, 2, 0]) + topic_id + raw.pack("bib", 0, 60_000, 0))
+
+
 def positions(records):
     """Returns the number, shard and offset of records or acknowledgements, in order of the numbers."""
     return sorted((int(each["msg"]) if "msg" in each else each["line"] - 1, each["shard"], each["offset"])
@@ -129,19 +183,60 @@ class Upgrade(unittest.TestCase):
             probe.start(1)
             (probe.directory / "login").write_text(probe.logctl("users", "add", "ada", "--admin"))
             cls.new_level = cls.levels(probe)[0][1]
-        cls.cluster = cls.enterClassContext(Cluster(cls.old, cls.directory, ["--groups", "2"]))
+        cls.store = cls.directory / "store"
+        cls.store.mkdir()
+        cls.cluster = cls.enterClassContext(Cluster(
+            cls.old, cls.directory, ["--groups", "2", "--streams-shards", "1", "--backup-url", cls.store]))
         cls.cluster.start(3)
-        (cls.directory / "login").write_text(cls.cluster.logctl("users", "add", "ada", "--admin"))
+        cls.inventory = Inventory(cls.cluster, cls.arguments.streams)
         cls.old_level = cls.levels(cls.cluster)[0][0]
         cls.raises_level = cls.new_level > cls.old_level
         for stream in "native", "http":
             cls.cluster.logctl("streams", "create", stream, "--shards", "2")
+        cls.cluster.logctl("streams", "create", "rewritten")
         # With this many shards, clients send their requests by group.
-        cls.cluster.logctl("streams", "create", "wide", "--shards", "80")
-        cls.cluster.logctl("append", "wide", "--json", "--key-field", "n", stdin="".join(
+        cls.cluster.logctl("streams", "create", "kinds", "--shards", "80")
+        cls.cluster.logctl("append", "kinds", "--json", "--key-field", "n", stdin="".join(
             json.dumps({"msg": "hit" if n < 300 else "miss", "n": n, "kind": "abc"[n % 3]}) + "\n" for n in range(400)))
         cls.load = Load(cls.cluster)
         cls.load.wait_for_progress()
+        cls.inventory.change(cls.old)
+        cls.old_backup = cls.back_up(cls.old)
+
+    @classmethod
+    def back_up(cls, programs):
+        """Adds a backup to the nodes' backup.url. Returns its time, and what it must contain."""
+        acknowledged = positions(cls.load.acknowledged[:])
+        backup = cls.cluster.json("backups", "create", cls.store, programs=programs)[0]
+        inventory = copy.copy(cls.inventory)
+        inventory.records = copy.deepcopy(inventory.records)
+        return backup["time"], inventory, acknowledged
+
+    def check_restore(self, backup, programs):
+        taken, inventory, acknowledged = backup
+        with Cluster(programs, pathlib.Path(tempfile.mkdtemp(dir=self.directory))) as restored:
+            # Only a cluster that replaces the old one keeps the keys of the users.
+            restored.token, restored.flags = self.cluster.token, ["--token-file", self.cluster.token]
+            (restored.directory / "node1").mkdir()
+            output_of(run(programs / "logd", "restore", self.store, "--at", taken, "--old-cluster-is-gone",
+                          "--data", restored.directory / "node1/data", *restored.flags))
+            restored.start(1)
+            self.assertEqual(restored.json("cluster", "status")[0]["feature_level"], self.old_level)
+            self.assertEqual(set(acknowledged) - set(positions(restored.json("read", "native"))), set())
+            inventory.check_records(restored)
+            inventory.check_configuration(restored)
+
+    def check_everything(self):
+        acknowledged, posted = positions(self.load.acknowledged[:]), len(self.load.http_times)
+        self.assertTrue(acknowledged)
+        self.assertEqual(set(acknowledged) - set(positions(self.cluster.json("read", "native"))), set())
+        assert_same([int(each["msg"]) for each in self.cluster.json("read", "http")][:posted], range(posted))
+        self.inventory.check()
+        self.cluster.logctl("verify", "--cluster", programs=self.new)
+
+    def end_phase(self, programs):
+        self.check_everything()
+        self.inventory.change(programs)
 
     @staticmethod
     def levels(cluster):
@@ -162,29 +257,49 @@ class Upgrade(unittest.TestCase):
 
     def replace(self, nodes, programs):
         for node in nodes:
-            node.stop()
-            self.assertEqual(node.process.returncode, 0)
+            # After a crash, the other version must replay the log instead of loading a checkpoint.
+            if node is self.cluster.nodes[1]:
+                node.kill()
+            else:
+                node.stop()
+                self.assertEqual(node.process.returncode, 0)
             self.restart(node, programs)
             self.check_searches()
         self.load.restart_reader()
         self.load.wait_for_progress()
+
+    def replace_disk(self, node):
+        """Makes a node fetch everything from the others."""
+        node.stop()
+        shutil.rmtree(node.data)
+        self.restart(node, node.programs)
+
+    def check_level_2_is_refused(self, message):
+        """A node of version 1.0 ignores unknown fields, so it might carry out a part of a command."""
+        if self.old_level > 1:
+            return
+        for command in (*LEVEL_2_COMMANDS, RESTRICT_OWNERS, ADD_TO_SET, ENABLE_TIER,
+                        "streams set app --config remote.storage.enable=true"):
+            done = self.cluster.run(*shlex.split(command), stdin=SET_FILE, programs=self.new)
+            with self.subTest(command):
+                self.assert_fails(done, message)
 
     def check_searches(self):
         """Both versions of logctl, and the HTTP API of each node, must give the same answers."""
         stats = "hit | stats count() as records, sum(n) as total by kind | sort kind"
         rows = [{"kind": kind, "records": 100, "total": sum(range(first, 300, 3))} for first, kind in enumerate("abc")]
         for programs in self.old, self.new:
-            self.assertEqual(self.cluster.json("read", "wide", stats, programs=programs), rows)
-            counts = self.cluster.json("count", "wide", "msg:hit", "--by", "kind", programs=programs)
+            self.assertEqual(self.cluster.json("read", "kinds", stats, programs=programs), rows)
+            counts = self.cluster.json("count", "kinds", "msg:hit", "--by", "kind", programs=programs)
             self.assertEqual([row["records"] for row in counts], [100] * 3)
-            newest = self.cluster.json("read", "wide", "msg:miss", "--reverse", programs=programs)
+            newest = self.cluster.json("read", "kinds", "msg:miss", "--reverse", programs=programs)
             self.assertEqual(sorted(int(each["fields"]["n"]) for each in newest), list(range(300, 400)))
         # An old node does not know these stages, and sends its records instead.
         computed = "| math n % 2 as odd | stats sum(odd) if (msg:hit) as hits"
-        self.assertEqual(self.cluster.json("read", "wide", computed, programs=self.new), [{"hits": 150}])
-        logql = urllib.parse.quote('sum(sum_over_time({stream="wide"} |= "hit" | unwrap n [1d]))')
+        self.assertEqual(self.cluster.json("read", "kinds", computed, programs=self.new), [{"hits": 150}])
+        logql = urllib.parse.quote('sum(sum_over_time({stream="kinds"} |= "hit" | unwrap n [1d]))')
         for node in self.cluster.nodes:
-            path = f"/v1/streams/wide/records?query={urllib.parse.quote(stats)}"
+            path = f"/v1/streams/kinds/records?query={urllib.parse.quote(stats)}"
             self.assertEqual(json_lines(self.cluster.https(path, node=node)), rows)
             result = json.loads(self.cluster.https(f"/loki/api/v1/query?query={logql}", node=node))["data"]["result"]
             self.assertEqual([each["value"][1] for each in result], [str(sum(range(300)))])
@@ -193,22 +308,23 @@ class Upgrade(unittest.TestCase):
         """Version 1.0 knows neither _stream nor the fields of an access log, and would find nothing."""
         line = '203.0.113.7 - - [23/Nov/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 5\n'
         self.cluster.logctl("append", "requests", "--create", stdin=line)
-        for streams, (name, value) in itertools.product((["requests"], ["requests", "wide"]),
+        for streams, (name, value) in itertools.product((["requests"], ["requests", "kinds"]),
                                                         (("_stream", "requests"), ("client_ip", "203.0.113.7"))):
             for terms in [], [f"{name}={value}"]:
                 rows = self.cluster.logctl("count", *streams, *terms, "--by", name, "-o", "json", programs=self.new)
                 self.assertEqual([row["records"] for row in json_lines(rows) if row["value"] == value], [1])
         self.cluster.logctl("erase", "requests", "client_ip=203.0.113.7", "--yes", programs=self.new)
         self.assertEqual(self.cluster.logctl("read", "requests"), "")
+        self.cluster.logctl("streams", "delete", "requests", "--yes")
 
     def check_dry_runs(self):
         """Version 1.0 does not know dry runs, and must refuse them instead of making the change."""
         before = self.cluster.logctl("export", programs=self.new)
-        files = ("streams: [{name: wide, retention: 1d}]\n"
+        files = ("streams: [{name: kinds, retention: 1d}]\n"
                  "users: [{name: ada, permissions: [{permission: admin}], max_shards: 999}]\n"
                  "receivers: [{name: hook, kind: slack, url: 'https://example.com'}]\n"
-                 "alerts: [{name: dry, owner: ada, streams: [wide]}]")
-        for node, command in itertools.product(self.cluster.nodes, ("apply -f -", "streams set w* --retention 1d")):
+                 "alerts: [{name: dry, owner: ada, streams: [kinds]}]")
+        for node, command in itertools.product(self.cluster.nodes, ("apply -f -", "streams set k* --retention 1d")):
             done = self.cluster.run(*command.split(), "--dry-run", stdin=files, programs=self.new, node=node)
             self.assertRegex(done.stderr, "not done: --dry-run|upgrade the cluster")
         self.assertEqual(self.cluster.logctl("export", programs=self.new), before)
@@ -239,7 +355,6 @@ class Upgrade(unittest.TestCase):
         """Makes every node rewrite column files. Returns the lines that remain in them."""
         users = ["eve", "bob", *["ada"] * 5000] * 6
         lines = [f"request {number} of {user} {'-' * 200}" for number, user in enumerate(users)]
-        self.cluster.logctl("streams", "create", "rewritten", "--shards", "1")
         self.cluster.logctl("append", "rewritten", "--raw", stdin="\n".join(lines) + "\n")
         for before, after in zip(self.erase_and_purge("of eve"), self.erase_and_purge("of bob")):
             self.assertTrue(after - before and before - after)
@@ -257,16 +372,14 @@ class Upgrade(unittest.TestCase):
         if status:
             self.assertEqual(done.returncode, status)
 
-    def assert_same(self, actual, expected):
-        # assertEqual would take minutes to describe the difference of long lists.
-        self.assertEqual([pair for pair in itertools.zip_longest(actual, expected) if pair[0] != pair[1]][:3], [])
-
     def test_01_upgrade_of_two_nodes(self):
         self.check_dry_runs()
+        self.check_level_2_is_refused("logctl: ")
         self.replace(self.cluster.nodes[:2], self.new)
         self.check_dry_runs()
         self.assertEqual(self.levels(self.cluster),
                          [(self.old_level, self.new_level)] * 2 + [(self.old_level, self.old_level)])
+        self.end_phase(self.new)
 
     def test_02_finalize_is_refused_while_a_node_is_old(self):
         self.require_new_level()
@@ -275,6 +388,7 @@ class Upgrade(unittest.TestCase):
 
     def test_03_upgrade_of_the_last_node(self):
         self.replace(self.cluster.nodes[2:], self.new)
+        self.end_phase(self.new)
 
     def test_04_finalize_is_refused_while_a_node_is_down(self):
         self.require_new_level()
@@ -283,45 +397,37 @@ class Upgrade(unittest.TestCase):
         self.restart(self.cluster.nodes[1], self.new)
 
     def test_05_old_version_restores_a_backup_of_the_new_one(self):
-        acknowledged = positions(self.load.acknowledged[:])
-        self.assertTrue(acknowledged)
-        backups = tempfile.mkdtemp(dir=self.directory)
-        self.cluster.logctl("backups", "create", backups, programs=self.new)
-        with Cluster(self.old, pathlib.Path(tempfile.mkdtemp(dir=self.directory))) as restored:
-            (restored.directory / "node1").mkdir()
-            output_of(run(self.old / "logd", "restore", backups, "--data", restored.token.parent))
-            restored.start(1)
-            self.assertEqual(set(acknowledged) - set(positions(restored.json("read", "native"))), set())
+        self.check_restore(self.back_up(self.new), self.old)
 
     def test_06_rollback_of_all_nodes(self):
         kept = self.rewrite_segments()
-        self.replace(self.cluster.nodes, self.old)
-        self.assert_same(self.cluster.logctl("read", "rewritten", "-o", "raw").splitlines(), kept)
-        self.cluster.logctl("verify", "--cluster")
+        self.replace(self.cluster.nodes[2:], self.old)
+        self.replace_disk(self.cluster.nodes[2])
+        self.replace(self.cluster.nodes[:2], self.old)
+        assert_same(self.cluster.logctl("read", "rewritten", "-o", "raw").splitlines(), kept)
+        self.assertEqual(self.cluster.json("count", "rewritten", "20000 ada")[0]["records"], 1)
         self.assertEqual(self.levels(self.cluster), [(self.old_level, self.old_level)] * 3)
-        self.assertNotIn("upgrade", self.status())
+        self.assertNotIn(" upgrade ", self.status())
         if self.old_level == 1:
             self.check_new_fields_on_old_nodes()
+        self.end_phase(self.old)
+        # The old version must be able to continue the backups of the new one.
+        self.back_up(self.old)
+        self.cluster.logctl("backups", "verify", self.store)
 
     def test_07_second_upgrade(self):
-        self.replace(self.cluster.nodes, self.new)
+        self.replace(self.cluster.nodes[2:], self.new)
+        self.replace_disk(self.cluster.nodes[2])
+        self.replace(self.cluster.nodes[:2], self.new)
+        self.end_phase(self.old)
 
     def test_08_finalize_needs_confirmation(self):
         self.require_new_level()
         self.assertIn("'logctl cluster finalize' raises the feature level", self.status())
         self.assert_fails(self.finalize(), "--yes", 2)
         output_of(self.finalize("--dry-run"))
-        if self.old_level == 1:
-            self.assert_fails(self.cluster.run("alerts", "add", "gauge", "wide", "| stats last(n)", "--above", "1",
-                                               programs=self.new), "needs feature level 2")
-            self.assert_fails(self.cluster.run("alerts", "restrict", "--admins", programs=self.new),
-                              "needs feature level 2")
-            for command in "policies add a --shards 1", "searches add a a", "alerts add a a --viewers a":
-                self.assert_fails(self.cluster.run(*command.split(), programs=self.new), "needs feature level 2")
-            self.assertEqual(output_of(self.cluster.run("policies", "ls", programs=self.new)), "")
-            for flag in "--samples=3", "--keep-firing-for=1m", "--forget-after=1d", "--annotation=a={{ $labels }}":
-                self.assert_fails(self.cluster.run("alerts", "add", "early", "*", flag, programs=self.new),
-                                  "needs feature level 2")
+        self.check_level_2_is_refused("needs feature level 2")
+        self.assertEqual(self.cluster.logctl("policies", "ls", programs=self.new), "")
         self.assertEqual(self.levels(self.cluster), [(self.old_level, self.new_level)] * 3)
 
     def test_09_finalize_raises_the_level(self):
@@ -329,13 +435,44 @@ class Upgrade(unittest.TestCase):
         started = time.monotonic()
         output_of(self.finalize("--yes"))
         self.assertEqual(self.levels(self.cluster), [(self.new_level, self.new_level)] * 3)
-        self.assertNotIn("upgrade", self.status())
+        self.assertNotIn(" upgrade ", self.status())
         self.assertIn("nothing to finalize", self.finalize("--yes").stderr)
         self.load.restart_reader()
         self.load.wait_for_progress()
         print(f"longest pause of appends: {self.load.longest_pause(started) * 1000:.0f} ms", end=" ", flush=True)
+        self.end_phase(self.new)
 
-    def test_10_old_version_refuses_the_finalized_data(self):
+    def test_10_features_of_level_2(self):
+        def logctl(command, **options):
+            return self.cluster.logctl(*shlex.split(command), programs=self.new, **options)
+
+        for command in *LEVEL_2_COMMANDS, ADD_TO_SET:
+            logctl(command, stdin=SET_FILE)
+        self.assertIn("name: counted", logctl("export --set team"))
+        self.assertEqual(logctl("read --search shop/slow -o json"), logctl("read app --query timeout -o json"))
+        logctl("streams create team-a")
+        self.assertEqual(json.loads(logctl("streams describe team-a -o json"))["shard_count"], 3)
+        self.cluster.https("/es/team-a/_bulk", b'{"create":{}}\n{"message":"password=hunter2"}\n')
+        self.assertRegex(logctl("read team-a -o raw"), "password=(?!hunter2)")
+        wait_until(lambda: '"value":798' in logctl("alerts describe gauge -o json"), "the new stage is evaluated")
+        logctl(RESTRICT_OWNERS)
+        (self.directory / "bob").write_text(logctl("users add bob --read app"))
+        self.assert_fails(self.cluster.run("alerts", "add", "mine", "app", login=["--login-file", "bob"]), "bob", 4)
+        kafka = Kafka(self.cluster)
+        topic_id = kafka.create_topic("orders")
+        self.assertTrue(json.loads(logctl("streams describe orders -o json"))["topic"])
+        kafka.delete_topic(topic_id)
+        self.assert_fails(self.cluster.run("streams", "describe", "orders"), "orders", 3)
+        # No backup supports the invented feature level of logd_next.
+        if self.arguments.new_logd == "logd":
+            logctl(ENABLE_TIER)
+            self.back_up(self.new)
+            wait_until(lambda: len(re.findall('"offloaded_records":[1-9]', logctl("streams describe app -o json"))) > 1,
+                       "records of the old version are offloaded")
+            logctl(f"backups verify {self.store}")
+        self.inventory.note_configuration()
+
+    def test_11_old_version_refuses_the_finalized_data(self):
         self.require_new_level()
         for node, end in zip(self.cluster.nodes, [Member.stop, Member.kill, Member.stop]):
             end(node)
@@ -348,7 +485,7 @@ class Upgrade(unittest.TestCase):
         self.assert_fails(self.cluster.run("backups", "create", backups), f"feature level {self.new_level}")
         self.assertEqual([path for path in backups.rglob("*") if path.is_file()], [])
 
-    def test_11_only_a_new_node_can_join(self):
+    def test_12_only_a_new_node_can_join(self):
         self.require_new_level()
         self.assert_fails(run(self.old / "logd", "--data", self.directory / "refused", "--listen",
                               f"{Member.http_host}:0", *self.cluster.join_flags()),
@@ -358,24 +495,33 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(self.levels(self.cluster), [(self.new_level, self.new_level)] * 4)
         self.assertEqual(len(self.cluster.json("cluster", "status")[0]["nodes"]), 4)
 
-    def test_12_no_record_is_lost_or_repeated(self):
+    def test_13_no_record_is_lost_or_repeated(self):
         self.load.stop()
+        self.check_everything()
+        # The nodes have restarted since these were stored.
+        stored = "".join(self.cluster.logctl(*words, programs=self.new)
+                         for words in (["export"], ["sso", "ls", "-o", "json"]))
+        self.assertEqual([text for text in LEVEL_2_COMMANDS.values() if text not in stored], [])
         acknowledged = positions(self.load.acknowledged)
-        self.assert_same([number for number, _, _ in acknowledged], range(self.load.sent))
-        self.assert_same(positions(json_lines(self.load.followed.read_text())), acknowledged)
+        assert_same([number for number, _, _ in acknowledged], range(self.load.sent))
+        assert_same(positions(json_lines(self.load.followed.read_text())), acknowledged)
         for programs in self.old, self.new:
-            self.assert_same(positions(self.cluster.json("read", "native", programs=programs)), acknowledged)
+            assert_same(positions(self.cluster.json("read", "native", programs=programs)), acknowledged)
         posted = [int(each["msg"]) for each in json_lines(self.cluster.https("/v1/streams/http/records"))]
         # The outcome of the last request may be unknown.
         self.assertIn(len(posted) - len(self.load.http_times), (0, 1))
-        self.assert_same(posted, range(len(posted)))
-        self.cluster.logctl("verify", "--cluster")
+        assert_same(posted, range(len(posted)))
+        print(f"{len(acknowledged) + len(posted)} records of the load", end=" ", flush=True)
         self.cluster.logctl("audit", "verify")
         events = self.cluster.json("audit", "action=finalize cluster")
         self.assertEqual([(each["fields"]["user"], each["fields"]["outcome"]) for each in events],
                          [("ada", "done")] * self.raises_level)
 
-    def test_13_first_version_leaves_a_tier_alone(self):
+    def test_14_both_versions_restore_the_backup_from_before_the_upgrade(self):
+        for programs in self.new, self.old:
+            self.check_restore(self.old_backup, programs)
+
+    def test_15_first_version_leaves_a_tier_alone(self):
         if self.old_level > 1:
             self.skipTest("NOT APPLICABLE: the old version supports tiers")
         store, directory = (pathlib.Path(tempfile.mkdtemp(dir=self.directory)) for _ in range(2))
@@ -400,5 +546,6 @@ if __name__ == "__main__":
     parser.add_argument("old", type=pathlib.Path, help="the directory of the old logd and logctl")
     parser.add_argument("new", type=pathlib.Path, help="the directory of the new ones")
     parser.add_argument("--new-logd", default="logd", help="the name of the new logd in it")
+    parser.add_argument("--streams", type=int, default=100, help="the number of streams besides the special ones")
     Upgrade.arguments = parser.parse_args()
     unittest.main(argv=[parser.prog], verbosity=2, failfast=True)
