@@ -157,7 +157,7 @@ void Scan::note_failure(const Error& error) {
 // ---------------------------------------------------------------- blocks
 
 bool Scan::begin(std::shared_ptr<const columns::ColumnReader> search_index) {
-  if (!columns::has_current_rules(search_index->head())) return false;
+  if (!columns::has_current_rules(*search_index)) return false;
   search_ = std::make_unique<columns::ColumnSearch>(
       std::move(search_index), query_, meter(index_bytes_),
       [this] { return options_.now() >= filter_deadline_; });

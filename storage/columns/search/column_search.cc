@@ -164,8 +164,8 @@ Result<bool> make_counted_rows(const ColumnReader& reader, BlockValues& values,
 
 }  // namespace
 
-bool has_current_rules(const Head& head) {
-  return head.splitter_version == kSplitterVersion && head.keys_version == keys_version();
+bool has_current_rules(const ColumnReader& reader) {
+  return reader.head().splitter_version == kSplitterVersion && has_current_keys(reader);
 }
 
 ColumnSearch::ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,

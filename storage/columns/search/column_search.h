@@ -74,7 +74,7 @@ struct SearchStats {
 
 // True if the file was written by the rules of this build. Otherwise its Bloom filter is not used,
 // or a search that needs a block fails with kUnsupported.
-[[nodiscard]] bool has_current_rules(const Head& head);
+[[nodiscard]] bool has_current_rules(const ColumnReader& reader);
 
 // One query on one file. It keeps the last block open, and what it has learned about the file's
 // shapes and templates. Not thread-safe.

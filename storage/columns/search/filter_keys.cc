@@ -14,6 +14,7 @@
 #include "raft/base/payload.h"
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/columns/part_codec.h"
@@ -205,12 +206,29 @@ std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& 
   return keys;
 }
 
+std::uint32_t version_with_rules(std::uint32_t rules) {
+  return crc32c(bytes_of(utf8proc_unicode_version())) << 16U | rules;
+}
+
 }  // namespace
 
 std::uint32_t keys_version() {
-  // Increment when the definition of a key changes, or the words of query::each_form().
-  constexpr std::uint32_t kRules = 1;
-  return crc32c(bytes_of(utf8proc_unicode_version())) << 16U | kRules;
+  // Increment when the definition of a key changes, or the words of query::each_value() or
+  // query::each_form(). Then revise has_current_keys().
+  constexpr std::uint32_t kRules = 2;
+  return version_with_rules(kRules);
+}
+
+bool has_current_keys(const ColumnReader& reader) {
+  const std::uint32_t version = reader.head().keys_version;
+  if (version != version_with_rules(1)) return version == keys_version();
+  // Version 1.0.0 found no members in JSON with an unpaired surrogate, so its filter lacks the
+  // words that only their decoding reveals. It never split such a message. Its other files stay in
+  // use, so that an upgrade does not rewrite every segment.
+  const auto dictionary = reader.dictionary();
+  return dictionary && std::ranges::none_of((*dictionary)->shapes, [](const Shape& shape) {
+           return shape.slots.back().kind == SlotKind::kUnsplitJson;
+         });
 }
 
 KeyExtractor key_extractor() {
@@ -218,7 +236,7 @@ KeyExtractor key_extractor() {
 }
 
 KeyFilter::KeyFilter(const ColumnReader& reader)
-    : reader_(reader), usable_(reader.head().keys_version == keys_version()) {}
+    : reader_(reader), usable_(has_current_keys(reader)) {}
 
 bool KeyFilter::may_match(const query::Node& leaf, std::uint32_t block) {
   if (!usable_) return true;

@@ -27,6 +27,10 @@ namespace lignum::columns {
 // Returns KeyExtractor::version of key_extractor(). Thread-safe.
 [[nodiscard]] std::uint32_t keys_version();
 
+// True if the file's filter has the keys that this build looks up. May read the dictionary, and
+// returns false if that fails. Thread-safe.
+[[nodiscard]] bool has_current_keys(const ColumnReader& reader);
+
 // Looks up the keys of query conditions in the filter of one file. Reads one page for each key, on
 // first use. A page that cannot be read rules nothing out. Not thread-safe.
 class KeyFilter {

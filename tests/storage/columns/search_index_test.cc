@@ -68,6 +68,21 @@ TEST(IndexWriter, StoresTheRecordsOfACompressedBatchButNotTheBatch) {
   EXPECT_EQ(oracle.matches(), 1U);
 }
 
+TEST(KeyFilter, TrustsTheFirstRulesUnlessAJsonMessageWasNotSplit) {
+  const auto is_trusted = [](std::uint32_t version, const std::string& message) {
+    auto extractor = key_extractor();
+    extractor.version = version;
+    IndexWriter writer({.key = {}, .extractor = extractor, .memory_bytes_max = 1 << 20});
+    CHECK(writer.add(segment_with({message}).batches.front()));
+    return has_current_keys(*open_index(Payload(fixture::must(writer.finish()))));
+  };
+  const std::uint32_t first = (keys_version() & 0xFFFF0000U) | 1U;
+  const std::string cut = R"({"text":"\u001b[31mfailed \ud83d"})";
+  EXPECT_TRUE(is_trusted(first, R"({"text":"failed"})"));
+  EXPECT_FALSE(is_trusted(first, cut));
+  EXPECT_TRUE(is_trusted(keys_version(), cut));
+}
+
 TEST(IndexWriter, LeavesOutABlockThatDoesNotCompress) {
   Random random(1);
   const Payload index =
