@@ -177,6 +177,9 @@ void add_older(const Router& router, ShardKey shard,
     if (all.response.has_failure()) {
       wire::Failure& unavailable = *status.mutable_unavailable();
       unavailable = all.response.failure();
+      // The shard has just moved. The client would take kNotFound for a dropped shard.
+      if (unavailable.has_group())
+        unavailable.set_code(static_cast<std::uint32_t>(Errc::kUnavailable));
       unavailable.set_message(cut_text(unavailable.message(), description->error_bytes_max));
     } else {
       status.set_start_offset(
@@ -236,7 +239,9 @@ void describe_shards(const Router& router, GroupId id, const std::vector<Pending
       description->account, id, [&router, description, shards](DataGroup& group) {
         for (const auto& [status, stored, has_older] : shards) {
           const auto outcome = group.shard_status(stored);
-          if (!outcome) description->note_refusal(status->shard(), outcome.error());
+          // A refusal makes the client retry until its deadline, but a dropped shard stays closed.
+          if (!outcome && outcome.error().error.code() != Errc::kNotFound)
+            description->note_refusal(status->shard(), outcome.error());
           encode_status(outcome, description->error_bytes_max, *status);
           if (outcome && has_older) {
             add_older(router, net::shard_of(stored), description, *status);

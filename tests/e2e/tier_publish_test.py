@@ -167,8 +167,10 @@ class UndoneDeletion(secrets_test.Case):
         # The restored tier still lists the old records, which keeps the shard closed.
         wait_for(lambda: "delete it again" in restored.run("read", "tiered", timeout="300ms").stderr, restored.log)
         restored.logctl("backups", "create", store)
-        # The command first waits for the size of the closed shard.
-        restored.logctl("streams", "delete", "tiered", "--yes", timeout="5s")
+        # These commands must not wait for the closed shard.
+        self.assertIn("delete it again", restored.run("streams", "describe", "tiered", timeout="5m").stdout)
+        self.assertRegex(restored.run("streams", "ls", timeout="5m").stdout, r"kept .* 101 ")
+        restored.logctl("streams", "delete", "tiered", "--yes", timeout="5m")
 
 
 if __name__ == "__main__":

@@ -48,9 +48,9 @@ namespace lignum::net {
 
 namespace {
 
-// True if a node that has the shard described it.
+// True if a node that has the shard described it, or knows that its group has dropped it.
 bool is_described(const StreamDescription::Shard& shard) {
-  return !shard.elsewhere && !shard.unavailable;
+  return !shard.elsewhere && (!shard.unavailable || shard.unavailable->code() == Errc::kNotFound);
 }
 
 // The shards of one bulk request for sizes.
@@ -217,7 +217,8 @@ void measure_alone(AdminClient& client, StreamDescription& stream,
   auto described = error ? std::unexpected(*error) : client.describe_stream(stream.name);
   if (described) stream.shards = std::move(described->shards);
   for (StreamDescription::Shard& shard : stream.shards) {
-    if (described && shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
+    if (described && shard.unavailable && !is_described(shard))
+      silent.emplace(shard.group, *shard.unavailable);
     if (!described) shard.unavailable = described.error();
   }
 }

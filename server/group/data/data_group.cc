@@ -614,6 +614,8 @@ void DataGroup::when_confirmed(MonotonicTime deadline, Reply<Done> reply) {
 
 std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key) const {
   const Shard* shard = state_->find(key);
+  if (state_->was_dropped(key) || mover_.stays_closed(key))
+    return refuse(Errc::kNotFound, dropped_shard_error(key).message());
   if (shard == nullptr) return refuse(state_->not_open(key));
   ShardStatusOutcome status{.bounds = bounds_of(*shard),
                             .bytes = shard_bytes(key, *shard),

@@ -157,7 +157,7 @@ class DataGroup final : public Group {
   // The feed that notifies readers of changed shards.
   [[nodiscard]] ShardChangeNotifier& changes() { return changes_; }
   // Returns a shard's offset range, size and other statistics from the applied state. Refuses if
-  // the shard is not open in this group.
+  // the shard is not open in this group: with kNotFound if it was dropped, and so never will be.
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
   // Deletes the records below `before`. Fails with kOffsetOutOfRange if `before` is above the
   // watermark, the first uncommitted offset.
