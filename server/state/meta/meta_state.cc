@@ -591,6 +591,12 @@ void MetaState::rebuild_for_restore(const ClusterId& cluster, const net::NodeRou
   // A restore without a key omits the external users.
   documents_.forget_removed_users(
       [this](std::string_view name) { return users_.table()->contains(name); });
+  // A backup can omit deleted streams. Their sets must not prune a later stream of the same name.
+  const auto documents = documents_.table();
+  for (const auto& [id, marker] : *documents->markers) {
+    const MarkedObject object = MarkedObject::of(id);
+    if (object.list == "streams" && find(object.id) == nullptr) documents_.unmark(object);
+  }
   // The new groups have had no recovery.
   recovery_ = 0;
   audit_.note_restore();

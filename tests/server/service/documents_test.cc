@@ -210,6 +210,22 @@ TEST_F(DocumentsTest, RestoreKeepsNoSearchOfAUserThatItOmits) {
   EXPECT_TRUE(restored.documents().contains(schema::Document::SEARCH, "reader/slow"));
 }
 
+TEST_F(DocumentsTest, RestoreKeepsNoMarkerOfAStreamThatTheBackupOmits) {
+  for (const std::string name : {"kept", "omitted"}) {
+    ASSERT_TRUE(apply(encode_create_stream(name, {})));
+    ASSERT_TRUE(put(Ask::MARKER, "streams/" + name, kInSet));
+  }
+  MetaState restored;
+  for (const auto& [key, value] : checkpoint) {
+    const bool omitted = key.starts_with('t') && value.contains("omitted");
+    ASSERT_TRUE(omitted || restored.restore(key, value));
+  }
+  restored.rebuild_for_restore(
+      {}, {.replica = {.node = NodeId(1), .incarnation = NodeIncarnation(3)}, .address = {}});
+  EXPECT_FALSE(restored.documents().contains(schema::Document::MARKER, "streams/omitted"));
+  EXPECT_TRUE(restored.documents().contains(schema::Document::MARKER, "streams/kept"));
+}
+
 TEST_F(DocumentsTest, MarkersAndSearchesEndWithTheirObjectOrOwner) {
   ASSERT_TRUE(apply(encode_create_stream("app", {})));
   ASSERT_TRUE(put(Ask::SEARCH, "owner/slow", kOnShop));
