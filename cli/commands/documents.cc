@@ -25,6 +25,7 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/filter_flags.h"
 #include "cli/commands/json_command.h"
 #include "cli/commands/read.h"
 #include "cli/commands/read_pipeline.h"

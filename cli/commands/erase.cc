@@ -26,6 +26,7 @@
 #include "cli/commands/command_list.h"
 #include "cli/commands/erase_alerts.h"
 #include "cli/commands/erase_search.h"
+#include "cli/commands/filter_flags.h"
 #include "cli/commands/read.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"

@@ -8,9 +8,9 @@
 
 #include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
+#include "cli/commands/filter_flags.h"
 #include "cli/config/session.h"
 #include "cli/output/record_printer.h"
 #include "net/client/client.h"
@@ -44,29 +44,6 @@ struct ReadOptions : ReadPlan {
   // True if the position is stored or printed.
   [[nodiscard]] bool has_cursor() const { return cursor_file || group || show_cursor; }
 };
-
-// The filters of a command line, as one query (docs/query.md).
-
-struct FilterFlags {
-  std::optional<std::string> query;
-  // The arguments that are not streams: FIELD=value, where the value needs no quotes, or query
-  // fragments.
-  std::vector<std::string> matches;
-  std::vector<std::string> grep;     // a record must match one of them
-  std::vector<std::string> exclude;  // and none of these
-  // The lowest level to show, or a range such as "info..error".
-  std::optional<std::string> priority;
-
-  // Adds the flags to a command.
-  void declare(CLI::App& command);
-};
-
-// Returns true if the argument cannot be a stream name or pattern.
-[[nodiscard]] bool is_filter(std::string_view word);
-
-// Returns a valid query, which is empty without filters. kInvalidArgument names the invalid
-// argument.
-[[nodiscard]] Result<std::string> query_of(const FilterFlags& arguments);
 
 // The arguments of `read` and `tail` as text, and their conversion to options.
 

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/commands/filter_flags.h"
 #include "cli/commands/read.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"

@@ -10,6 +10,7 @@
 #include <optional>
 #include <vector>
 
+#include "cli/commands/filter_flags.h"
 #include "cli/commands/read.h"
 #include "cli/config/session.h"
 #include "cli/output/table_printer.h"
