@@ -78,6 +78,8 @@ void explain_counts(Session& session, const TailOptions& where, const query::Que
 }
 
 Outcome run_count(Session& session, const CountOptions& options) {
+  for (const auto& filter : options.records.ambiguous_filters)
+    session.terminal.status(filter.message);
   const ReadOptions& records = options.records;
   TRY_ASSIGN(wanted, records.filter());
   CountTable table(options.by,

@@ -300,6 +300,8 @@ Outcome erase_matches(Session& session, const EraseOptions& options) {
 }
 
 Outcome run_erase(Session& session, const EraseOptions& options) {
+  for (const auto& filter : options.records.ambiguous_filters)
+    session.terminal.status(filter.message);
   // The lines are not searched one by one, because "-----END KEY-----" would match other records.
   if (options.text && options.text->contains('\n')) {
     session.terminal.notice(
@@ -408,6 +410,12 @@ Result<void> check_filters(const ReadArguments& arguments, const std::optional<s
     return fail(Errc::kInvalidArgument,
                 "the filter only excludes records, so it would erase all others; to find a text "
                 "that begins with '-', use --text, and to erase the others, add 'msg:*'");
+  }
+  // With --yes, a warning about 'host!=db1 password' would come too late.
+  for (const AmbiguousFilter& ambiguous : ambiguous_filters(filters)) {
+    if (!ambiguous.excludes) continue;
+    return fail(Errc::kInvalidArgument,
+                ambiguous.message + ". Otherwise, quote the value within --query");
   }
   return {};
 }

@@ -9,6 +9,7 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -31,9 +32,18 @@ bool has_space(std::string_view text) {
   return !text.empty();
 }
 
+struct FilterArgument {
+  std::string query;
+  // Set if `query` compares a field with this literal value, although the argument is also a valid
+  // query with another meaning.
+  std::optional<std::string> ambiguous_value = std::nullopt;
+  bool excludes = false;
+};
+
 // Converts a filter argument to a query. In host=disk is hot, everything after the operator is the
-// value, even without quotes. Other arguments are already queries.
-std::string match_text(const std::string& argument) {
+// value, even without quotes. Scripts rely on that, as in "user=$NAME". Other arguments are already
+// queries.
+FilterArgument read_filter_argument(const std::string& argument) {
   constexpr std::array<std::string_view, 10> kOperators = {
       "==", "!=", "=~", "!~", ">=", "<=", "=", ">", "<", ""};
   const std::size_t end = std::min(argument.find_first_of("=!<>: \t\n\"'`()"), argument.size());
@@ -50,16 +60,23 @@ std::string match_text(const std::string& argument) {
   // No level contains a space, so level=error msg=boom must be several conditions.
   const bool pasted = name == "level";
   if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
-    return argument;
+    return {.query = argument};
   }
   std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
-  if (!query::Query::parse(argument)) return literal;
+  if (!query::Query::parse(argument)) return {.query = literal};
+  // No number contains a space either, as in status>=500 host=web1.
+  if (found.find_first_of("<>") == 0 && !value.empty()) return {.query = argument};
   // Text pasted from a logfmt line is also interpreted as a query: path="/a b", or status=503
   // ms=12. Adjacent conditions on the same field are ORed.
   const bool is_quoted = value.starts_with('"') && value.find('"', 1) == value.size() - 1;
-  if (is_quoted && (found == "=" || found == "!=")) return fmt::format("{} {}", literal, argument);
+  if (is_quoted && (found == "=" || found == "!=")) {
+    return {.query = fmt::format("{} {}", literal, argument)};
+  }
   const bool has_more_pairs = found == "=" && has_space(value) && value.contains('=');
-  return has_more_pairs ? fmt::format("({} OR ({}))", literal, argument) : literal;
+  if (has_more_pairs) return {.query = fmt::format("({} OR ({}))", literal, argument)};
+  if (!has_space(value) && value.find_first_of("\"'`") != 0) return {.query = literal};
+  return {
+      .query = literal, .ambiguous_value = std::string(value), .excludes = found.starts_with('!')};
 }
 
 // Validates a query generated from `written`. The error omits the position, which refers to text
@@ -107,6 +124,19 @@ bool is_filter(std::string_view argument) {
   return has_space(argument) || argument.find_first_of("=<>:\"'`()|") != std::string_view::npos;
 }
 
+std::vector<AmbiguousFilter> ambiguous_filters(const FilterFlags& arguments) {
+  std::vector<AmbiguousFilter> found;
+  for (const std::string& argument : arguments.matches) {
+    const FilterArgument read = read_filter_argument(argument);
+    if (!read.ambiguous_value) continue;
+    found.push_back({.message = fmt::format(
+                         "'{}' is one condition with the value '{}'; use --query if it is a query",
+                         argument, *read.ambiguous_value),
+                     .excludes = read.excludes});
+  }
+  return found;
+}
+
 Result<std::string> query_of(const FilterFlags& arguments) {
   std::vector<std::string> parts;
   if (arguments.priority) {
@@ -116,7 +146,7 @@ Result<std::string> query_of(const FilterFlags& arguments) {
   // Concatenates the conditions, so that two values of the same field are ORed.
   std::string matches;
   for (const std::string& argument : arguments.matches) {
-    const std::string text = match_text(argument);
+    const std::string text = read_filter_argument(argument).query;
     const bool single = text != argument;
     if (single) {
       TRY(check(text, argument));

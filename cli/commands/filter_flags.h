@@ -36,4 +36,13 @@ struct FilterFlags {
 // argument.
 [[nodiscard]] Result<std::string> query_of(const FilterFlags& arguments);
 
+// An argument such as 'host=web1 timeout', which query_of() reads differently than --query would.
+struct AmbiguousFilter {
+  // Tells the user how it was read.
+  std::string message;
+  // True for != and !~, which select nearly every record if the user meant a query.
+  bool excludes = false;
+};
+[[nodiscard]] std::vector<AmbiguousFilter> ambiguous_filters(const FilterFlags& arguments);
+
 }  // namespace lignum::cli

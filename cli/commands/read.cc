@@ -355,6 +355,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
   TRY_ASSIGN(query, query_of(arguments.filters));
   if (pipeline) pipeline->hoist_filters(query);
   options.query = std::move(query);
+  options.ambiguous_filters = ambiguous_filters(arguments.filters);
   TRY(resolve_start(arguments, by, now, options));
   TRY(resolve_end(arguments, by, now, options));
   TRY(check_group_flags(arguments, options));
@@ -777,6 +778,7 @@ class Reader {
 }  // namespace
 
 Outcome run_read(Session& session, const ReadOptions& options) {
+  for (const auto& filter : options.ambiguous_filters) session.terminal.status(filter.message);
   ReadOptions adapted = options;
   adapted.print.color = session.terminal.color();
   adapted.print.zone = session.global.zone;

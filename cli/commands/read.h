@@ -40,6 +40,8 @@ struct ReadOptions : ReadPlan {
   // Print the cursor at the end.
   bool show_cursor = false;
   bool show_stats = false;
+  // The command must report these.
+  std::vector<AmbiguousFilter> ambiguous_filters;
 
   // True if the position is stored or printed.
   [[nodiscard]] bool has_cursor() const { return cursor_file || group || show_cursor; }

@@ -184,6 +184,7 @@ class Selection(NodeCase):
         refused = self.run_logctl("erase", "app", "--query=-pa", "--yes")
         self.assertEqual(refused.returncode, 2)
         self.assertIn("only excludes", refused.stderr)
+        self.assertEqual(self.run_logctl("erase", "app", "msg:*", "host!=db1 pw", "--yes").returncode, 2)
         self.logctl("erase", "app", f"--text={secret}", "--yes")
         self.assertEqual(self.logctl("read", "app", "-o", "cat").splitlines(), others)
 

@@ -99,6 +99,25 @@ TEST_F(SearchTest, ArgumentsMatchPastedLogText) {
   EXPECT_EQ(print({"read", "app", "status=503 ms=13"}), "");
 }
 
+TEST_F(SearchTest, NumericComparisonMayBeFollowedByOtherTerms) {
+  add("status=502 host=web1");
+  add("status=504 host=web2");
+  EXPECT_EQ(print({"read", "app", "status>=500 host=web1"}), "status=502 host=web1\n");
+  EXPECT_EQ(print({"read", "app", "status<600 -web1"}), "status=504 host=web2\n");
+}
+
+TEST_F(SearchTest, LiteralValueThatLooksLikeAQueryIsKeptAndReported) {
+  add("a", {{.name = "user", .value = "Ada King"}});
+  add("King", {{.name = "user", .value = "Ada"}});
+  EXPECT_EQ(print({"read", "app", "user=Ada King"}), "a\n");
+  for (const std::string command : {"read", "count"}) {
+    for (const std::string filter : {"user=Ada King", "user!=Ada King", "user=~\"^Ada\""}) {
+      EXPECT_THAT(hint({command, "app", filter}), HasSubstr("is one condition")) << filter;
+    }
+    EXPECT_EQ(hint({command, "app", "user=\"Ada King\""}), "");
+  }
+}
+
 // The exit code remains 0, because an empty result is not an error.
 TEST_F(SearchTest, UnknownFieldNamesProduceHint) {
   add("a", {{.name = "host", .value = "web1"}, {.name = "region", .value = "uk"}});
