@@ -38,11 +38,14 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
+#include "net/client/tail/missing_field_hints.h"
+#include "net/client/tail/stream_selector.h"
 #include "net/proto/alerts.pb.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -212,6 +215,25 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
 
 // ---------------------------------------------------------------- commands
 
+// A rule on a misspelled field never fires. The cluster cannot treat that as a failure, because a
+// field such as `exception` may appear only when the rule should fire.
+void print_field_hint(Session& session, const json::value& rule) {
+  const json::value& text = member_in(rule, "query");
+  if (!text.is_string()) return;
+  const auto pipeline = query::Pipeline::parse(std::string(text.get_string()));
+  if (!pipeline || pipeline->queried_fields().empty()) return;
+  std::vector<std::string> names;
+  for (const json::value& name : array_in(rule, "streams")) names.push_back(json_cell(name));
+  // The state of the rule reports missing streams.
+  const auto streams = selected_streams(session.client, names);
+  if (!streams || streams->empty()) return;
+  TailOptions where;
+  for (const auto& [name, id] : *streams) where.streams.push_back(name);
+  session.terminal.flush();
+  const auto hint = search_hint(session.client, where, pipeline->queried_fields());
+  if (hint) session.terminal.status("hint: " + *hint);
+}
+
 Outcome run_rules_list(Session& session, const AlertsOptions& options) {
   const Alerts& request = options.request;
   TRY_ASSIGN(rules, list_rules(session, request.metric()));
@@ -240,6 +262,10 @@ Outcome run_rule_describe(Session& session, const AlertsOptions& options) {
   session.terminal.data(options.format == ListFormat::kJson
                             ? json::serialize(rule) + "\n"
                             : rule_details(rule, options.request.metric(), session.global.zone));
+  // A mere viewer may lack the permission to read the records.
+  if (options.format != ListFormat::kJson && member_in(rule, "editable") == json::value(true)) {
+    print_field_hint(session, rule);
+  }
   return ExitCode::kOk;
 }
 
@@ -370,6 +396,7 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
              !document.contains("paused")) {
     note_if_managed(session, request.metric() ? "metrics" : "alerts", request.name());
   }
+  if (document.contains("query") || document.contains("streams")) print_field_hint(session, *reply);
   if (const std::string warning = cell_in(*reply, "warning", ""); !warning.empty()) {
     session.terminal.error("warning: notifications will fail, because " + warning);
   }

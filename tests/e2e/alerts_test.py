@@ -128,6 +128,21 @@ class AlertsCase(NodeCase):
 
 
 class Rules(AlertsCase):
+    def test_misspelled_field_gives_a_hint(self):
+        self.append("typos", {"msg": "took 7 ms", "status": 500})
+        hint = "did you mean 'status'?"
+        self.assertIn(hint, self.run_logctl("alerts", "add", "typo", "typo*", "stauts>=500").stderr)
+        self.addCleanup(self.logctl, "alerts", "rm", "typo", "--yes")
+        self.assertIn(hint, self.run_logctl("alerts", "describe", "typo").stderr)
+        for query in "| where took | stats max(stauts)", "| stats count() if (stauts>1)", "| top stauts":
+            self.assertIn(hint, self.run_logctl("alerts", "set", "typo", "--query", query).stderr)
+            path = "/v1/streams/typos/hint?query=" + urllib.parse.quote(query)
+            self.assertIn(hint, self.http("GET", path)[1]["hint"])
+        for query in ('| extract "took <ms> ms" | stats max(ms)',
+                      "| stats count() by level, msg, _stream, status | where count>1"):
+            done = self.run_logctl("alerts", "set", "typo", "--query", query)
+            self.assertEqual((done.returncode, "hint" in done.stderr), (0, False), done.stderr)
+
     def test_alert_is_retried_resolved_and_in_history_and_backtest(self):
         self.append("shop-1", {"msg": "started"})
         self.receiver.statuses["/hook"] = [503]

@@ -412,8 +412,7 @@ HandlerResult serve_search_hint(const HandlerContext& backend, Exchange& exchang
     TRY(backend.authenticator.check(
         exchange.caller(), {.permission = Permission::kRead, .name = name}, Freshness::kNewest));
   }
-  TRY_ASSIGN(hint,
-             field_hint(backend.client, selection.streams, pipeline.filter().queried_fields()));
+  TRY_ASSIGN(hint, field_hint(backend.client, selection.streams, pipeline.queried_fields()));
   boost::json::object body;
   body["hint"] = nullptr;
   if (hint) body["hint"] = *hint;

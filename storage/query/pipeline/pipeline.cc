@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <optional>
 #include <ranges>
 #include <string>
@@ -116,6 +117,31 @@ FeatureLevel Pipeline::feature_level() const {
   FeatureLevel level = filter_.needs_level_2() ? kComputedFieldsLevel : kFirstFeatureLevel;
   for (const StageSpec& stage : stages_) level = std::max(level, stage.feature_level);
   return level;
+}
+
+std::vector<QueriedField> Pipeline::queried_fields() const {
+  std::vector<QueriedField> fields = filter_.queried_fields();
+  const auto add_query = [&fields](const Query& query) {
+    std::ranges::move(query.queried_fields(), std::back_inserter(fields));
+  };
+  const auto add_name = [&fields](const std::string& name) {
+    // These are parts of a record, not fields.
+    if (name == "_time" || name == "level" || name == kStreamName) return;
+    fields.push_back({.name = name, .value = {}});
+  };
+  for (const StageSpec& stage : stages_) {
+    if (const auto* const stats = std::get_if<StatsSpec>(&stage.operation)) {
+      for (const Aggregate& aggregate : stats->aggregates) {
+        if (aggregate.operand) add_name(aggregate.operand->field);
+        if (aggregate.condition) add_query(*aggregate.condition);
+      }
+      std::ranges::for_each(stats->by, add_name);
+    }
+    const auto* const where = std::get_if<WhereSpec>(&stage.operation);
+    if (where == nullptr) break;
+    add_query(where->query);
+  }
+  return fields;
 }
 
 void Pipeline::hoist_filters(std::string& query) {

@@ -49,6 +49,9 @@ class Pipeline {
   // The size, in RE2 instructions, of the largest regular expression in the filter and in the
   // stages that edit records.
   [[nodiscard]] int instructions_max() const;
+  // Like Query::queried_fields(), for the filter and the leading `where` and `stats` stages. Any
+  // other stage may set fields, so the names after it need not occur in the stored records.
+  [[nodiscard]] std::vector<QueriedField> queried_fields() const;
   // True if there is a `where` stage.
   [[nodiscard]] bool filters_rows() const;
   // True if no row is returned until all records have been read.

@@ -66,6 +66,11 @@ class Alerts(PageCase):
         self.assertEqual([rule[name] for name in ("streams", "query", "notify", "owner")],
                          [["shop"], "level:error", ["oncall"], "reader"])
 
+    def test_form_names_a_field_that_no_record_has(self):
+        self.append("typos")
+        self.show("#/alerts?new&streams=typos&query=stauts:500")
+        self.page.expect_text("no record has a field 'stauts'")
+
     def test_threshold_lies_below_the_selected_incident(self):
         page = self.page
         self.call("/v1/streams/burst/records", b"ERROR failed\n" * 40, key=self.admin)

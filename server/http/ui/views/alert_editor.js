@@ -1,6 +1,6 @@
 // The form that creates or changes an alert rule, with a back-test that follows it.
 
-import {call, getJson, pathTo} from '../lib/api.js';
+import {call, getJson, pathOf, pathTo} from '../lib/api.js';
 import {make, showToast} from '../lib/dom.js';
 import {listOf} from '../lib/format.js';
 import {may, me} from '../lib/session.js';
@@ -243,6 +243,21 @@ function showFieldsOfCondition({condition, threshold, forget_after: forget}) {
   forget.disabled = forget.parentNode.hidden = condition.value !== 'silent';
 }
 
+// Returns a function that shows, below the query, which of its fields the records lack. A rule on
+// a misspelled field never fires, and its back-test looks like that of a healthy service.
+function fieldHints(input, signal) {
+  const usual = input?.nextSibling.textContent;
+  let asked;
+  return async ({streams, query}) => {
+    const path = query && streams.length && pathOf(streams.join(','), 'hint', {query});
+    if (!input || path === asked) return;
+    asked = path;
+    // The back-test reports an invalid query or a missing stream.
+    const {hint} = path ? await getJson(path, signal).catch(() => ({})) : {};
+    if (path === asked) input.nextSibling.textContent = hint ? `Hint: ${hint}` : usual;
+  };
+}
+
 function editRule(element, signal, {rule, receivers, isNew, incident}) {
   const backtest = makeBacktest(signal);
   const form = ruleForm(rule, {receivers, isNew, backtest});
@@ -250,6 +265,7 @@ function editRule(element, signal, {rule, receivers, isNew, incident}) {
   element.append(form);
   showFieldsOfCondition(form.elements);
   const before = ruleIn(form, rule);
+  const showHint = fieldHints(form.elements.query, signal);
   let mayGuess = isNew;
   let tested = '';
   let timer;
@@ -260,6 +276,7 @@ function editRule(element, signal, {rule, receivers, isNew, incident}) {
     const definition = currentDefinition();
     if (tested === JSON.stringify(definition) || signal.aborted) return;
     tested = JSON.stringify(definition);
+    showHint(definition);
     const result = await backtest.run(
       definition.streams?.length === 0 ? null : definition,
       'Name the streams to see when the rule would have fired.',
