@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "storage/parse/line_parser.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::cli {
@@ -22,6 +23,7 @@ namespace {
 
 constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_";
 constexpr std::string_view kTraceback = "Traceback (most recent call last):";
+constexpr std::size_t kRecordHeadBytes = 256;
 
 bool begins_with_any(std::string_view line, std::initializer_list<std::string_view> beginnings) {
   return std::ranges::any_of(beginnings, [&](auto text) { return line.starts_with(text); });
@@ -47,7 +49,15 @@ bool names_exception(std::string_view line) {
   if (name.find('.') == std::string_view::npos || name.find(' ') != std::string_view::npos) {
     return false;
   }
-  return name.ends_with("Exception") || name.ends_with("Error") || name.ends_with("Throwable");
+  // The class may be nested, as in HttpClientErrorException$NotFound.
+  return ends_with_any(name, {"Exception", "Error", "Throwable"}) || name.contains("Exception$");
+}
+
+// True if the line begins with the level or the time that a logger writes.
+bool has_log_header(std::string_view line) {
+  // The current time only completes a date, and the date is not needed here.
+  const storage::LineInfo info = storage::parse_level_and_time(line, {});
+  return info.level || info.time;
 }
 
 // A line between the frames of a Go trace: "main.(*Cart).Save(0xc000012345, {0x1, 0x2})".
@@ -64,19 +74,24 @@ LineRelation StackTrace::judge(std::string_view line) {
   const bool after_object = std::exchange(after_object_, is_object);
   if (after_object || is_object) state_ = State::kNone;
   if (is_object || line.empty()) postgres_pid_.reset();
-  if (is_object) return LineRelation::kStarts;
+  if (is_object || (line.empty() && after_object)) {
+    after_blank_ = false;
+    return LineRelation::kStarts;
+  }
   if (line.empty()) return judge_blank();
   const bool joins = continues(line, std::exchange(after_blank_, false));
   const bool is_detail = continues_postgres(line);
-  return (joins || is_detail) && !after_object ? LineRelation::kContinues : LineRelation::kStarts;
+  if ((joins || is_detail) && !after_object) return LineRelation::kContinues;
+  head_ = line.substr(0, kRecordHeadBytes);
+  return LineRelation::kStarts;
 }
 
 LineRelation StackTrace::judge_blank() {
   // If the message of an exception ends with a newline, two blank lines precede the next traceback.
   if (state_ == State::kPythonEnded && after_blank_) return LineRelation::kContinues;
-  const bool in_trace =
-      state_ == State::kPythonEnded || state_ == State::kPythonLinked || state_ == State::kGo;
-  after_blank_ = in_trace && !after_blank_;
+  // A blank line ends a list of frames, but it may precede one: Spring Boot writes it between a
+  // message and its exception.
+  after_blank_ = state_ != State::kFrames && state_ != State::kPython && !after_blank_;
   if (after_blank_) return LineRelation::kPerhaps;
   state_ = State::kNone;
   return LineRelation::kStarts;
@@ -96,7 +111,8 @@ bool StackTrace::continues(std::string_view line, bool after_blank) {
     state_ = State::kGo;
     return true;
   }
-  if (!after_blank && continues_state(line)) return true;
+  if (state_ == State::kExceptionText && continues_exception_text(line)) return true;
+  if ((!after_blank || state_ == State::kNone) && continues_state(line)) return true;
   state_ = begins_with_any(line, {"panic: ", "fatal error: "}) ? State::kGo : State::kNone;
   return false;
 }
@@ -118,13 +134,28 @@ bool StackTrace::continues_state(std::string_view line) {
   if (state_ == State::kGo) {
     return is_go_call(line) || begins_with_any(line, {"created by ", "[signal ", "exit status "});
   }
-  if (state_ == State::kNone && names_exception(line)) {
-    state_ = State::kFrames;
+  if ((state_ == State::kNone && names_exception(line)) || line.starts_with("Caused by: ")) {
+    begin_exception();
     return true;
   }
   // A bracket ends an indented block, such as the properties of an error of Node.js.
   if (state_ != State::kNone && begins_with_any(line, {"}", "]", ")"})) return true;
-  return begins_with_any(line, {"Caused by: ", "Suppressed: ", "--- End of "});
+  return begins_with_any(line, {"Suppressed: ", "--- End of "});
+}
+
+// The text of an exception can contain any lines, such as those of an SQL statement, and frames
+// need not follow it. Only a header then shows where the next record begins, so these lines are
+// joined only if the program writes headers. The limit guards against its other output.
+void StackTrace::begin_exception() {
+  constexpr int kTextLinesMax = 100;
+  state_ = has_log_header(head_) ? State::kExceptionText : State::kFrames;
+  text_lines_left_ = kTextLinesMax;
+}
+
+bool StackTrace::continues_exception_text(std::string_view line) {
+  const bool is_frame = begins_with_any(strip_left(line, " \t"), {"at ", "... "});
+  if (is_frame || --text_lines_left_ == 0) state_ = State::kFrames;
+  return is_frame || !has_log_header(line);
 }
 
 // PostgreSQL begins each part of a message with the configurable log_line_prefix, a label, a colon

@@ -47,16 +47,19 @@ class StackTrace {
  private:
   enum class State : std::uint8_t {
     kNone,
-    kFrames,        // Java, .NET and other indented lines
-    kPython,        // in a traceback: a line that is not indented is its last one
-    kPythonEnded,   // after that line
-    kPythonLinked,  // after "During handling of the above exception ..."
+    kFrames,         // Java, .NET and other indented lines
+    kExceptionText,  // between the name of a Java or .NET exception and its first frame
+    kPython,         // in a traceback: a line that is not indented is its last one
+    kPythonEnded,    // after that line
+    kPythonLinked,   // after "During handling of the above exception ..."
     kGo,
   };
 
   [[nodiscard]] LineRelation judge_blank();
   [[nodiscard]] bool continues(std::string_view line, bool after_blank);
   [[nodiscard]] bool continues_state(std::string_view line);
+  void begin_exception();
+  [[nodiscard]] bool continues_exception_text(std::string_view line);
   [[nodiscard]] bool continues_postgres(std::string_view line);
 
   Options options_;
@@ -65,6 +68,10 @@ class StackTrace {
   bool after_object_ = false;
   // Set while the record is a message of PostgreSQL: its process ID, or 0 if the prefix has none.
   std::optional<std::uint32_t> postgres_pid_;
+  // The beginning of the record's first line.
+  std::string head_;
+  // The number of further lines that kExceptionText accepts.
+  int text_lines_left_ = 0;
 };
 
 // The rule that groups lines into records. `record_starts` is needed only for kPattern.

@@ -54,6 +54,28 @@ TEST(Join, JoinsJavaTraceWithItsMessage) {
   EXPECT_THAT(records(first + "\n" + second), ElementsAre(first, second));
 }
 
+TEST(Join, JoinsSpringBootTraceAfterBlankLine) {
+  const std::string error =
+      "2026-11-23T10:00:00.123Z ERROR 1 --- [main] shop.Cart : call failed\n\n"
+      "org.springframework.web.client.HttpClientErrorException$NotFound: 404\n"
+      "\tat shop.Cart.pay(Cart.java:42)";
+  EXPECT_THAT(records(error + "\n\n" + error), ElementsAre(error, "", error));
+  EXPECT_THAT(records("{}\n\na.BException", {.kind = JoinRule::Kind::kAuto, .objects = true}),
+              ElementsAre("{}", "\na.BException"));
+}
+
+TEST(Join, JoinsTheTextOfAnExceptionUpToTheNextHeader) {
+  const std::string text = "java.sql.SQLException: no table:\nselect id\n\nfrom orders";
+  const std::string bare = "10:00:00.123 [main] ERROR shop.Db - failed\n" + text;
+  const std::string full = bare + "\n\tat a.B.c(B.java:1)\nCaused by: " + text + "\n\t... 2 more";
+  EXPECT_THAT(records(full + "\nplain"), ElementsAre(full, "plain"));
+  for (const char* next : {"INFO next", "2026-11-23 10:00:01 next", "Nov 23 10:00:01 web1 next"}) {
+    EXPECT_THAT(records(bare + "\n" + next), ElementsAre(bare, next));
+  }
+  EXPECT_THAT(records("failed\na.BException: no\nnext"),
+              ElementsAre("failed\na.BException: no", "next"));
+}
+
 TEST(Join, JoinsTheBracketThatEndsAnIndentedBlock) {
   const std::string error = "Error: refused\n    at connect (node:net:16:5) {\n  errno: -111\n}";
   const std::string values = "got [\n  1\n] and {\n  a: 2\n}";
