@@ -149,6 +149,10 @@ struct Patterns {
   Pattern container{R"(^ (?:stdout|stderr) [FP] )"};
   // The separator between a level and a following time.
   Pattern after_level{R"(^\s*(?:\[[^\[\]\d][^\[\]]*\])?[\s\[(:,-]*)"};
+  // Java: [main] ERROR shop.Cart - text. slf4j-simple writes no time before it, and Log4j the
+  // milliseconds since its start. The name of a thread may contain brackets.
+  Pattern java_thread{
+      R"(^[\d:.,TZ+ -]*\[(?:[^\[\]]|\[[^\[\]]*\])*\] (TRACE|DEBUG|INFO|WARN|ERROR|FATAL) )"};
   std::vector<CompiledSpecial> specials{kSpecials.begin(), kSpecials.end()};
 };
 
@@ -208,6 +212,7 @@ class LineReader {
       const std::string_view head = line.substr(0, std::min(line.find('\n'), kHeadBytes));
       if (!read_special(head) && !read_timed(head)) read_untimed(head);
       if (!info_.level) read_status(line);
+      if (!info_.level) read_after_thread(head);
     }
     return info_;
   }
@@ -306,6 +311,11 @@ class LineReader {
     const auto written = leading_time(head.substr(bracket + 2), "d/b/Y:c");
     if (written) set(to_timestamp(*written, options_.now));
     return written.has_value();
+  }
+
+  void read_after_thread(std::string_view head) {
+    if (!head.contains("] ")) return;
+    if (const auto match = patterns().java_thread.match(head)) set(level_of(match->group(1)));
   }
 
   // A 4xx status is the client's fault, and any scanner causes thousands of them.

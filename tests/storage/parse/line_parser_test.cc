@@ -257,6 +257,15 @@ TEST_F(LineParserTest, SystemLogs) {
   });
 }
 
+TEST_F(LineParserTest, LevelFollowsJavaThread) {
+  check({
+      {"[main] ERROR shop.Cart - failed", "error", ""},
+      {"12 [main] INFO shop.Cart  - started", "info", ""},
+      {"10:00:00.123 [[ACTIVE] ExecuteThread: '0'] WARN  shop.Cart - slow", "warn", ""},
+      {"[main] the answer was [7] ERROR again", "", ""},
+  });
+}
+
 TEST_F(LineParserTest, ProseHasNoLevel) {
   check({
       {"", "", ""},
