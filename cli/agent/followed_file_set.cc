@@ -127,6 +127,7 @@ FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns,
       first_look_ns_(state.last_scan_ns == 0 ? now_ns : state.last_scan_ns),
       now_ns_(now_ns) {
   load(state.files);
+  for (const TrackedFile& tracked : state.files) tell_if_rotated_away(tracked);
 }
 
 void FileSet::load(std::vector<TrackedFile> tracked_files) {
@@ -756,6 +757,33 @@ void FileSet::tell_lost(const TrackedFile& tracked, std::uint64_t position) cons
   notify_(fmt::format(
       "{} bytes of '{}' were not read: the file was truncated, deleted or compressed first",
       tracked.trace.end - position, tracked.path));
+}
+
+// tell_lost() knows only the bytes that the agent has seen. A program may have written many more
+// while the agent was stopped, and Logback, for example, compresses a file as soon as it rotates
+// it.
+void FileSet::tell_if_rotated_away(const TrackedFile& tracked) {
+  const auto at_path = stat_path(tracked.path);
+  if (!at_path || paths_[tracked.path].last != tracked.id) return;
+  if (truncated_.contains(tracked.id)) {
+    // Otherwise reopen() has found a copy.
+    if (!closed_.contains(tracked.id)) return;
+    return notify_(fmt::format(
+        "'{}' was compressed, truncated, deleted or moved away while the agent was stopped; any "
+        "lines that it had received meanwhile are missing",
+        tracked.path));
+  }
+  if (at_path->id == tracked.id) return;
+  const auto renamed = directories_.numbered(tracked.path, tracked.id);
+  std::error_code error;
+  if (!renamed || is_rotated_name(fs::canonical(tracked.path, error), renamed->path)) return;
+  const std::string path = fs::path(tracked.path).replace_filename(renamed->path.filename());
+  const auto finds = [&path](const std::string& pattern) { return would_find(pattern, path); };
+  if (std::ranges::any_of(options_.patterns, finds)) return;
+  notify_(fmt::format(
+      "'{}' was renamed to '{}' while the agent was stopped. If it was rotated again, those files "
+      "are missing; add a pattern that matches such names",
+      tracked.path, path));
 }
 
 void FileSet::tell_if_foreign(const FollowedFile& file) {

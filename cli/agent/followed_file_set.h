@@ -230,6 +230,9 @@ class FileSet {
   [[nodiscard]] std::vector<DirectoryWatcher::Found> open_rotated(
       const std::string& path, const DirectoryWatcher::IsWanted& is_wanted);
   void tell_lost(const TrackedFile& tracked, std::uint64_t position) const;
+  // Reports if a file that was current in the last run has been rotated in a way that can hide
+  // lines.
+  void tell_if_rotated_away(const TrackedFile& tracked);
   // Reports a file that is skipped because it is not plain text.
   void tell_if_foreign(const FollowedFile& file);
   // Reports a file that contains text that is not UTF-8.

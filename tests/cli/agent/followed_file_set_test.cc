@@ -713,6 +713,25 @@ TEST_F(FollowTest, ReportsBytesLostBeforeRead) {
   EXPECT_THAT(warnings_, Contains(HasSubstr("6 bytes of '" + log_ + "' were not read")));
 }
 
+TEST_F(FollowTest, WarnsIfRotationWhileStoppedCanHideLines) {
+  const auto rotate = [this](const auto& move_away) {
+    static_cast<void>(read());
+    stop();
+    warnings_.clear();
+    move_away();
+    write(fmt::format("line at {}\n", now()));
+    start({.patterns = {log_}});
+    return warnings_;
+  };
+  write("first\n");
+  EXPECT_THAT(rotate([] {}), IsEmpty());
+  EXPECT_THAT(rotate([&] { fs::rename(log_, log_ + ".1"); }), IsEmpty());
+  EXPECT_THAT(rotate([&] { fs::remove(log_ + ".1"); }), IsEmpty());
+  EXPECT_THAT(rotate([&] { fs::rename(log_, log_ + "-2"); }), ElementsAre(HasSubstr("renamed")));
+  EXPECT_THAT(rotate([&] { fs::remove(log_); }), ElementsAre(HasSubstr("compressed")));
+  EXPECT_THAT(rotate([] {}), IsEmpty());
+}
+
 TEST_F(FollowTest, StripsUtf8Bom) {
   write("\xEF\xBB\xBFone\ntwo\n");
   EXPECT_THAT(read(), ElementsAre("one", "two"));
