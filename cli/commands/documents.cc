@@ -365,6 +365,7 @@ Result<ReadArguments> with_saved_search(Client& client, ReadArguments arguments)
       arguments.options.streams.push_back(json_cell(stream));
   }
   arguments.filters.query = text_of("query");
+  arguments.filters.is_query_saved = true;
   // The range is replaced as a whole, because half of each could be empty.
   if (!arguments.since && !arguments.until && !arguments.from && !arguments.to &&
       !arguments.follow) {

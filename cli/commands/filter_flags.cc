@@ -159,6 +159,8 @@ Result<std::string> query_of(const FilterFlags& arguments) {
   if (arguments.query) {
     TRY(flag_value("--query", query::Query::parse(*arguments.query)));
     if (arguments.query->find_first_not_of(" \t\n") != std::string::npos) {
+      // Without the AND, host=web1 and a saved host=web* would mean either.
+      if (arguments.is_query_saved && !parts.empty()) parts.emplace_back("AND");
       parts.push_back("(" + *arguments.query + ")");
     }
   }

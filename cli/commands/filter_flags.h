@@ -24,6 +24,8 @@ struct FilterFlags {
   std::vector<std::string> exclude;  // and none of these
   // The lowest level to show, or a range such as "info..error".
   std::optional<std::string> priority;
+  // True if `query` is that of a saved search, which the other filters must narrow.
+  bool is_query_saved = false;
 
   // Adds the flags to a command.
   void declare(CLI::App& command);
