@@ -118,6 +118,8 @@ bool StackTrace::continues(std::string_view line, bool after_blank) {
 }
 
 bool StackTrace::continues_state(std::string_view line) {
+  // This is no indentation: a layout that begins with %5p pads the shorter levels.
+  if (begins_with_any(line, {" INFO ", " WARN "})) return false;
   if (line.starts_with(' ') || line.starts_with('\t')) {
     if (state_ == State::kNone) state_ = State::kFrames;
     return true;

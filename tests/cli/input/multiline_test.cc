@@ -170,6 +170,7 @@ TEST(Join, JoinsDotNetTrace) {
 }
 
 TEST(Join, KeepsOrdinaryLinesSeparate) {
+  EXPECT_THAT(records("DEBUG a\n INFO b\n WARN c"), ElementsAre("DEBUG a", " INFO b", " WARN c"));
   EXPECT_THAT(records("one\n\ntwo: three.four (five)\ncom.shop.Cart: saved\nsix"),
               ElementsAre("one", "", "two: three.four (five)", "com.shop.Cart: saved", "six"));
 }
