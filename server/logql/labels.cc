@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -48,24 +47,38 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
 void LokiLabels::add_members(std::span<const FieldView> fields) {
   const auto is_object = [](const FieldView& field) { return field.value.starts_with('{'); };
   if (std::ranges::none_of(fields, is_object)) return;
-  // An object may have far more members than find() could compare with each other.
-  std::set<std::string> taken;
-  for (const LokiLabel& label : labels_) taken.insert(label.name);
   for (const FieldView& field : fields) {
     if (!is_object(field)) continue;
     const std::string outer = label_name(field.name);
     query::any_member_label(field.value, [&](std::string_view suffix, std::string_view value) {
       std::string name = outer + std::string(suffix);
       if (!query::may_continue(name.size())) return true;
-      if (!may_name_member(name) || !wants(name) || !taken.insert(name).second) return false;
+      if (!may_name_member(name) || !wants(name) || find(name) != nullptr) return false;
       if (!count(name, value)) return true;
-      labels_.push_back({.name = std::move(name), .value = std::string(value)});
+      append({.name = std::move(name), .value = std::string(value)});
       return false;
     });
   }
 }
 
+void LokiLabels::append(LokiLabel label) {
+  constexpr std::size_t kUnindexedMax = 128;
+  constexpr std::size_t kMapNodeBytes = 80;
+  labels_.push_back(std::move(label));
+  if (positions_.empty() && labels_.size() <= kUnindexedMax) return;
+  for (std::size_t i = positions_.size(); i < labels_.size(); ++i) {
+    positions_.emplace(labels_[i].name, i);
+    bytes_ += kMapNodeBytes + labels_[i].name.size();
+  }
+  // The meter remembers a refusal.
+  static_cast<void>(reserve(0));
+}
+
 const LokiLabel* LokiLabels::find(std::string_view name) const {
+  if (!positions_.empty()) {
+    const auto position = positions_.find(name);
+    return position == positions_.end() ? nullptr : &labels_[position->second];
+  }
   const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
   return found == labels_.end() ? nullptr : &*found;
 }
@@ -73,9 +86,11 @@ const LokiLabel* LokiLabels::find(std::string_view name) const {
 void LokiLabels::add(std::string_view name, std::string_view value, LokiLabel::Origin origin) {
   if (!wants(name)) return;
   std::string free(name);
-  while (find(free) != nullptr) free += kExtractedSuffix;
+  for (; find(free) != nullptr; free += kExtractedSuffix) {
+    if (!query::may_continue(free.size())) return;
+  }
   if (!count(free, value)) return;
-  labels_.push_back({.name = std::move(free), .value = std::string(value), .origin = origin});
+  append({.name = std::move(free), .value = std::string(value), .origin = origin});
 }
 
 std::string_view LokiLabels::get(std::string_view name) const {
@@ -85,9 +100,13 @@ std::string_view LokiLabels::get(std::string_view name) const {
 
 void LokiLabels::set(std::string_view name, std::string value) {
   if (!wants(name) || !count(name, value)) return;
-  const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
-  LokiLabel& label =
-      found != labels_.end() ? *found : labels_.emplace_back(LokiLabel{.name = std::string(name)});
+  const LokiLabel* const found = find(name);
+  if (found == nullptr) {
+    return append({.name = std::string(name),
+                   .value = std::move(value),
+                   .origin = LokiLabel::Origin::kParsed});
+  }
+  LokiLabel& label = labels_[static_cast<std::size_t>(found - labels_.data())];
   label.value = std::move(value);
   label.origin = LokiLabel::Origin::kParsed;
 }
@@ -97,6 +116,7 @@ std::string LokiLabels::extracted_name(std::string name) const {
   if (is_level_label(name)) return name;
   for (const LokiLabel* known = find(name);
        known != nullptr && known->origin != LokiLabel::Origin::kParsed; known = find(name)) {
+    if (!query::may_continue(name.size())) break;
     name += kExtractedSuffix;
   }
   return name;
@@ -116,7 +136,16 @@ void LokiLabels::set_error(std::string_view kind, std::string details) {
 }
 
 void LokiLabels::erase(std::string_view name) {
-  std::erase_if(labels_, [name](const LokiLabel& label) { return label.name == name; });
+  const LokiLabel* const found = find(name);
+  if (found == nullptr) return;
+  const auto erased = labels_.begin() + (found - labels_.data());
+  if (!positions_.empty()) {
+    const std::span<const LokiLabel> later(erased + 1, labels_.end());
+    if (!query::may_continue(later.size_bytes())) return;
+    positions_.erase(erased->name);
+    for (const LokiLabel& label : later) --positions_.at(label.name);
+  }
+  labels_.erase(erased);
 }
 
 }  // namespace lignum::server::logql

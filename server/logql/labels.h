@@ -72,7 +72,7 @@ using LabelUses = std::map<std::string, std::size_t, std::less<>>;
 //
 // The labels and their line are charged to the request's memory meter as temporary memory. If the
 // meter refuses the charge for a label, the label is not set, so the caller must call
-// MemoryMeter::check().
+// MemoryMeter::check(). The labels are also arbitrary once the thread's MatchGuard has failed.
 class LokiLabels {
  public:
   // kOmit is for a caller that has already turned the members that it needs into fields.
@@ -124,13 +124,26 @@ class LokiLabels {
   }
 
  private:
+  // Repeated names differ only in their last suffix, so their sizes are much cheaper to compare.
+  struct ShorterFirst : std::less<> {
+    bool operator()(std::string_view left, std::string_view right) const {
+      return left.size() != right.size() ? left.size() < right.size() : left < right;
+    }
+  };
+
   void add(std::string_view name, std::string_view value, LokiLabel::Origin origin);
 
   void add_members(std::span<const FieldView> fields);
   // Counts one more label. Returns false if there is no memory for it.
   [[nodiscard]] bool count(std::string_view name, std::string_view value);
 
+  // Appends a label whose name is not in use.
+  void append(LokiLabel label);
+
   std::vector<LokiLabel> labels_;
+  // The position of each label, once there are too many to search them one by one. A line of 1 MiB
+  // can have 100,000 members.
+  std::map<std::string, std::size_t, ShorterFirst> positions_;
   net::MemoryMeter* memory_ = &net::MemoryMeter::unlimited();
   const LabelUses* uses_ = nullptr;
   std::size_t bytes_ = 0;

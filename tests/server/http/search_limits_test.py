@@ -162,6 +162,15 @@ class WithUsers(SearchCase):
         wait_until(lambda: self.cpu() > started + 0.5, "the template to run")
         self.assert_stops_after(connection.close, "http_workers")
 
+    def test_line_with_very_many_members_is_parsed_quickly(self):
+        line = json.dumps({f"k{n:05}": n % 10 for n in range(50_000)}, separators=(",", ":"))
+        self.logctl("append", "wide", "--create", input=f"{line} text\n")
+        before = self.cpu()
+        query = '{stream="wide"} | json | drop k00001 | label_format k00003=k00002 | keep k00001, k00002, k00003, k49999'
+        reply = self.call(path_of("/loki/api/v1/query_range", query=query), key=self.ben)
+        self.assertEqual(json.loads(reply.body)["data"]["result"][0]["stream"], {"k00003": "2", "k49999": "9"})
+        self.assertLess(self.cpu() - before, 3 * CPU_AFTER_CANCEL_MAX)
+
     def test_quantiles_stop_when_their_client_leaves(self):
         numbers = random.Random(3)
         self.logctl("append", "numbers", "--create", input="".join(f"n={numbers.getrandbits(30)}\n" for _ in range(30_000)))
