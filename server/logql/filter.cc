@@ -216,6 +216,7 @@ const LokiLabel* displaced_by(const LokiLabel& label, const LokiLabels& labels) 
   // with a line that says 50. If the line names another level, only that one counts.
   const LokiLabel* const stored = labels.find("detected_level");
   if (stored == nullptr || stored->value == kUnknownLevel) return nullptr;
+  if (!query::may_continue(label.value.size())) return nullptr;
   const auto parsed = storage::level_from_word(label.value);
   const bool agrees = parsed ? level_name(*parsed) == stored->value
                              : measure(label.value, MeasureUnit::kNone).has_value();
@@ -307,7 +308,7 @@ bool compares(double left, std::string_view comparison, double right) {
 bool number_passes(const LabelFilter& filter, LokiLabels& labels) {
   const LokiLabel* const other = other_level(filter, labels);
   const LokiLabel* const label = other != nullptr ? other : labels.find(filter.label);
-  if (label == nullptr) return false;
+  if (label == nullptr || !query::may_continue(label->value.size())) return false;
   if (const auto number = measure(label->value, filter.unit)) {
     return compares(*number, filter.comparison, filter.number);
   }
@@ -473,6 +474,7 @@ Result<LineFilter> LineFilter::read(LogqlLexer& in, std::string_view symbol) {
 bool LineFilter::passes(std::string_view line) const {
   return excludes_ != std::ranges::any_of(alternatives_, [line](const Alternative& each) {
            if (each.regex) return has_match(*each.regex, line, query::RegexScope::kAnywhere);
+           if (!query::may_continue(line.size())) return false;
            if (each.addresses) return each.addresses->is_in(line);
            return each.literals.empty() ? line.contains(each.text) : is_like(line, each.literals);
          });
@@ -514,7 +516,8 @@ bool LabelFilter::passes(LokiLabels& labels) const {
   const LokiLabel* const found = labels.find(label);
   // Only a filter on __error__ removes a line with an error.
   if (!labels.get(kErrorLabel).empty()) return true;
-  return found != nullptr && addresses->is_in(found->value) != excludes();
+  return found != nullptr && query::may_continue(found->value.size()) &&
+         addresses->is_in(found->value) != excludes();
 }
 
 void LabelFilter::add_labels(std::vector<std::string>& labels) const {
@@ -527,6 +530,7 @@ std::optional<bool> LabelFilter::decide(std::span<const std::string_view>& value
   if (!parts.empty()) {
     std::size_t passing = 0;
     for (const LabelFilter& part : parts) {
+      if (!query::may_continue(values.front().size())) return std::nullopt;
       const std::optional<bool> passes = part.decide(values);
       if (!passes) return std::nullopt;
       passing += *passes ? 1 : 0;

@@ -24,6 +24,7 @@
 #include "server/logql/lexer.h"
 #include "server/logql/log_query.h"
 #include "server/logql/metric_expr.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 #include "storage/text/measure.h"
 
@@ -377,6 +378,9 @@ class Parser {
 }  // namespace
 
 bool LokiGrouping::keeps(std::string_view label) const {
+  // This runs for each label of a line, and both lists can have thousands.
+  constexpr std::size_t kUsualLabelsMax = 16;
+  if (labels.size() > kUsualLabelsMax && !query::may_continue(labels.size())) return false;
   return (std::ranges::find(labels, label) == labels.end()) == without;
 }
 

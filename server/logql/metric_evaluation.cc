@@ -78,8 +78,11 @@ class LabelMapping {
         }) {}
 
   Result<Labels> of(Labels labels) {
+    // Aggregations and joins call this for each sample, so it is where they can be interrupted.
+    TRY(MetricArena::pace(1));
     if (const auto known = known_.find(labels); known != known_.end()) return known->second;
     TRY_ASSIGN(mapped, function_(*labels));
+    TRY(MetricArena::pace(labels->size()));
     TRY_ASSIGN(interned, arena_.intern(std::move(mapped)));
     known_.emplace(labels, interned);
     return interned;
@@ -260,8 +263,10 @@ class VectorJoin {
     if (operation_.included.empty()) return many;
     if (const auto known = joined_.find({many, one}); known != joined_.end()) return known->second;
     SeriesLabels labels = *many;
-    for (const std::string& name : operation_.included)
+    for (const std::string& name : operation_.included) {
+      TRY(MetricArena::pace(labels.size() + one->size()));
       set_label(name, label_value(*one, name), labels);
+    }
     TRY_ASSIGN(interned, arena_.intern(std::move(labels)));
     joined_.emplace(std::pair(many, one), interned);
     return interned;
@@ -350,6 +355,7 @@ class Evaluator {
     const auto right = self.operands.back().scalar();
     TRY_ASSIGN(matrix, run(left ? self.operands.back() : self.operands.front()));
     for (MetricVector& vector : matrix) {
+      TRY(MetricArena::pace(vector.size()));
       MetricVector retained;
       for (const MetricSample& sample : vector) {
         const auto value = combined(operation, {.left = left.value_or(sample.value),

@@ -158,6 +158,7 @@ bool add_members(std::string_view object, const std::string& outer, std::size_t 
     member = strip(member);
     const std::string path =
         outer + (outer.empty() || member.empty() ? "" : "_") + std::string(member);
+    if (!query::may_continue(path.size() + written.size())) return false;
     // The enclosing objects have their paths, too.
     if (!labels.reserve((depth + 2) * path.size())) return false;
     if (written.starts_with('{')) return add_members(written, path, depth + 1, labels);
@@ -232,7 +233,10 @@ void add_paths(const Paths& paths, LokiRow& row) {
   if (row.line.find_first_of("{[\"") != 0) return set_json_error(row.labels);
   for (const auto& [label, path] : paths) {
     std::string_view value = row.line;
-    for (const Step& step : path) value = value_at(value, step);
+    for (const Step& step : path) {
+      if (!query::may_continue(value.size())) return;
+      value = value_at(value, step);
+    }
     set_wanted(label, value.empty() ? std::nullopt : std::optional(value_text(value)), row.labels);
   }
 }
@@ -304,6 +308,9 @@ void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
                                   fmt::format("malformed logfmt pair at byte {}", position));
     }
     if (!pair.value) continue;
+    if (!wanted.empty() &&
+        !query::may_continue(wanted.size() * (pair.name.size() + pair.value->size())))
+      return;
     const std::string name = label_name(pair.name);
     for (const auto& [label, source] : wanted) {
       if (source == name) set_wanted(label, std::string(*pair.value), row.labels);

@@ -160,7 +160,7 @@ Result<void> MetricArena::charge_memory(std::size_t bytes, std::size_t series) {
                           added.error().message(), labels_.size() + series));
 }
 
-Result<void> MetricArena::charge_visits(std::size_t samples) {
+Result<void> MetricArena::pace(std::size_t samples) {
   // A sample takes about as long as this many bytes of a search.
   constexpr std::size_t kSampleWork = 8;
   if (!query::may_continue(samples * kSampleWork)) {
@@ -168,6 +168,11 @@ Result<void> MetricArena::charge_visits(std::size_t samples) {
                 "the query was stopped, or took longer than limits.query_timeout; use a longer "
                 "step or a shorter range");
   }
+  return {};
+}
+
+Result<void> MetricArena::charge_visits(std::size_t samples) {
+  TRY(pace(samples));
   visits_ += samples;
   if (visits_ <= limits_.visits_max) return {};
   return fail(Errc::kInvalidArgument,

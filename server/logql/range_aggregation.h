@@ -90,6 +90,8 @@ class MetricArena {
   // caller's `series` that are not interned yet.
   [[nodiscard]] Result<void> charge_memory(std::size_t bytes, std::size_t series = 0);
   [[nodiscard]] Result<void> charge_visits(std::size_t samples);
+  // Reports work on `samples` to the thread's MatchGuard, and fails if the query must stop.
+  [[nodiscard]] static Result<void> pace(std::size_t samples);
   [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
 
  private:

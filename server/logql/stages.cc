@@ -204,6 +204,7 @@ Result<LokiStage> read_keep(LogqlLexer& in) {
   for (const LabelFilter& filter : chosen) filter.add_labels(stage.labels);
   stage.run = [chosen = std::move(chosen)](LokiRow& row) {
     for (std::size_t i = row.labels.all().size(); i-- > 0;) {
+      if (!query::may_continue(chosen.size())) return false;
       const std::string name = row.labels.all()[i].name;
       const auto keeps = [&](const LabelFilter& filter) {
         return filter.label == name && filter.passes(row.labels);

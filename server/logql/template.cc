@@ -951,6 +951,10 @@ Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
       rest.remove_prefix(rest.size() > 1 && rest[0] == '$' && rest[1] == '$' ? 2 : 1);
       continue;
     }
+    // A reference to an empty group adds nothing, so the size of the result does not bound the
+    // work.
+    constexpr std::size_t kReferenceWork = 64;
+    if (!query::may_continue(kReferenceWork + bare.size() + braced.size())) break;
     const std::string name = bare + braced;
     const auto named = pattern.NamedCapturingGroups().find(name);
     const std::int64_t number = parse_integer<std::int64_t>(name).value_or(

@@ -20,10 +20,11 @@ namespace {
 PatternPart take_part(std::string_view& pattern) {
   PatternPart part;
   while (!pattern.empty()) {
-    const std::size_t end = pattern.starts_with('<') ? pattern.find('>') : std::string_view::npos;
+    const std::size_t end =
+        pattern.starts_with('<') ? pattern.find_first_of("<>", 1) : std::string_view::npos;
     const std::string_view name =
         end == std::string_view::npos ? std::string_view() : pattern.substr(1, end - 1);
-    if (!name.empty() && label_name(name) == name) {
+    if (!name.empty() && pattern[end] == '>' && label_name(name) == name) {
       part.name = name;
       pattern.remove_prefix(end + 1);
       return part;

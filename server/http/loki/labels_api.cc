@@ -39,6 +39,7 @@
 #include "server/logql/stages.h"
 #include "storage/format/level.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/match_cancellation.h"
 
 namespace lignum::server::http {
 
@@ -157,6 +158,7 @@ class LineStats {
   Result<void> measure_names() {
     return scan(reader_, scope_, [this](const LokiLine& line) {
       for (const logql::LokiLabel& label : line.row.labels.all()) {
+        if (!query::may_continue(labels_.size())) return;
         const bool wanted =
             labels_.empty() || std::ranges::find(labels_, label.name) != labels_.end();
         if (wanted && is_indexed(label)) add(line, {label.name});
@@ -210,6 +212,7 @@ class LineStats {
   Result<void> read() {
     return scan(reader_, scope_, [this](const LokiLine& line) {
       std::vector<std::string> values;
+      if (!query::may_continue(labels_.size() * sizeof(std::string))) return;
       values.reserve(labels_.size());
       for (const std::string& label : labels_) values.emplace_back(line.row.labels.get(label));
       add(line, std::move(values));

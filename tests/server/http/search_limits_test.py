@@ -171,6 +171,22 @@ class WithUsers(SearchCase):
         self.assertEqual(json.loads(reply.body)["data"]["result"][0]["stream"], {"k00003": "2", "k49999": "9"})
         self.assertLess(self.cpu() - before, 3 * CPU_AFTER_CANCEL_MAX)
 
+    def test_stage_that_takes_minutes_for_one_line_stops_when_its_client_leaves(self):
+        def repeated(text, count):
+            return '{{repeat %d (repeat 1000 "%s")}}' % (count // 1000, text)
+        for line, stage in (('{{regexReplaceAll "a" (repeat 500 "a") (repeat 500 (repeat 1000 "$9"))}}', ""),
+                            ('{"a":[' + repeated("1,", 500_000) + "1]}", "| json " + ",".join(["b"] * 7000)),
+                            ('{"' + repeated("a", 300_000) + '":{ ' + repeated(r'\"\":1,', 100_000) + "} }", "| json"),
+                            (repeated("a ", 500_000), "| logfmt " + ",".join(["b"] * 7000)),
+                            (repeated("a", 1_000_000), "|= " + " or ".join(['ip("::1")'] * 1000)),
+                            (repeated("1h", 500_000), '| pattern "<a>" | ' + " and ".join(["a>1s"] * 1500))):
+            with self.subTest(line=line):
+                path = path_of("/loki/api/v1/query_range", query=f'{{stream="app"}} | line_format `{line}` {stage}')
+                before = self.cpu()
+                client = self.begin(path, self.ben)
+                wait_until(lambda: self.cpu() > before + 0.3, "the stage to start")
+                self.assert_stops_after(client.close, "http_workers")
+
     def test_quantiles_stop_when_their_client_leaves(self):
         numbers = random.Random(3)
         self.logctl("append", "numbers", "--create", input="".join(f"n={numbers.getrandbits(30)}\n" for _ in range(30_000)))
