@@ -37,6 +37,7 @@
 #include "storage/query/count_types.h"
 #include "storage/query/exec/count_sink.h"
 #include "storage/query/exec/sink.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/pushdown.h"
@@ -238,6 +239,8 @@ Result<std::vector<storage::SearchResult>> PooledSearchJob::scan(
   if (!query) return std::vector<storage::SearchResult>(shards.size());
   TRY_ASSIGN(grant, working_memory(*search_));
   net::MemoryMeter meter(grant, {});
+  // Compiling a LogQL query matches its selector against names that the request supplies.
+  auto guard = std::make_unique<query::MatchGuard>([this] { return search_->check(); });
   ScanOptions options = search_->scan_options(meter);
   // A smaller share might not hold the groups of one block.
   constexpr std::size_t kStateSharesMax = 3;
@@ -249,6 +252,9 @@ Result<std::vector<storage::SearchResult>> PooledSearchJob::scan(
       options.state_bytes_max, search_->context().budgets.memory.largest_grant() / kStatesPerPool);
   const auto table = search_->context().router.table();
   const query::SinkFactory make_sink = search_->sinks(meter);
+  TRY(guard->status());
+  // The scan has a guard of its own.
+  guard.reset();
   std::unique_ptr<query::Sink> sink;
   // Stages and queries may read the name of a stream. If this node does not know it, the client
   // runs them.

@@ -283,6 +283,24 @@ class WithoutUsers(SearchCase):
         self.assert_stops_after(connection.close)
 
 
+class PushedStages(SearchCase):
+    has_users = False
+
+    def test_selector_stops_matching_names_when_its_client_leaves(self):
+        def number(value):
+            return field(1, 2 * value)[1:]
+
+        def text(value):
+            return number(len(value)) + value.encode()
+        names = [random.Random(n).randbytes(1000).hex() for n in range(25)]
+        selector = ",".join([f'stream=~".*{PATTERN}"'] * 40)
+        stages = b"logql " + number(0) + text(f"rate({{{selector}}}[1m])") + number(len(names)) + b"".join(map(text, names))
+        stream = int(json.loads(self.logctl("streams", "describe", "slow", "-o", "json").stdout)["id"])
+        client = NativeClient(self.node.endpoint)
+        client.send(2, field(15, field(1, stream) + field(13, field(10, stages) + field(11, 2))))
+        self.assert_stops_after(client.socket.close)
+
+
 class Forwarding(SearchCase):
     has_users = False
 
