@@ -27,6 +27,7 @@
 #include "server/http/proto_reader.h"
 #include "server/logql/lexer.h"
 #include "storage/format/compression.h"
+#include "storage/format/level.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
@@ -52,6 +53,13 @@ class LokiLines {
 
   void begin_stream(std::vector<Field> labels) {
     labels_ = std::move(labels);
+    // A line is not charged for the level labels that it leaves out. If they could repeat, a small
+    // request could make each of 100,000 lines skip 100,000 of them.
+    std::set<std::pair<std::string, Level>> levels;
+    std::erase_if(labels_, [&levels](const Field& label) {
+      const auto level = level_of(label);
+      return level && !levels.emplace(label.name, *level).second;
+    });
     label_names_.clear();
     for (const Field& label : labels_) label_names_.insert(query::label_name(label.name));
     stream_ = chosen_stream_ ? std::string(*chosen_stream_) : stream_of_labels();
@@ -90,6 +98,11 @@ class LokiLines {
   [[nodiscard]] Result<PushBatch> take() && { return std::move(records_).take(); }
 
  private:
+  [[nodiscard]] static std::optional<Level> level_of(const Field& label) {
+    const bool may_be_level = label.name == "level" || label.name == "detected_level";
+    return may_be_level ? storage::level_from_word(label.value) : std::nullopt;
+  }
+
   [[nodiscard]] std::string stream_of_labels() const {
     constexpr std::array<std::string_view, 4> kNames = {"service_name", "app", "job", "container"};
     for (const std::string_view name : kNames) {
@@ -103,8 +116,7 @@ class LokiLines {
   void add_fields(std::span<const Field> labels, Record& record) {
     for (const Field& label : labels) {
       if (records_.full()) return;
-      const bool may_be_level = label.name == "level" || label.name == "detected_level";
-      const auto level = may_be_level ? storage::level_from_word(label.value) : std::nullopt;
+      const auto level = level_of(label);
       if (!record.level) record.level = level;
       // A label that says the same as the record's level is left out.
       if (level && level == record.level) continue;

@@ -148,6 +148,11 @@ TEST(LokiPush, ExplicitStreamOverridesLabels) {
   EXPECT_EQ(records[0].stream, "other");
 }
 
+TEST(LokiPush, RepeatedLevelLabelCountsOnce) {
+  EXPECT_EQ(fields_with(R"({level="info", level="warn", level="INFO", level="warn"})"),
+            "level_=warn");
+}
+
 TEST(LokiPush, ReadsLabels) {
   EXPECT_EQ(fields_with(R"({a="b", c="d\"e"})"), "a=b c=d\"e");
   EXPECT_EQ(fields_with(R"({a="x\\y\n\u00e9\x41",})"),
