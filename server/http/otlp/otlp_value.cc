@@ -222,7 +222,11 @@ void append_map(std::span<const json::value> map, std::size_t depth, std::string
     first = false;
     append_json(name == nullptr ? "" : text_of(*name), out);
     out += ':';
-    append_value(value == nullptr ? json::value() : *value, depth, out);
+    if (value == nullptr) {
+      out += "null";
+    } else {
+      append_value(*value, depth, out);
+    }
   }
   out += '}';
 }
