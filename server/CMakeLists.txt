@@ -270,6 +270,7 @@ lignum_library(lignum_http FRONT_END
     http/ingest/push.cc
     http/push_handlers.cc
     http/elasticsearch/elasticsearch_api.cc
+    http/parser_slots.cc
     http/query_watchdog.cc
     http/readiness.cc
     http/request.cc

@@ -21,7 +21,6 @@
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -147,16 +146,6 @@ ConsumerLags::Groups ConsumerLags::groups() {
   }
   fresh_until_ = std::chrono::steady_clock::now() + kFreshFor;
   return seen_;
-}
-
-net::Grant wait_for_parser(const net::Budget& parsers, const std::string& account) {
-  const auto granted = std::make_shared<std::promise<void>>();
-  const std::future<void> ready = granted->get_future();
-  // Every pool has capacity for one unit.
-  net::Grant parser =
-      parsers.acquire({.name = account}, 1, [granted] { granted->set_value(); }).value();
-  if (!parser.ready()) ready.wait();
-  return parser;
 }
 
 Result<KnownStream> KnownStreams::find(const std::string& name, bool create,

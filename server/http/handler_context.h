@@ -32,6 +32,7 @@
 #include "server/http/authenticator.h"
 #include "server/http/authorized_client.h"
 #include "server/http/exchange.h"
+#include "server/http/parser_slots.h"
 #include "server/process/access_log.h"
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
@@ -179,9 +180,6 @@ struct Rejections {
   std::atomic<std::uint64_t> rate_limited_requests = 0;
 };
 
-// Blocks until `account` gets a unit of `parsers`. The holder must only compute, and never wait.
-[[nodiscard]] net::Grant wait_for_parser(const net::Budget& parsers, const std::string& account);
-
 // The dependencies of one request's handler.
 struct HandlerContext {
   // A cluster client that bootstraps from this node, so every node serves every stream and requests
@@ -220,14 +218,10 @@ struct HandlerContext {
   // the write may proceed, and otherwise the HTTP reply that refuses it.
   std::function<std::optional<Reply>(std::uint64_t bytes)> admit_write;
   Rejections& rejections;
-  // Limits how many handlers decode bodies or run ingest rules at once. The system shares the cores
-  // by thread, so one user's 128 workers would otherwise get nearly all of them.
-  const net::Budget& parsers;
+  ParserSlots& parsers;
 
   // Waits for the user's turn in `parsers`, which lasts until the result is destroyed.
-  [[nodiscard]] net::Grant take_parser() const {
-    return wait_for_parser(parsers, client.watchdog().account());
-  }
+  [[nodiscard]] net::Grant take_parser() const { return parsers.take(client.watchdog().account()); }
 
   // Returns the result of `parse`, which decodes the records of the body. If memory is short, waits
   // and parses again, so that a burst of writes is delayed rather than refused.

@@ -32,6 +32,7 @@
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/http_server.h"
+#include "server/http/parser_slots.h"
 #include "server/http/query_watchdog.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
@@ -281,10 +282,8 @@ class HttpService::Impl final : public Application {
   RecentLines recent_lines_;
   const net::Budget append_buffer_ = net::Budget(
       {.name = "append buffer", .units = ClientOptions().buffer_bytes_max, .bytes = true});
-  // As large as the search pool, so that one user can keep all cores busy. It is a separate pool,
-  // because writes must not wait for searches.
-  const net::Budget parsers_ =
-      net::Budget({.name = "parser", .units = deps_.node.budgets.searches.options().units});
+  // As with searches, one user can keep all cores busy.
+  ParserSlots parsers_{deps_.node.budgets.searches.options().units};
   Rejections rejections_;
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{deps_.node.router, clients_};
