@@ -131,17 +131,15 @@ logql::MetricSteps single_point(WallTime end) {
 
 class RangeSummary final : public Summary {
  public:
-  RangeSummary(const logql::RangeAggregation& aggregation, const logql::LokiQuery& lines)
-      : lines_(lines), sink_(aggregation, lines, std::nullopt, net::MemoryMeter::unlimited()) {}
+  RangeSummary(const logql::RangeAggregation& aggregation, const logql::LokiQuery& lines,
+               net::MemoryMeter& scratch)
+      : sink_(aggregation, lines, std::nullopt, scratch) {}
 
   Result<void> add(query::RowBlock& block, query::Selection rows) override {
     Result<void> added = sink_.add(block, rows, std::numeric_limits<std::size_t>::max());
     if (added || added.error().code() != Errc::kInvalidArgument) return added;
     // The sink has added nothing, and does not know which line has the error.
-    for (const query::Row row : rows) {
-      TRY_ASSIGN(record, block.record(row));
-      TRY(add_line(record));
-    }
+    for (const query::Row row : rows) TRY(add_line(block, row));
     return {};
   }
   Result<void> merge(std::string_view state) override { return sink_.samples().merge_state(state); }
@@ -149,9 +147,10 @@ class RangeSummary final : public Summary {
   [[nodiscard]] std::size_t bytes() const override { return sink_.bytes(); }
 
  private:
-  Result<void> add_line(const ReadRecord& record) {
-    Result<void> added = sink_.samples().add(lines_, record);
+  Result<void> add_line(query::RowBlock& block, query::Row row) {
+    Result<void> added = sink_.add(block, {&row, 1}, std::numeric_limits<std::size_t>::max());
     if (added || !added.error().message().starts_with("pipeline error ")) return added;
+    TRY_ASSIGN(record, block.record(row));
     // The details quote the line, and a rule's error is stored and sent to its receivers.
     const std::string& message = added.error().message();
     return fail(added.error().code(),
@@ -161,7 +160,6 @@ class RangeSummary final : public Summary {
                             record.stream, record.shard.value()));
   }
 
-  const logql::LokiQuery& lines_;
   logql::RangeSink sink_;
 };
 
@@ -536,12 +534,12 @@ Result<std::vector<RulePlan::Source>> RulePlan::resolve(std::span<const std::str
   return sources;
 }
 
-std::unique_ptr<Summary> RulePlan::summary(std::size_t selector,
-                                           const logql::LokiQuery* lines) const {
+std::unique_ptr<Summary> RulePlan::summary(std::size_t selector, const logql::LokiQuery* lines,
+                                           net::MemoryMeter& scratch) const {
   if (pipeline_) return std::make_unique<PipelineSummary>(*pipeline_);
   const logql::RangeAggregation& aggregation = *selectors_.at(selector).aggregation;
-  return std::make_unique<RangeSummary>(aggregation,
-                                        lines != nullptr ? *lines : aggregation.source.lines);
+  return std::make_unique<RangeSummary>(
+      aggregation, lines != nullptr ? *lines : aggregation.source.lines, scratch);
 }
 
 std::string RulePlan::pushed_stages(std::size_t selector, const logql::LokiQuery& lines) const {
@@ -607,7 +605,9 @@ Result<Samples> RulePlan::logql_values(std::int64_t evaluation, WindowReader rea
   for (const logql::LokiSeries& series : all) {
     const double value = series.points.back().value;
     Labels labels;
-    for (const Field& label : series.labels) add_label(label.name, label.value, labels);
+    // These names are valid and distinct already, and too many for add_label() to compare.
+    for (const Field& label : series.labels)
+      labels.emplace_back(label.name, label_value(label.value));
     finish_labels(labels);
     if (comparison_ && std::isnan(value) && !holds(value)) continue;
     TRY(memory.add(sample_bytes(labels)));

@@ -177,9 +177,11 @@ class RulePlan {
   // have a MatchGuard.
   [[nodiscard]] Result<std::vector<Source>> resolve(std::span<const std::string> readable,
                                                     net::Grant& memory, const Check& check) const;
-  // Returns an empty summary. `lines` must outlive it, and may be null if it only merges.
+  // Returns an empty summary. `lines` may be null if it only merges. `scratch` is charged for the
+  // labels of one LogQL line, which can be far larger than the line. Both must outlive the summary.
   [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector,
-                                                 const logql::LokiQuery* lines) const;
+                                                 const logql::LokiQuery* lines,
+                                                 net::MemoryMeter& scratch) const;
   // Returns the CountBy::stages with which a node computes the encoding of that summary.
   [[nodiscard]] std::string pushed_stages(std::size_t selector,
                                           const logql::LokiQuery& lines) const;

@@ -25,6 +25,7 @@
 #include "storage/query/count_types.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"
+#include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/query.h"
 #include "storage/text/encoding.h"
@@ -39,6 +40,23 @@ constexpr std::size_t kLateSummaryBytesMax = std::size_t{256} << 10;
 // The memory of a summary without groups. It has several copies of each name in the query.
 std::size_t empty_summary_bytes(const RuleScanner::Rule& rule) {
   return std::max<std::size_t>(2048, 48 * rule.plan->query().text().size());
+}
+
+// `scratch` is the meter of the summary, which all rules of a scan share.
+Result<void> add_rows(Summary& summary, query::RowBlock& block, query::Selection rows,
+                      net::MemoryMeter& scratch) {
+  constexpr std::size_t kOrdinaryLineBytesMax = std::size_t{16} << 20;
+  // An earlier refusal was for memory that the scan can do without.
+  static_cast<void>(scratch.take_refusal());
+  Result<void> added = summary.add(block, rows);
+  const std::size_t needed = scratch.take_refusal();
+  if (needed == 0) return added;
+  scratch.trim();
+  if (needed <= scratch.used() + kOrdinaryLineBytesMax) return added;
+  // Retries would hold up the rule's later intervals, and the other rules of the scan.
+  return fail(Errc::kTooLarge,
+              "the records need more than the owner's share of limits.memory; extract fewer "
+              "labels, or filter out the largest lines");
 }
 
 }  // namespace
@@ -184,8 +202,12 @@ Result<void> RuleScanner::add_pending(Target& target) {
     TRY_ASSIGN(streams, block.streams(rows));
     for (const std::string_view name : streams.entries.subspan(1))
       note_stream(target, name, interval);
-    update(target, part.first, rows.size(),
-           [&](Summary& summary) { return summary.add(block, rows); });
+    update(target, part.first, rows.size(), [&](Summary& summary) {
+      Result<void> added = add_rows(summary, block, rows, charge_.meter());
+      // A passing shortage must not become the result of the interval, so the scan is retried.
+      if (!added && added.error().code() == Errc::kOverloaded) status_ = added;
+      return added;
+    });
     TRY(charge(arena.bytes()));
   }
   return {};
@@ -208,7 +230,8 @@ void RuleScanner::update(Target& target, Intervals::Key key, std::uint64_t recor
   if ((is_late && result.late_unknown >= interval) || result.errors.contains(interval)) return;
   std::unique_ptr<Summary>& summary = target.open[key];
   if (!summary) {
-    summary = rules_[target.rule].plan->summary(target.selector, &source_of(target).lines);
+    summary = rules_[target.rule].plan->summary(target.selector, &source_of(target).lines,
+                                                charge_.meter());
     bytes_ += empty_summary_bytes(rules_[target.rule]) + summary->bytes();
   }
   const std::size_t before = summary->bytes();

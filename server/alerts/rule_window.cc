@@ -249,7 +249,7 @@ Result<void> RuleWindow::visit(const RulePlan& plan, std::size_t selector, Timel
     }
     const auto after_block = timeline.intervals.upper_bound(last);
     if (!timeline.blocks.contains(first)) {
-      const std::unique_ptr<Summary> block = plan.summary(selector, nullptr);
+      const std::unique_ptr<Summary> block = plan.summary(selector, nullptr, memory);
       net::MemoryCharge charge(memory);
       for (; at != after_block; ++at) {
         TRY(block->merge(at->second));

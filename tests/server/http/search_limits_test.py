@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import select
 import socket
 import struct
@@ -281,6 +282,26 @@ class WithoutUsers(SearchCase):
         largest = wait_until(lambda: self.pool().get("largest"), "the search to start")
         self.assertEqual(largest[0]["account"], "127.0.0.7")
         self.assert_stops_after(connection.close)
+
+
+class AlertStages(SearchCase):
+    has_users = False
+
+    @classmethod
+    def flags(cls):
+        return ["--limits-memory", "192MiB"]
+
+    def test_labels_of_one_line_are_charged_to_the_rule(self):
+        self.logctl("append", "app", input="x=" + "a" * 800_000)
+        copies = ",".join(f'c{n}="x"' for n in range(400))
+        self.logctl("alerts", "add", "wide", "--every", "1s", "--logql",
+                    f'count_over_time({{stream="app"}} | logfmt {copies} [5m]) > 0')
+        error = wait_until(lambda: json.loads(self.call("/v1/alerts/wide").body)["status"]["error"], "the rule to fail")
+        self.assertIn("limits.memory", error)
+        process = pathlib.Path(f"/proc/{self.node.process.pid}")
+        # Sanitizers multiply the memory of a process.
+        if not re.search(rb"__[at]san_init", (process / "exe").read_bytes()):
+            self.assertLess(int(re.search(r"VmHWM:\s+(\d+)", (process / "status").read_text())[1]), 256 << 10)
 
 
 class PushedStages(SearchCase):
