@@ -97,16 +97,17 @@ ServiceReply home_reply(const net::RoutingTable& table) {
   return reply;
 }
 
-// Calls `use` with an up-to-date routing table.
-void with_current_table(const Router& router, MonotonicTime deadline, Respond respond,
+// Calls `use` with an up-to-date routing table, in the time slice of the caller.
+void with_current_table(const Router& router, const Call& call, Respond respond,
                         std::move_only_function<void(Router::TablePtr, Respond)> use) {
-  router.on_meta([&router, deadline, respond = std::move(respond),
-                  use = std::move(use)](MetaGroup& meta) mutable {
-    meta.when_current(deadline, [&router, respond = std::move(respond),
-                                 use = std::move(use)](const Result<void>& current) mutable {
-      if (!current) return respond(failure(current.error()));
-      use(router.table(), std::move(respond));
-    });
+  auto proceed = [&router, respond = std::move(respond),
+                  use = std::move(use)](const Result<void>& current) mutable {
+    if (!current) return respond(failure(current.error()));
+    use(router.table(), std::move(respond));
+  };
+  router.on_meta([deadline = call.deadline, account = call.account.name,
+                  proceed = std::move(proceed)](MetaGroup& meta) mutable {
+    meta.when_current(deadline, meta.env().sliced(std::move(account), std::move(proceed)));
   });
 }
 
@@ -116,7 +117,7 @@ void find_consumers(const Router& router, const Call& call, Respond respond) {
   if (table->find(kConsumersStream) != nullptr) return respond(home_reply(*table));
   if (!call.request.consumers().find().create()) {
     return with_current_table(
-        router, deadline, std::move(respond),
+        router, call, std::move(respond),
         [](const Router::TablePtr& current, Respond back) { back(home_reply(*current)); });
   }
   router.on_meta([&router, deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
@@ -398,8 +399,8 @@ void call_coordinator(const ServiceContext& context, const Call& call, Router::T
   auto offsets = offsets_to_set(context, call, *table);
   if (!offsets) return respond(failure(offsets.error()));
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = context.router.on_group(
-      home->group,
+  const auto sent = context.router.on_group_for(
+      call.account.name, home->group,
       [key = home->key, request = call.request.consumers(), offsets = *std::move(offsets),
        account = call.account.name, memory = call.memory,
        visible =
@@ -456,7 +457,7 @@ void serve_consumers(const ServiceContext& context, const Call& call, Respond re
   }
   if (request.has_find()) return find_consumers(context.router, call, std::move(respond));
   // Otherwise the offsets of a stream that this node does not know yet would be silently omitted.
-  with_current_table(context.router, call.deadline, std::move(respond),
+  with_current_table(context.router, call, std::move(respond),
                      [&context, call](Router::TablePtr table, Respond back) {
                        call_coordinator(context, call, std::move(table), std::move(back));
                      });

@@ -129,6 +129,8 @@ TEST_F(RequestAccounting, CostlyRequestsRunInTheTimeSliceOfTheirUser) {
   EXPECT_EQ(account_on(kMetaGroup), "eve");
   request.mutable_resolve()->set_linearizable(true);
   EXPECT_EQ(account_on(kMetaGroup), "eve");
+  request.mutable_consumers()->mutable_list();
+  EXPECT_EQ(account_on(kMetaGroup), "eve");
   request.mutable_describe_stream()->set_name("app");
   EXPECT_EQ(account_on(data_group), "eve");
   request.mutable_watch()->set_group(data_group.value());
