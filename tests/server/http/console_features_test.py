@@ -113,6 +113,11 @@ class Alerts(PageCase):
             self.assertEqual(self.page.run(
                 f"import('./ui/model/streams.js').then(m => m.matcherOf('{pattern}')('shop-web-production'))"), matches)
 
+    def test_field_with_a_million_digits_does_not_freeze_the_page(self):
+        self.show("#/alerts")
+        self.assertFalse(self.page.run(
+            "import('./ui/model/measures.js').then(m => m.measureKind('id', ['1'.repeat(1e6)]).hasUnits)"))
+
     def test_managed_rule_has_a_notice_and_gets_viewers(self):
         page = self.page
         self.append("ops")

@@ -12,7 +12,8 @@ const kUnitMs = {ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: second, m: 
 // Parses a duration as Go prints it, such as 1m2.5s, to milliseconds. Returns NaN for other text.
 function millisecondsOf(text) {
   const part = /(\d+(?:\.\d+)?) ?([nuµμm]?s|[mh])/g;
-  return !text || text.replace(part, '')
+  // The search is quadratic for a long run of digits, with which a writer could freeze the page.
+  return !text || text.length > 64 || text.replace(part, '')
     ? NaN
     : sum([...text.matchAll(part)].map(([, n, unit]) => n * kUnitMs[unit]));
 }
