@@ -139,14 +139,14 @@ TEST_F(TierTableTest, OnlyAPermanentDropKeepsAnUnlistedShardClosed) {
 TEST(DroppedShards, ForgetsTheEarliestDropEvenAfterARestart) {
   // The oldest stream is deleted last.
   const auto nth = [](std::uint64_t n) { return ShardKey{.stream = StreamId(1'000'000 - n)}; };
-  constexpr std::uint64_t kLast = DroppedShards::kShardsMax + 1;
+  constexpr std::uint64_t kLastDropped = DroppedShards::kShardsMax + 1;
   DroppedShards full;
-  for (std::uint64_t n = 1; n < kLast; ++n) full.add(nth(n), Index(n));
+  for (std::uint64_t n = 1; n < kLastDropped; ++n) full.add(nth(n), Index(n));
   DroppedShards loaded;
   full.for_each([&](auto key, auto value) { ASSERT_TRUE(loaded.restore(key, value)); });
-  loaded.add(nth(kLast), Index(kLast));
+  loaded.add(nth(kLastDropped), Index(kLastDropped));
   EXPECT_FALSE(loaded.contains(nth(1)));
-  EXPECT_TRUE(loaded.contains(nth(2)) && loaded.contains(nth(kLast)));
+  EXPECT_TRUE(loaded.contains(nth(2)) && loaded.contains(nth(kLastDropped)));
   std::vector<storage::StateWrite> writes;
   loaded.take_changes(writes);
   ASSERT_EQ(writes.size(), 2U);
