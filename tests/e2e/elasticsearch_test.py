@@ -337,6 +337,14 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(self.call("/loki/api/v1/push", body % more, JSON, self.admin).status, status)
         self.assertEqual([record["fields"] for record in self.records("twice")], [{"app": "twice", "a": "2"}])
 
+    def test_label_level_takes_precedence(self):
+        streams = [{"stream": {"app": "stated", **labels}, "values": [["0", "x", metadata]]} for labels, metadata in (
+            ({"level": "info"}, {"detected_level": "warn"}), ({"level": "info"}, {"level": "warn"}),
+            ({"detected_level": "warn", "level": "info"}, {}), ({}, {"detected_level": "warn", "level": "info"}))]
+        self.call("/loki/api/v1/push", json.dumps({"streams": streams}).encode(), JSON, self.admin)
+        self.assertEqual(self.logql_count(
+            '{app="stated", level="info"} | detected_level_extracted="warn" or level_extracted="warn"'), 4)
+
     def test_label_severity_gives_the_level(self):
         self.push_line({"app": "severe", "severity": "error"}, "refused")
         self.assertEqual(self.logql_count('{app="severe", severity="error"} | detected_level="error"'), 1)

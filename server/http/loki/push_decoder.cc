@@ -74,6 +74,10 @@ class LokiLines {
     if (!memory().scratch(line.size())) return;
     PushRecord sent{.stream = stream_, .record = {.value = to_bytes(line)}, .time_ns = time_ns};
     if (time_ns) sent.record.time = *time_ns / kNsPerMs;
+    // A record has one level, and {level="info"} must find the lines that were sent with that
+    // label. So it takes precedence over a detected_level, which is only a guess.
+    sent.record.level = stated_level(labels_);
+    if (!sent.record.level) sent.record.level = stated_level(metadata);
     add_fields(metadata, sent.record);
     // As in Loki, metadata does not hide the stream's label of the same name.
     for (Field& field : sent.record.fields) {
@@ -101,6 +105,11 @@ class LokiLines {
   [[nodiscard]] static std::optional<Level> level_of(const Field& label) {
     const bool may_be_level = label.name == "level" || label.name == "detected_level";
     return may_be_level ? storage::level_from_word(label.value) : std::nullopt;
+  }
+
+  [[nodiscard]] static std::optional<Level> stated_level(std::span<const Field> labels) {
+    const auto label = std::ranges::find(labels, "level", &Field::name);
+    return label == labels.end() ? std::nullopt : level_of(*label);
   }
 
   [[nodiscard]] std::string stream_of_labels() const {
