@@ -56,6 +56,14 @@ std::string_view lenient_name(std::string_view text) {
   return text.substr(text.find_last_of(is_quoted ? "\"'" : "{, \t\n") + 1);
 }
 
+// True if `name`, a part of `text`, has a quote or stands where an object has its unquoted names.
+bool is_member_name(std::string_view text, std::string_view name, bool has_object) {
+  const std::string_view after(name.end(), text.end());
+  if (after.starts_with('"') || after.starts_with('\'')) return true;
+  const std::string_view before = strip(std::string_view(text.begin(), name.begin()));
+  return has_object && (before.ends_with('{') || before.ends_with(','));
+}
+
 // Copies one text, with the values of the removed members masked.
 class MemberMasker {
  public:
@@ -97,10 +105,14 @@ class MemberMasker {
   // Neither the quotes nor the nesting can be trusted, so every colon may follow a name, and only
   // the last part of a removed name is compared.
   void mask_malformed() {
+    const bool has_object = rest_.contains('{');
     for (std::string_view text = rest_; text.contains(':');) {
       const std::size_t colon = text.find(':');
       const std::string_view name = lenient_name(text.substr(0, colon));
+      // Plain text gets here too, and "no route to host: ..." must not lose its remainder.
+      const bool is_member = !name.empty() && is_member_name(text, name, has_object);
       text.remove_prefix(colon + 1);
+      if (!is_member) continue;
       const auto ends_with_name = [name](std::string_view removed) {
         return !removed.empty() && removed.substr(removed.rfind('.') + 1) == name;
       };

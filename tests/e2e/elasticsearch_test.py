@@ -345,6 +345,13 @@ class Bulk(ElasticsearchCase):
         self.assertEqual(self.logql_count(
             '{app="stated", level="info"} | detected_level_extracted="warn" or level_extracted="warn"'), 4)
 
+    def test_removed_field_does_not_cut_plain_text(self):
+        self.logctl("ingest-rules", "add", "prose", "prose", "| fields -host, -agent.name")
+        lines = ["panic: no route to host: db1 is down", "{main} invalid name: can't start, giving up",
+                 "timed out, host: db1 did not answer", ": :"]
+        self.call("/v1/streams/prose/records", "\n".join(lines).encode(), JSON, self.admin)
+        self.assertEqual([record["msg"] for record in self.records("prose")], lines)
+
     def test_label_severity_gives_the_level(self):
         self.push_line({"app": "severe", "severity": "error"}, "refused")
         self.assertEqual(self.logql_count('{app="severe", severity="error"} | detected_level="error"'), 1)
