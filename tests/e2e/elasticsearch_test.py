@@ -352,6 +352,15 @@ class Bulk(ElasticsearchCase):
         self.call("/v1/streams/prose/records", "\n".join(lines).encode(), JSON, self.admin)
         self.assertEqual([record["msg"] for record in self.records("prose")], lines)
 
+    def test_missing_service_name_is_explained(self):
+        self.push_line({"app": "unnamed"}, "x")
+        self.push_line({"service_name": "named", "app": "named"}, "x")
+        for selector, warns in {'service_name="unnamed"': True, 'service_name=~"unn.*"': True, 'app="nobody"': False,
+                                'service_name="named"': False, 'stream="named", service_name="nobody"': False}.items():
+            for form in "query_range?query={%s}", "query?query=sum(rate({%s}[1h])) or vector(0)":
+                reply = self.call("/loki/api/v1/" + urllib.parse.quote(form % selector, safe="?="), key=self.admin)
+                self.assertEqual((reply.status, b"does not guess" in reply.body), (200, warns), form % selector)
+
     def test_label_severity_gives_the_level(self):
         self.push_line({"app": "severe", "severity": "error"}, "refused")
         self.assertEqual(self.logql_count('{app="severe", severity="error"} | detected_level="error"'), 1)
