@@ -79,14 +79,16 @@ bool derive_labels(std::span<const std::string> labels, std::vector<LokiStage>& 
   for (const DerivedLabel& label : kDerivedLabels) {
     if (std::ranges::count(labels, label.name) == 0) continue;
     found = true;
-    const auto run = [label](LokiRow& row) {
+    // A parser replaces `level` with whatever the line says, such as 50.
+    const std::string_view source = label.source == "level" ? "detected_level" : label.source;
+    const auto run = [label, source](LokiRow& row) {
       if (!row.labels.get(label.name).empty()) return true;
-      std::string value = derived_value(label, row.labels.get(label.source));
+      std::string value = derived_value(label, row.labels.get(source));
       if (!value.empty()) row.labels.set(label.name, std::move(value));
       return true;
     };
     stages.push_back({.run = run,
-                      .labels = {std::string(label.name), std::string(label.source)},
+                      .labels = {std::string(label.name), std::string(source)},
                       .derives_labels = true});
   }
   return found;

@@ -417,6 +417,7 @@ class Bulk(ElasticsearchCase):
             return {"".join(each["metric"].values()): int(each["value"][1]) for each in json.loads(reply.body)["data"]["result"]}
         for stage, count in {'severity_text="ERROR"': 2, 'severity_text!="ERROR"': 3, 'severity_text="WARNING"': 1,
                              'severity_text=~"Gelb|ERROR"': 3, 'severity_text=""': 1, "severity_number>=17": 2,
+                             'logfmt level="a" | severity_number>=17': 2,
                              'severity_number="13"': 2, 'scope_name="cart", scope_version="2"': 5,
                              'line_format "{{.severity_text}} {{.scope_name}}" |= "ERROR cart"': 2}.items():
             for parser in "", "| logfmt":
