@@ -64,8 +64,11 @@ FilterArgument read_filter_argument(const std::string& argument) {
   }
   std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
   if (!query::Query::parse(argument)) return {.query = literal};
-  // No number contains a space either, as in status>=500 host=web1.
-  if (found.find_first_of("<>") == 0 && !value.empty()) return {.query = argument};
+  // A size may contain a space, as in size>1 MiB. If the value is no valid bound, other terms
+  // follow the comparison, as in status>=500 host=web1.
+  if (found.find_first_of("<>") == 0 && !value.empty()) {
+    return {.query = query::Query::parse(literal) ? literal : argument};
+  }
   // Text pasted from a logfmt line is also interpreted as a query: path="/a b", or status=503
   // ms=12. Adjacent conditions on the same field are ORed.
   const bool is_quoted = value.starts_with('"') && value.find('"', 1) == value.size() - 1;

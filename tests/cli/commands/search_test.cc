@@ -106,6 +106,12 @@ TEST_F(SearchTest, NumericComparisonMayBeFollowedByOtherTerms) {
   EXPECT_EQ(print({"read", "app", "status<600 -web1"}), "status=504 host=web2\n");
 }
 
+TEST_F(SearchTest, SizeInComparisonMayContainSpace) {
+  add("size=2MiB");
+  add("size=2KiB");
+  EXPECT_EQ(print({"read", "app", "size>1 MiB"}), "size=2MiB\n");
+}
+
 TEST_F(SearchTest, LiteralValueThatLooksLikeAQueryIsKeptAndReported) {
   add("a", {{.name = "user", .value = "Ada King"}});
   add("King", {{.name = "user", .value = "Ada"}});
