@@ -118,6 +118,13 @@ class Alerts(PageCase):
         self.assertFalse(self.page.run(
             "import('./ui/model/measures.js').then(m => m.measureKind('id', ['1'.repeat(1e6)]).hasUnits)"))
 
+    def test_highlighting_a_long_value_does_not_freeze_the_page(self):
+        self.show("#/alerts")
+        for value in ("'a-b-'.repeat(250_000)", r"'\u0301'.repeat(500_000) + '\u0316'.repeat(500_000)"):
+            self.assertEqual(self.page.run(
+                f"import('./ui/model/words.js').then(m => (m.findWords('a*b*c'), m.spansOf({value} + ' axbcxc')))"),
+                [[1_000_001, 1_000_007]])
+
     def test_managed_rule_has_a_notice_and_gets_viewers(self):
         page = self.page
         self.append("ops")

@@ -8,7 +8,8 @@ function normalized(text, isFolded) {
   const fold = c => c.toLowerCase().toUpperCase().toLowerCase();
   let form = '';
   const spans = [];
-  for (const {index, 0: cluster} of text.matchAll(/.[\p{M}\u1160-\u11ff\uff9e\uff9f]*/gsu)) {
+  // Normalization sorts the marks of a cluster in quadratic time, so their number is limited.
+  for (const {index, 0: cluster} of text.matchAll(/.[\p{M}\u1160-\u11ff\uff9e\uff9f]{0,64}/gsu)) {
     let part = cluster
       .replace(/(?!\u200b)[\p{Cf}\ufe00-\ufe0f\u{e0100}-\u{e01ef}]/gu, '')
       .replace(/[\p{L}\p{Nd}\p{Zs}\uff00-\uffef]/gu, c => c.normalize('NFKD'));
@@ -31,16 +32,19 @@ const kInWord = String.raw`(?:[_\p{Nd}]|(?!${kUnspaced})[\p{L}\p{Nl}])`;
 const kBoundary = String.raw`(?!\p{M})(?:(?!${kInWord})|(?<!${kInWord}\p{M}*))`;
 
 // Returns {isFolded, pattern}, where the pattern matches normalized text, or null for an empty
-// term.
+// term. Only a match in which the pattern's empty group takes part is an occurrence of the term.
 function wordOf(text, hasWildcards) {
   const isFolded = !/[\p{Lu}\p{Lt}]/u.test(text);
   const parts = (hasWildcards ? text.split('*') : [text]).map(part =>
     normalized(part, isFolded).form.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'),
   );
-  const body = parts.filter(Boolean).join('\\S*?');
+  const [first, ...others] = parts.filter(Boolean);
   const start = parts[0] && String.raw`(?:${kBoundary}|(?<=\d\d[Tt])(?=\d\d))`;
   const end = parts.at(-1) && String.raw`(?:${kBoundary}|(?<=\d\d)(?=[Tt]\d\d))`;
-  return body ? {isFolded, pattern: new RegExp(start + body + end, 'gu')} : null;
+  // If a part does not follow, it does not follow a later occurrence of the earlier parts either.
+  // So the pattern skips to the next space. Backtracking would let a long value freeze the page.
+  const rest = others.reduceRight((tail, part) => `(?:\\S*?${part}${tail}|\\S*)`, end + '()');
+  return first ? {isFolded, pattern: new RegExp(start + first + rest, 'gu')} : null;
 }
 
 // The [start, end] of each word of the filter in `text`, from left to right.
@@ -49,7 +53,8 @@ export function spansOf(text) {
   return (words || [])
     .flatMap(({isFolded, pattern}) => {
       const {form, spans} = (forms[+isFolded] ??= normalized(text, isFolded));
-      return [...form.matchAll(pattern)].map(({index, 0: {length}}) =>
+      const found = [...form.matchAll(pattern)].filter(match => match[1] !== undefined);
+      return found.map(({index, 0: {length}}) =>
         spans ? [spans[index][0], spans[index + length - 1][1]] : [index, index + length],
       );
     })
