@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <map>
 #include <span>
 #include <string>
 #include <string_view>
@@ -38,8 +39,15 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
   if (record.level) add("level", level_name(*record.level), LokiLabel::Origin::kRecord);
   add("detected_level", record.level ? level_name(*record.level) : kUnknownLevel,
       LokiLabel::Origin::kRecord);
+  // The last label of each repeated name. Trying all shorter suffixes again would take cubic time.
+  std::map<std::string, std::size_t> repeated;
   for (const FieldView& field : record.fields) {
-    add(label_name(field.name), field.value, LokiLabel::Origin::kRecord);
+    const std::string name = label_name(field.name);
+    const auto last = repeated.find(name);
+    const std::size_t next = labels_.size();
+    add(last == repeated.end() ? name : labels_[last->second].name, field.value,
+        LokiLabel::Origin::kRecord);
+    if (labels_.size() > next && labels_.back().name.size() > name.size()) repeated[name] = next;
   }
   if (members == Members::kAdd) add_members(record.fields);
 }
@@ -47,17 +55,28 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
 void LokiLabels::add_members(std::span<const FieldView> fields) {
   const auto is_object = [](const FieldView& field) { return field.value.starts_with('{'); };
   if (std::ranges::none_of(fields, is_object)) return;
+  std::size_t name_bytes = 0;
+  // Begins with the label of the field, which can be too long to copy for each member.
+  std::string name;
+  std::size_t outer_bytes = 0;
+  const auto add_member = [&](std::string_view suffix, std::string_view value) {
+    if (!query::may_continue(suffix.size())) return true;
+    name.resize(outer_bytes);
+    name += suffix;
+    if (!may_name_member(name) || !wants(name)) return false;
+    name_bytes += name.size();
+    if (name_bytes > kMemberNameBytesMax) return true;
+    if (find(name) != nullptr) return false;
+    if (!count(name, value)) return true;
+    append({.name = name, .value = std::string(value)});
+    return false;
+  };
   for (const FieldView& field : fields) {
     if (!is_object(field)) continue;
-    const std::string outer = label_name(field.name);
-    query::any_member_label(field.value, [&](std::string_view suffix, std::string_view value) {
-      std::string name = outer + std::string(suffix);
-      if (!query::may_continue(name.size())) return true;
-      if (!may_name_member(name) || !wants(name) || find(name) != nullptr) return false;
-      if (!count(name, value)) return true;
-      append({.name = std::move(name), .value = std::string(value)});
-      return false;
-    });
+    name = label_name(field.name);
+    outer_bytes = name.size();
+    query::any_member_label(field.value, add_member);
+    if (name_bytes > kMemberNameBytesMax) return set_member_names_error();
   }
 }
 
@@ -133,6 +152,10 @@ void LokiLabels::set_extracted(std::string_view found, std::string_view value) {
 void LokiLabels::set_error(std::string_view kind, std::string details) {
   set(kErrorLabel, std::string(kind));
   set(kErrorDetailsLabel, std::move(details));
+}
+
+void LokiLabels::set_member_names_error() {
+  set_error("JSONParserErr", "the names of the labels from nested JSON exceed 4 MiB");
 }
 
 void LokiLabels::erase(std::string_view name) {

@@ -28,6 +28,9 @@ inline constexpr std::string_view kErrorDetailsLabel = "__error_details__";
 inline constexpr std::string_view kExtractedSuffix = "_extracted";
 // The label detected_level of a record without a level.
 inline constexpr std::string_view kUnknownLevel = "unknown";
+// Limits the names of the labels from a line's JSON, and those from the objects in its fields. Each
+// repeats the names around it, so one record could otherwise expand to gigabytes.
+inline constexpr std::size_t kMemberNameBytesMax = std::size_t{4} << 20;
 
 [[nodiscard]] inline bool is_error_label(std::string_view name) {
   return name == kErrorLabel || name == kErrorDetailsLabel;
@@ -114,6 +117,8 @@ class LokiLabels {
   void set_extracted(std::string_view found, std::string_view value);
   // Sets kErrorLabel and kErrorDetailsLabel.
   void set_error(std::string_view kind, std::string details);
+  // Sets the error for a line that exceeds kMemberNameBytesMax.
+  void set_member_names_error();
   void erase(std::string_view name);
   // Charges the labels, their line, and `bytes` that a stage needs in addition.
   [[nodiscard]] Result<void> reserve(std::size_t bytes) const;

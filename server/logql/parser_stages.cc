@@ -151,17 +151,20 @@ void set_json_error(LokiLabels& labels) {
       fmt::format("the line is not a JSON object of at most {} levels", kJsonDepthMax));
 }
 
+// Adds the size of each path to `name_bytes`, and fails if that exceeds kMemberNameBytesMax.
 bool add_members(std::string_view object, const std::string& outer, std::size_t depth,
-                 LokiLabels& labels) {
+                 LokiLabels& labels, std::size_t& name_bytes) {
   if (depth == kJsonDepthMax) return false;
   return visit_members(object, [&](std::string_view member, std::string_view written) {
     member = strip(member);
     const std::string path =
         outer + (outer.empty() || member.empty() ? "" : "_") + std::string(member);
     if (!query::may_continue(path.size() + written.size())) return false;
+    name_bytes += path.size();
+    if (name_bytes > kMemberNameBytesMax) return false;
     // The enclosing objects have their paths, too.
     if (!labels.reserve((depth + 2) * path.size())) return false;
-    if (written.starts_with('{')) return add_members(written, path, depth + 1, labels);
+    if (written.starts_with('{')) return add_members(written, path, depth + 1, labels, name_bytes);
     if (!path.empty() && !written.starts_with('[') && written != "null") {
       const std::string name = label_name(path);
       if (labels.wants(name)) labels.set_extracted(name, value_text(written));
@@ -372,8 +375,12 @@ Result<LokiStage> json_stage(const Wanted& wanted) {
   stage.run = [paths = std::move(paths)](LokiRow& row) {
     if (!paths.empty()) {
       add_paths(paths, row);
-    } else if (!add_members(row.line, "", 0, row.labels)) {
-      set_json_error(row.labels);
+    } else if (std::size_t name_bytes = 0; !add_members(row.line, "", 0, row.labels, name_bytes)) {
+      if (name_bytes > kMemberNameBytesMax) {
+        row.labels.set_member_names_error();
+      } else {
+        set_json_error(row.labels);
+      }
     }
     return true;
   };

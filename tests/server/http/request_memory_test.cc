@@ -295,7 +295,7 @@ std::vector<Attack> loki_reads() {
             "query_range?limit=1&"),
       logql("a line in many labels", large + " | logfmt " + numbered("a{0}=\"m\",", 500) + "b",
             413),
-      logql("a long JSON path", R"({stream="nested"} | json)", 413),
+      logql("a long JSON path", R"({stream="nested"} | json)"),
       logql("many expressions", small + " | decolorize" + repeated(R"( |~ `\pL{10}`)", 500), 413),
       logql("many groups", small + " | regexp `(?P<a>)" + repeated("(x?)", 3000) + "`", 413),
       logql("escaped lines", R"({stream="binary"})"),

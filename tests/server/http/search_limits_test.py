@@ -172,12 +172,21 @@ class WithUsers(SearchCase):
         self.assertEqual(json.loads(reply.body)["data"]["result"][0]["stream"], {"k00003": "2", "k49999": "9"})
         self.assertLess(self.cpu() - before, 3 * CPU_AFTER_CANCEL_MAX)
 
+    def test_record_with_too_many_nested_names_does_not_fail_the_query(self):
+        nested = json.dumps({"k" * 1000: {n: 0 for n in range(70_000)}}, separators=(",", ":"))
+        for name, line, fields, stage in (("line", nested, {}, "| json"), ("field", "text", {"f": nested}, "")):
+            with self.subTest(name):
+                self.logctl("append", name, "--create", "--json", input=json.dumps({"msg": line, **fields}))
+                query = f'{{stream="{name}"}} {stage}'
+                reply = self.call(path_of("/loki/api/v1/query_range", query=query), key=self.ben)
+                self.assertEqual(reply.status, 200, reply.body[:300])
+                self.assertIn("4 MiB", json.loads(reply.body)["data"]["result"][0]["stream"]["__error_details__"])
+
     def test_stage_that_takes_minutes_for_one_line_stops_when_its_client_leaves(self):
         def repeated(text, count):
             return '{{repeat %d (repeat 1000 "%s")}}' % (count // 1000, text)
         for line, stage in (('{{regexReplaceAll "a" (repeat 500 "a") (repeat 500 (repeat 1000 "$9"))}}', ""),
                             ('{"a":[' + repeated("1,", 500_000) + "1]}", "| json " + ",".join(["b"] * 7000)),
-                            ('{"' + repeated("a", 300_000) + '":{ ' + repeated(r'\"\":1,', 100_000) + "} }", "| json"),
                             (repeated("a ", 500_000), "| logfmt " + ",".join(["b"] * 7000)),
                             (repeated("a", 1_000_000), "|= " + " or ".join(['ip("::1")'] * 1000)),
                             (repeated("1h", 500_000), '| pattern "<a>" | ' + " and ".join(["a>1s"] * 1500))):
