@@ -404,9 +404,11 @@ class LabelSets {
     static_cast<void>(charge_.add(bytes));
   }
 
-  // Returns false if only the label `stream` is left.
+  // Returns false if only the label `stream` is left, or if the query must stop.
   bool leave_out_widest() {
     constexpr std::size_t kNamedMax = 20;
+    // This rebuilds all sets, and crafted records can cause that every few lines.
+    if (!query::may_continue(bytes_)) return false;
     auto candidates = values();
     candidates.erase("stream");
     std::size_t most = 0;

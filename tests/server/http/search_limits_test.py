@@ -197,6 +197,16 @@ class WithUsers(SearchCase):
                 wait_until(lambda: self.cpu() > before + 0.3, "the stage to start")
                 self.assert_stops_after(client.close, "http_workers")
 
+    def test_series_that_are_rebuilt_repeatedly_need_a_search_slot(self):
+        rare = [{f"r{n // 8}": n % 8} for n in range(8000)]
+        common = [{f"c{digit}": n >> 2 * digit & 3 for digit in range(8)} for n in range(19_993)]
+        self.logctl("streams", "create", "sets", "--shards", "1")
+        self.logctl("append", "sets", "--json", input="\n".join(json.dumps({"msg": "x", **each}) for each in rare + common))
+        before = self.cpu()
+        client = self.begin(path_of("/loki/api/v1/series", match='{stream="sets"}'), self.ben)
+        wait_until(lambda: self.cpu() > before + 1, "the sets to fill")
+        self.assert_stops_after(client.close)
+
     def test_quantiles_stop_when_their_client_leaves(self):
         numbers = random.Random(3)
         self.logctl("append", "numbers", "--create", input="".join(f"n={numbers.getrandbits(30)}\n" for _ in range(30_000)))
