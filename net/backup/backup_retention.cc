@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/backup/cluster_reader.h"
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
@@ -104,6 +105,39 @@ class Expiry {
     return {};
   }
 
+  Result<std::uint64_t> recovery_of(const schema::BackupRecord& backup) {
+    if (backup.groups().empty()) return fail(Errc::kCorrupt, "a backup has no metadata");
+    TRY_ASSIGN(metadata, repository_.state(backup.groups(0)));
+    return recovery_in(metadata);
+  }
+
+  // Marks the tier as forked, and fails, if the metadata was recovered from a lost quorum since
+  // this backup. It may have forgotten a stream, a group or a longer retention. The data groups
+  // then delete offloaded records like any others, so their tier versions show nothing.
+  Result<void> check_same_recovery(const std::string& name, const schema::BackupRecord& backup) {
+    if (!newest_record_.published() || !backup.published() || resolved_.contains(name)) return {};
+    if (!newest_recovery_) {
+      TRY_ASSIGN(newest, recovery_of(newest_record_));
+      newest_recovery_ = newest;
+    }
+    const auto recovery = recovery_of(backup);
+    if (!recovery && !is_corruption(recovery.error())) return std::unexpected(recovery.error());
+    // A backup without readable metadata cannot be restored.
+    if (!recovery || *recovery == newest_recovery_) return {};
+    TRY(repository_.mark_forked());
+    return fail(Errc::kOtherHistory, repository_.fork_warning());
+  }
+
+  // Checks a backup other than the newest, and returns whether it is from before `limit`.
+  Result<bool> has_expired(const std::string& name, const schema::BackupRecord& backup,
+                           WallTime limit) {
+    TRY(check_single_history(name, backup));
+    // The metadata can take megabytes, so it is read only when the backup is about to be deleted.
+    if (backup_start_time(backup) >= limit) return false;
+    TRY(check_same_recovery(name, backup));
+    return true;
+  }
+
   Result<void> remove_backups_before(WallTime limit) {
     // This follows the listing of data/, so without a marker that has no object of a tier.
     TRY_ASSIGN(has_tier, repository_.has_tier_marker());
@@ -114,10 +148,10 @@ class Expiry {
       if (name == newest_) continue;
       const auto backup = repository_.backup(name);
       if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
-      if ((backup ? backup_start_time(*backup) : object.written) < limit) old.push_back(name);
+      TRY_ASSIGN(is_old, backup ? has_expired(name, *backup, limit) : object.written < limit);
+      if (is_old) old.push_back(name);
       // The marker may have been lost.
       if (backup && backup->published()) has_tier = true;
-      if (backup) TRY(check_single_history(name, *backup));
     }
     if (has_tier && !newest_record_.published()) {
       return fail(Errc::kUnavailable,
@@ -231,6 +265,7 @@ class Expiry {
   // The periods that check_single_history() has seen for each group, in microseconds.
   std::map<std::uint32_t, std::map<std::int64_t, std::int64_t>> versions_by_cutoff_;
   std::set<std::string> resolved_;
+  std::optional<std::uint64_t> newest_recovery_;
   std::set<std::string> unneeded_;
   // The hashes of the lists and sublists whose objects are kept.
   std::set<std::string> lists_read_;

@@ -283,6 +283,14 @@ Result<void> ClusterReader::probe(const schema::BundleRecord& sublist) {
   }
 }
 
+Result<std::uint64_t> recovery_in(const schema::GroupState& metadata) {
+  for (const schema::StatePair& pair : metadata.pairs()) {
+    schema::ClusterRecord record;
+    if (pair.key() == kClusterKey && parse_proto(record, pair.value())) return record.recovery();
+  }
+  return fail(Errc::kCorrupt, "the metadata of a backup does not describe a cluster");
+}
+
 std::optional<NamedStream> stream_in(const schema::StatePair& pair) {
   // The key of a stream is 't' and its ID (server/state/meta/meta_state.h).
   const std::string& key = pair.key();

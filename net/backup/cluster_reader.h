@@ -108,6 +108,10 @@ class ClusterReader {
   const SendRequest send_request_;
 };
 
+// Returns the number of the last recovery from a lost quorum in a copy of the cluster metadata, or
+// 0 if there was none. Fails with kCorrupt if the copy does not describe a cluster.
+[[nodiscard]] Result<std::uint64_t> recovery_in(const schema::GroupState& metadata);
+
 struct NamedStream {
   StreamId id;
   std::string name;

@@ -399,7 +399,8 @@ Result<std::set<std::string>> BackupRepository::resolved_backups() {
 std::string BackupRepository::fork_warning() const {
   return fmt::format(
       "nothing expires, because another cluster with this identity has written to this location, "
-      "or this one was rolled back; once only one of them is needed, run 'logctl backups "
+      "or this one was rolled back or recovered from a lost quorum; once only one of them is "
+      "needed, run 'logctl backups "
       "resume-expiry URL {}'",
       cluster_);
 }

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 import sys
 import unittest
 
@@ -75,6 +76,43 @@ class Clone(secrets_test.Case):
         # Even a backup that fails reveals that the original is still in use.
         self.original.run("backups", "create", self.store)
         self.assertIn(WARNING, self.back_up(self.clone))
+
+
+class Recovery(secrets_test.Case):
+    def test_backups_of_a_forgotten_stream_do_not_expire(self):
+        store = self.directory / "store"
+        store.mkdir()
+        survivor, *lost = self.start_three("--backup-url", store)
+        wait_for(lambda: survivor.run("verify", "--cluster").returncode == 0)
+        survivor.stop()
+        early = self.directory / "early"
+        shutil.copytree(survivor.data, early)
+        self.assertTrue(survivor.start())
+        survivor.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
+        survivor.logctl("append", "app", stdin="only here\n")
+        survivor.logctl("backups", "create", store)
+        wait_for(lambda: survivor.run("verify", "--cluster").returncode == 0)
+        for node in (*lost, survivor):
+            node.stop()
+        # The survivor lags only in group 0, so it has every publication.
+        for part in ("state", "groups/0", "snapshots/0"):
+            shutil.rmtree(survivor.data / part)
+            (early / part).rename(survivor.data / part)
+        recover = [secrets_test.PROGRAMS / "logd", "recover-group", "--data", survivor.data]
+        report = self.directory / "report"
+        report.write_bytes(subprocess.check_output(recover))
+        subprocess.check_output([*recover, "--survivors", report])
+        self.assertTrue(survivor.start(), survivor.log())
+        self.assertNotIn("app", survivor.logctl("streams", "ls"))
+
+        backups = set(store.glob("*/backups/2*"))
+        expire = "backups", "create", store, "--retention", "1ms"
+        message = wait_for(lambda: (done := survivor.run(*expire)).returncode == 0 and done, survivor.log).stderr
+        self.assertLess(backups, set(store.glob("*/backups/2*")), message)
+        self.assertIn(WARNING, message)
+        survivor.logctl("backups", "resume-expiry", store, next(store.glob("*/data")).parent.name, "--yes")
+        for _ in range(2):
+            self.assertRegex(survivor.run(*expire).stderr, r"deleted \d+ old backup")
 
 
 if __name__ == "__main__":
