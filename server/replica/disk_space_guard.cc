@@ -24,7 +24,7 @@ namespace lignum::server {
 
 namespace {
 
-// Maximum taken from the reserve at a time. A single eligible entry is much smaller.
+// Maximum that several entries take from the reserve at a time. A trim is much smaller.
 constexpr std::size_t kReserveBytes = 2048;
 
 // Returns the log space that the entries in `message` need; 0 for other messages.
@@ -179,11 +179,20 @@ bool DiskSpaceGuard::keep_reclaiming_entries(raft::Message& message) {
   auto end = entries.begin();
   for (; end != entries.end() && end->header.kind != EntryKind::kBatch; ++end) {
     const std::size_t more = end->payload.size() + kLogEntryOverheadBytes;
-    if (bytes + more > kReserveBytes) break;
+    if (bytes > 0 && bytes + more > kReserveBytes) break;
     bytes += more;
   }
-  if (bytes == 0 || space(bytes, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady)
+  if (bytes == 0) return false;
+  // space() adds the overhead of one entry itself.
+  if (space(bytes - kLogEntryOverheadBytes, EntryUse::kFreesSpace) !=
+      storage::SpaceStatus::kReady) {
+    // The leader had room for a large command, such as an erasure, and all trims wait behind it.
+    if (bytes > kReserveBytes && claimed_) {
+      log_.expect_housekeeping(bytes);
+      housekeeper_.free_command_segments(false);
+    }
     return false;
+  }
   entries.erase(end, entries.end());
   return true;
 }

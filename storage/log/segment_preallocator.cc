@@ -275,9 +275,14 @@ void SpareSegments::stop() {
 
 void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
   // On a full disk, ordinary attempts follow each other closely, and must not crowd out a
-  // follower's.
+  // follower's. Nor must either kind crowd out an attempt for trims: a follower asks for that right
+  // after it has started one of the others.
   if (preparing_) {
-    if (demand.use == SpaceUse::kReplicated) next_use_ = demand.use;
+    if (demand.use == SpaceUse::kTrims) {
+      if (preparing_->plan().use == SpaceUse::kTrims) return;
+      wanted_bytes_ = needed;
+    }
+    next_use_ = std::max(next_use_, demand.use);
     return;
   }
   const SpaceUse use = std::max(demand.use, std::exchange(next_use_, SpaceUse::kRecords));
@@ -321,6 +326,8 @@ void SpareSegments::prepared(const Result<void>& outcome) {
                    .use = preparation->plan().use};
   } else {
     error_ = outcome.error();
+    // This cannot wait for the next request, which may be for a large batch of records.
+    if (next_use_ == SpaceUse::kTrims) prepare(wanted_bytes_, {});
   }
   if (changed_ && (error_ || failed_before)) changed_();
 }

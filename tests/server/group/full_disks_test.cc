@@ -186,6 +186,52 @@ TEST_F(FullFollowersTest, LeaderStepsDownIfNoFollowerCanStoreAnAcceptedBatch) {
   expect_names(append_bytes(kLarge), first_);
 }
 
+// Other files have taken all space on the followers, except for their reserve files.
+class BorrowingFollowersTest : public FullFollowersTest {
+ protected:
+  void SetUp() override {
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).reserve_bytes = 1U << 20U;
+    ASSERT_NO_FATAL_FAILURE(FullFollowersTest::SetUp());
+    ASSERT_TRUE(append(kRecords));
+    ASSERT_TRUE(settle());
+    set_free(first_, 0);
+    set_free(second_, 0);
+    expect_names(append_until_refused(kSmall), first_);
+  }
+  bool commits(const wire::Request& request) {
+    for (int i = 0; i < 5; ++i) {
+      const auto reply = cluster.call(leader_, request);
+      if (reply && !reply->response.has_failure()) return true;
+      cluster.advance(kElection);
+    }
+    return false;
+  }
+
+  static constexpr std::uint32_t kRecords = 6000;
+};
+
+// Together, the trims exceed what the reserve file can lend.
+TEST_F(BorrowingFollowersTest, FloodOfTrimsCommitsAndAppendsResume) {
+  wire::Request request;
+  request.mutable_trim()->set_stream(stream);
+  for (std::uint64_t before = 1; before <= 3000; ++before) {
+    request.mutable_trim()->set_before_offset(before);
+    ASSERT_TRUE(commits(request)) << before;
+    if (before % 200 == 0) expect_names(append_bytes(kSmall), first_);
+  }
+  set_free(first_, kAmple);
+  EXPECT_TRUE(append(1));
+}
+
+TEST_F(BorrowingFollowersTest, LargeErasureDoesNotBlockTrims) {
+  wire::Request request;
+  request.mutable_erase()->set_stream(stream);
+  // This selects every other record.
+  for (std::uint32_t i = 0; i < kRecords; ++i) request.mutable_erase()->add_offsets(1);
+  EXPECT_TRUE(commits(request));
+  expect_trim_commits();
+}
+
 // Truncating the log needs a new segment.
 TEST_F(ClusterTest, TruncationWaitsForDiskSpace) {
   serve();
