@@ -132,7 +132,7 @@ class DiskSpaceGuard {
   [[nodiscard]] bool is_paced(const raft::Message& message) const;
   // Called when the log has no space for the entries of `message`. Keeps only the leading entries
   // that free space or are a new leader's no-op, provided that they fit into the reserve. Returns
-  // false if they do not.
+  // false if they do not, and then asks for a segment for them.
   bool keep_reclaiming_entries(raft::Message& message);
 
   const GroupId group_;

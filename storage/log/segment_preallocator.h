@@ -295,7 +295,7 @@ class SpareSegments {
   // The size that it would have on a disk with ample room.
   std::size_t planned_bytes_ = 0;
   bool short_of_space_ = false;
-  // kReplicated if that was requested during the current preallocation.
+  // kReplicated or kTrims if that was requested during the current preallocation.
   SpaceUse next_use_ = SpaceUse::kRecords;
   // True if not even a segment for trims could be made, until a preallocation succeeds.
   bool trims_refused_ = false;
