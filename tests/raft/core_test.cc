@@ -1,4 +1,4 @@
-// Tests the Raft core in a group with a single voter.
+// Tests the Raft core through its messages and output, mostly in a group with a single voter.
 
 #include <gtest/gtest.h>
 
@@ -312,6 +312,77 @@ TEST(Core, ReplyToStaleLeaderCarriesNoSession) {
   for (const Message& message : output.send_now) EXPECT_EQ(term_of(message), Term(4));
   EXPECT_EQ(std::get<AppendEntriesReply>(output.send_now[0].body).session, 0U);
   EXPECT_EQ(std::get<HeartbeatReply>(output.send_now[1].body).session, 0U);
+}
+
+// One of two voters, with the log of used_boot() compacted up to entry 5.
+class CoreWithPeer : public ::testing::Test {
+ protected:
+  static constexpr ReplicaId kPeer{.node = NodeId(3), .incarnation = NodeIncarnation(33)};
+  static constexpr LogId kEnd{.term = Term(3), .index = Index(9)};
+
+  static InitialState boot() {
+    InitialState state = used_boot();
+    state.configs.front().membership.voters.push_back(kPeer);
+    return state;
+  }
+  static AppendEntries append_at_end(Term term) {
+    Entry entry = batch(1);
+    entry.header.term = term;
+    entry.header.index = kEnd.index.next();
+    return {.term = term, .previous = kEnd, .entries = {entry}};
+  }
+  void SetUp() override { core.on_compacted({.term = Term(3), .index = Index(5)}); }
+  Output receive(MessageBody body) {
+    core.step({.from = kPeer, .to = kSelf, .body = std::move(body)});
+    return core.take_output();
+  }
+
+  Core core{{.pre_vote = false, .check_quorum = false}, boot()};
+};
+
+TEST_F(CoreWithPeer, RefusesEntriesFromLeaderOfEarlierTerm) {
+  receive(append_at_end(Term(3)));
+  EXPECT_EQ(core.last(), kEnd);
+  receive(append_at_end(Term(4)));
+  EXPECT_EQ(core.last().index, Index(10));
+}
+
+// The leader may have other entries at the indexes 8 and 9.
+TEST_F(CoreWithPeer, CommitsOnlyEntriesThatMatchTheLeader) {
+  receive(AppendEntries{
+      .term = Term(4), .previous = {.term = Term(3), .index = Index(7)}, .commit = Index(9)});
+  EXPECT_EQ(core.commit(), Index(7));
+}
+
+// The entry will be acknowledged after its flush, so it may yet be committed.
+TEST_F(CoreWithPeer, DeniesVoteToCandidateThatLacksUnflushedEntry) {
+  receive(append_at_end(Term(4)));
+  ASSERT_EQ(core.durable(), kEnd.index);
+  const auto vote_for = [this](Term term, LogId last) {
+    return receive(RequestVote{.term = term, .last = last}).persist->hard_state->vote;
+  };
+  EXPECT_EQ(vote_for(Term(5), kEnd), std::nullopt);
+  EXPECT_EQ(vote_for(Term(6), core.last()), kPeer);
+}
+
+TEST_F(CoreWithPeer, IgnoresSnapshotBelowCommitIndex) {
+  const Snapshot old{.id = {.term = Term(3), .index = Index(4)}, .membership = core.membership()};
+  const Output output = receive(InstallSnapshot{.term = Term(4), .snapshot = old});
+  EXPECT_FALSE(output.persist && output.persist->restore);
+  EXPECT_EQ(core.last(), kEnd);
+  EXPECT_EQ(core.commit(), Index(6));
+}
+
+// The previous leader may have committed the entries 7 to 9.
+TEST(Core, NewLeaderConfirmsNoReadBeforeItsNoOpIsCommitted) {
+  Core core = leader(used_boot());
+  ASSERT_TRUE(core.read_index());
+  const Output before = core.take_output();
+  EXPECT_TRUE(before.reads.empty());
+  core.on_persisted(before.persist->token);
+  const Output after = core.take_output();
+  ASSERT_EQ(after.reads.size(), 1U);
+  EXPECT_EQ(after.reads[0].index, Index(10));
 }
 
 TEST(CoreDeathTest, TokensCompleteInOrder) {

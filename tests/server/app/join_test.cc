@@ -48,7 +48,7 @@ class MemberWithoutQuorum final : public net::RequestHandler {
   std::atomic<bool> asked_ = false;
 };
 
-TEST(JoinCluster, RetriesAfterAnUnknownOutcome) {
+TEST(JoinCluster, UsesFreshIncarnationAndRetriesAfterAnUnknownOutcome) {
   const TemporaryDirectory temporary;
   const auto root = storage::open_posix_directory(temporary.path());
   ASSERT_TRUE(root);
@@ -63,6 +63,7 @@ TEST(JoinCluster, RetriesAfterAnUnknownOutcome) {
   std::string reported;
   JoinOptions how;
   how.endpoint = "127.0.0.1:" + std::to_string(server.port());
+  how.fresh = NodeIncarnation(77);
   how.report = [&reported](const std::string& text) { reported += text; };
   const auto joined = join_cluster(**root, how);
   server.stop();
@@ -70,6 +71,8 @@ TEST(JoinCluster, RetriesAfterAnUnknownOutcome) {
 
   ASSERT_TRUE(joined) << joined.error().describe();
   EXPECT_EQ(joined->bootstrap.node, NodeId(4));
+  // A node that has lost its disk must not pass for the member whose votes it has forgotten.
+  EXPECT_EQ(joined->bootstrap.incarnation, how.fresh);
   EXPECT_TRUE(reported.contains("did not confirm the request")) << reported;
 }
 

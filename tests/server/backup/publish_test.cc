@@ -85,6 +85,7 @@ class PublishTest : public ClusterTest {
     if (request.read_group().has_publish() && before_publish) std::exchange(before_publish, {})();
     net::CallResult result{
         .error = Error(Errc::kTimeout, "no node"), .response = {}, .payload = {}};
+    if (request.read_group().has_publish() && loses_publications) return result;
     for (std::size_t i = 0; i < 90 && result.error && result.error->may_retry(); ++i) {
       if (i > 2) cluster.advance(50 * kMillisecond);
       const auto answer = cluster.up(i % 3) ? cluster.call(i % 3, request) : std::nullopt;
@@ -178,6 +179,7 @@ class PublishTest : public ClusterTest {
   net::BackupOptions options{.bundle_bytes = 400, .sublist_bundles = 3};
   net::ClusterReader reader{[this](const wire::Request& request) { return ask(request); }};
   std::function<void()> before_publish;
+  bool loses_publications = false;
 };
 
 TEST_F(PublishTest, OffloadedRecordsSurviveExpiryAndAreNotCopiedAgain) {
@@ -227,6 +229,14 @@ TEST_F(PublishTest, UnchangedPublicationShutsOutEarlierVersion) {
   const schema::BundleList old = tier();
   ASSERT_TRUE(reader.publish(old, old));
   EXPECT_EQ(reader.publish(old, old).error().code(), Errc::kOtherHistory);
+}
+
+// Expiry after a complete backup would delete objects that the tier still names.
+TEST_F(PublishTest, BackupIsIncompleteIfItsPublicationFails) {
+  loses_publications = true;
+  const net::BackupResult made = back_up();
+  EXPECT_FALSE(made.complete());
+  EXPECT_THAT(net::missing_in(made.backup), HasSubstr("cannot publish to group 1"));
 }
 
 TEST_F(PublishTest, PausedBackupStartsAgainAfterItsObjectsWereDeleted) {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <variant>
@@ -16,6 +17,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -27,6 +29,8 @@
 #include "server/replica/leadership.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch_builder.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
@@ -274,6 +278,70 @@ TEST_F(ClusterTest, UncommittedTailIsTruncated) {
     ASSERT_TRUE(pending->has_value());
     EXPECT_EQ(code_of(*pending), Errc::kNotLeader);
   }
+}
+
+// The others may have deleted the key, and then compacted its tombstone away.
+TEST_F(ClusterTest, PartitionedFollowerServesNoCompactedShard) {
+  serve();
+  wire::Request create = create_request("table");
+  net::encode_config(net::ConfigChanges{{"cleanup.policy", "compact"}},
+                     *create.mutable_create_stream()->mutable_config());
+  const std::uint64_t table = cluster.make_stream(create, kData).value_or(0);
+  ASSERT_TRUE(settle());
+  const Bytes key = std::as_bytes(std::span("key"));
+  BatchBuilder builder;
+  ASSERT_TRUE(builder.add({.key = key, .value = key, .headers = {}}));
+  const std::size_t leader = *cluster.leader(kData);
+  cluster.call(leader, append_request(table, 0), builder.build(std::nullopt, Codec::kNone).value());
+  ASSERT_TRUE(settle());
+  const std::size_t follower = (leader + 1) % 3;
+  const auto batches = [&](std::uint64_t of) {
+    return cluster.call(follower, read_request(of, 0, 0))->response.read().batches_size();
+  };
+  EXPECT_EQ(batches(table), 1);
+  cluster.cut_off(follower);
+  cluster.advance(2 * kSecond);
+  EXPECT_EQ(batches(table), 0);
+  EXPECT_EQ(batches(stream), 1);
+}
+
+// The next backup begins after the cutoff, so no backup would contain such a record.
+TEST_F(ClusterTest, NothingIsAppendedBeforeTheCutoffOfABackupRead) {
+  serve();
+  const std::size_t leader = *cluster.leader(kData);
+  const std::int64_t cutoff = to_micros(cluster.node(leader).world.now.wall + 400 * kMillisecond);
+  wire::Request request;
+  request.mutable_read_group()->set_group(kData.value());
+  request.mutable_read_group()->mutable_batches()->set_until_us(cutoff);
+  ASSERT_EQ(message_of(cluster.call(leader, request)), "");
+  const auto next = cluster.call(leader, append_request(stream, 0), make_batch(1, std::nullopt));
+  EXPECT_GT(next->response.append().append_time_us(), cutoff);
+}
+
+TEST_F(ClusterTest, PartitionedLeaderFailsRequestForProducerId) {
+  serve();
+  const std::size_t leader = *cluster.leader(kMetaGroup);
+  cluster.cut_off(leader);
+  wire::Request request;
+  request.mutable_init_producer();
+  EXPECT_NE(code_of(cluster.call(leader, request)), Errc{});
+  EXPECT_EQ(cluster.node(leader).host().pending_counts().at(kMetaGroup).producers_waiting, 0U);
+}
+
+TEST_F(ClusterTest, DeletingAStreamReleasesItsParkedReads) {
+  serve();
+  testing::SimNode& node = cluster.node(*cluster.leader(kData));
+  wire::Request read = read_request(stream, 0, 1);
+  read.mutable_read()->set_wait_ms(20'000);
+  const Pending waiting = node.send(read);
+  cluster.run();
+  ASSERT_EQ(node.host().pending_counts().at(kData).reads_parked, 1U);
+  wire::Request remove;
+  remove.mutable_delete_stream()->set_name("app");
+  ASSERT_EQ(message_of(cluster.call(*cluster.leader(kMetaGroup), remove)), "");
+  cluster.advance(2 * kSecond);
+  EXPECT_TRUE(waiting->has_value());
+  EXPECT_EQ(node.host().pending_counts().at(kData).reads_parked, 0U);
 }
 
 TEST_F(ClusterTest, PartitionedLeaderRejectsLinearizableRead) {

@@ -10,15 +10,25 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
+#include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
+#include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/messages.h"
+#include "server/access/caller.h"
+#include "server/group/data/data_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/service/call.h"
+#include "server/state/shard/shard_state.h"
 #include "storage/format/record_batch.h"
 #include "tests/server/batches.h"
 #include "tests/server/move_fixture.h"
@@ -108,11 +118,58 @@ class Moves : public ::testing::Test {
     request.mutable_trim()->set_before_offset(before);
     return ask(request);
   }
+  [[nodiscard]] ShardKey section_key(std::uint32_t number) const {
+    return net::stored_key({.stream = StreamId(stream), .shard = ShardNumber(0)}, number);
+  }
+  // A section of shard 0 in the leader's state, or null. It is valid until the cluster runs again.
+  const Shard* section(GroupId of, std::uint32_t number) {
+    const Shard* found = nullptr;
+    EXPECT_TRUE(cluster.node(leader(of)).host().router().on_group(of, [&](DataGroup& data) {
+      found = data.state().find(section_key(number));
+    }));
+    cluster.run();
+    return found;
+  }
+  // Delivers a late copy of the command that opened section 1.
+  void repeat_handover() {
+    const Shard& sealed = *section(first, 0);
+    const Payload command = encode_take_shard(section_key(1), sealed, sealed.successor->after);
+    wire::Request request;
+    request.set_group(other.value());
+    request.mutable_section()->set_command(true);
+    const testing::Pending reply =
+        cluster.node(leader(other))
+            .send_as(Caller::node(), request, {command.bytes().begin(), command.bytes().end()});
+    inner().advance(kSecond);
+    EXPECT_TRUE(reply->has_value());
+    EXPECT_EQ(code_of(*reply), Errc{});
+  }
+  // Starts a move, and keeps its seal from the followers until the next cluster.on_deliver().
+  void move_until_seal_is_proposed() {
+    cluster.on_deliver([this](const net::PeerMessage& message) {
+      const auto* const raft = std::get_if<raft::Message>(&message.body);
+      const auto* const sent =
+          raft != nullptr ? std::get_if<raft::AppendEntries>(&raft->body) : nullptr;
+      if (message.group != first || sent == nullptr || sent->entries.empty()) return true;
+      sealing = sealing || sent->entries.back().header.kind == EntryKind::kCommand;
+      return !sealing;
+    });
+    cluster.node(leader(kMetaGroup)).send(testing::move_request("app", 0, other));
+    for (int i = 0; i < 500 && !sealing; ++i) inner().advance(10 * kMillisecond);
+    ASSERT_TRUE(sealing);
+  }
+  // Appends with a clock that is ahead of the other group's, and returns the append time.
+  std::int64_t append_with_clock_ahead() {
+    EXPECT_NE(leader(first), leader(other));
+    cluster.node(leader(first)).world.now.wall += 450 * kMillisecond;
+    return append(1).append_time_us();
+  }
 
   testing::SimCluster cluster;
   std::optional<testing::InternalClients> clients;
   std::uint64_t stream = 0;
   GroupId first, other;
+  bool sealing = false;
 };
 
 TEST_F(Moves, ShardMovedAwayAndBackIsReadAsOneSequence) {
@@ -201,6 +258,98 @@ TEST_F(Moves, AppendsContinueBeforeMetadataIsUpdated) {
   inner().loses = [](const wire::Request&) { return false; };
   inner().advance(3 * kSecond);
   EXPECT_EQ(group(), other);
+}
+
+TEST_F(Moves, NeitherGroupAcceptsRecordsWhileTheSealIsUncommitted) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  ASSERT_NO_FATAL_FAILURE(move_until_seal_is_proposed());
+  const testing::Pending late =
+      cluster.node(leader(first))
+          .send(testing::append_request(stream, 0), testing::make_batch(1, std::nullopt));
+  inner().advance(kSecond / 10);
+  EXPECT_EQ(section(other, 1), nullptr);
+  cluster.on_deliver(nullptr);
+  inner().advance(3 * kSecond);
+  EXPECT_NE(code_of(*late), Errc{});
+  EXPECT_EQ(append_in(other, 1).response.append().base_offset(), 0U);
+  EXPECT_THAT(bases(0), ElementsAre(0));
+}
+
+TEST_F(Moves, ReconcilerKeepsSectionThatMetadataDoesNotListYet) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(2);
+  inner().loses = [](const wire::Request& request) { return request.group() == 0; };
+  ASSERT_EQ(code_of(move(other)), Errc::kUnknownOutcome);
+  ASSERT_EQ(append_in(other, 1).response.append().base_offset(), 2U);
+  cluster.node(leader(other)).host().router().on_meta([](MetaGroup& meta) {
+    meta.reconcile_soon();
+  });
+  inner().advance(2 * kSecond);
+  EXPECT_EQ(append_in(other, 1).response.append().base_offset(), 3U);
+}
+
+TEST_F(Moves, LateHandoverDoesNotResetSection) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(3);
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  append(2);
+  repeat_handover();
+  EXPECT_EQ(append(1).base_offset(), 5U);
+}
+
+TEST_F(Moves, EmptySectionIsKeptSoThatLateHandoverCannotReopenIt) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  for (int i = 0; i < 2; ++i) {
+    append(2);
+    ASSERT_NO_FATAL_FAILURE(bounce());
+  }
+  trim(4);
+  inner().advance(5 * kSecond);
+  ASSERT_EQ(route().oldest(ShardNumber(0)).number, 2U);
+  ASSERT_NE(section(first, 0), nullptr);
+  ASSERT_NE(section(other, 1), nullptr);
+  repeat_handover();
+  EXPECT_TRUE(section(other, 1)->successor);
+  EXPECT_EQ(section(other, 1)->next, Offset(4));
+}
+
+TEST_F(Moves, RetentionLeavesNoHoleWhileTheOlderGroupIsDown) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(2);
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  append(2);
+  cluster.on_deliver([this](const net::PeerMessage& message) { return message.group != first; });
+  wire::Request request;
+  request.mutable_change_stream()->set_name("app");
+  request.mutable_change_stream()->set_retention_ms(1000);
+  ask(request);
+  inner().advance(30 * kSecond);
+  EXPECT_EQ(section(other, 1)->start.value(), 2U);
+  cluster.on_deliver(nullptr);
+  inner().advance(30 * kSecond);
+  EXPECT_EQ(offsets().start_offset(), 4U);
+}
+
+TEST_F(Moves, AppendTimesIncreaseAlthoughTheNewGroupsClockIsBehind) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const std::int64_t before = append_with_clock_ahead();
+  ASSERT_TRUE(move(other).response.shards().move().moved());
+  EXPECT_GT(append(1).append_time_us(), before);
+}
+
+// Otherwise a merged tail would reorder the records of a key that moves to the added shard.
+TEST_F(Moves, AddedShardBeginsAfterTheRecordsOfShardZero) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const std::int64_t before = append_with_clock_ahead();
+  wire::Request request;
+  request.mutable_change_stream()->set_name("app");
+  request.mutable_change_stream()->set_shards(2);
+  ASSERT_EQ(code_of(ask(request)), Errc{});
+  inner().advance(kSecond / 10);
+  ASSERT_EQ(group(1), other);
+  const ServiceReply added = inner().call(leader(other), testing::append_request(stream, 1),
+                                          testing::make_batch(1, std::nullopt));
+  EXPECT_GT(added.response.append().append_time_us(), before);
 }
 
 TEST_F(Moves, TrimSpansSectionsAndAllowsFurtherMoves) {

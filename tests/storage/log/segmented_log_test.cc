@@ -468,6 +468,16 @@ TEST_F(Segmented, RejectsSegmentWithWrongFileName) {
   expect_refused(segment_file_name(SegmentId(2)));
 }
 
+TEST_F(Segmented, TruncatedBatchesReturnNeitherFromTheCacheNorAfterAPowerCut) {
+  for (int i = 0; i < 4; ++i) ASSERT_TRUE(world_.append_to(shard_key(0), 300));
+  ASSERT_TRUE(world_.truncate(2));
+  flush();
+  ASSERT_TRUE(world_.append_to(shard_key(0), 300));
+  flush();
+  EXPECT_EQ(difference(world_.log(), world_.model), "");
+  EXPECT_EQ(after_power_cut(), "");
+}
+
 // The last of several writes is torn, and no later frame proves that it was flushed.
 class TornEnd : public Segmented {
  protected:
@@ -493,6 +503,16 @@ TEST_F(TornEnd, IsTruncatedAboveProvenDurableIndex) {
   EXPECT_EQ(world_.log().last().index, Index(3));
   ASSERT_TRUE(world_.report().torn.has_value());
   EXPECT_EQ(world_.report().torn->position, last_at_);
+}
+
+TEST_F(TornEnd, IsTruncatedIfOnlyThePayloadIsTorn) {
+  std::vector<std::byte> bytes = disk_.contents(active_);
+  // This repairs the header.
+  bytes[last_at_ + kEnvelopeBytes] ^= std::byte{1};
+  bytes[last_at_ + kEnvelopeBytes + kEntryHeaderBytes + 200] ^= std::byte{1};
+  disk_.put(active_, bytes);
+  ASSERT_TRUE(world_.open().has_value());
+  EXPECT_EQ(world_.log().last().index, Index(3));
 }
 
 TEST_F(TornEnd, IsCorruptionIfEntryIsProvenDurable) {
