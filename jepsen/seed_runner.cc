@@ -294,7 +294,8 @@ std::string_view detected_by(const MutantDescription& line, const FailedSeed& fa
 
 namespace {
 
-// Runs the mutant's listed seed and then `seeds`, until one of them detects it.
+// Runs the mutant's listed seed and then `seeds`, until one of them detects it. A mutant with a
+// directed test gets only its listed seed.
 MutantResult search_for(const MutantDescription& line, std::vector<std::uint64_t> seeds,
                         SeedRunnerOptions options) {
   const auto shows = [&line](const FailedSeed& failed) {
@@ -305,6 +306,7 @@ MutantResult search_for(const MutantDescription& line, std::vector<std::uint64_t
   options.quiet = true;
   options.only_lifecycle = line.lifecycle;
   options.tier = line.tier;
+  if (!line.test.empty()) seeds.clear();
   if (line.seed != 0) seeds.insert(seeds.begin(), line.seed);
   MutantResult result{.report = run_seeds(seeds, options)};
   for (const FailedSeed& failed : result.report.failed) {
@@ -313,6 +315,30 @@ MutantResult search_for(const MutantDescription& line, std::vector<std::uint64_t
     if (!shows(failed)) ++result.others;
   }
   return result;
+}
+
+// Seeds by the values of `only_lifecycle` and `tier` with which they ran.
+using SeedsByMode = std::map<std::pair<bool, bool>, std::set<std::uint64_t>>;
+
+// A run has detected a mutant only if it passes without it. The mode is part of the run. Fills in
+// only `seeds`, `failed` and `interrupted`.
+SeedRunnerReport run_without_mutant(const SeedsByMode& detecting, SeedRunnerOptions options) {
+  options.seconds_max = 0;
+  SeedRunnerReport all;
+  for (const auto& [mode, seeds] : detecting) {
+    options.only_lifecycle = mode.first;
+    options.tier = mode.second;
+    const SeedRunnerReport report = run_seeds({seeds.begin(), seeds.end()}, options);
+    if (!report.failed.empty() && (options.only_lifecycle || options.tier)) {
+      fmt::print("  the last {} ran with{}{}\n", report.failed.size(),
+                 options.only_lifecycle ? " --lifecycle" : "", options.tier ? " --tier" : "");
+    }
+    all.seeds += report.seeds;
+    all.failed.insert(all.failed.end(), report.failed.begin(), report.failed.end());
+    all.interrupted = report.interrupted;
+    if (all.interrupted) break;
+  }
+  return all;
 }
 
 }  // namespace
@@ -324,26 +350,28 @@ int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& opti
   seeds.insert(seeds.end(), slow.begin(), slow.end());
   std::size_t shown = 0;
   std::size_t directed = 0;
-  std::set<std::uint64_t> detecting;
+  SeedsByMode detecting;
   fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed",
              "detected by", kKillerColumns, "expected: one of");
   for (const MutantDescription& line : kMutantList) {
-    if (!line.test.empty()) {
+    const bool has_test = !line.test.empty();
+    if (has_test) {
       fmt::print("{:<33} left to the test {}\n", line.name, line.test);
       ++directed;
-      continue;
+      if (line.seed == 0) continue;
     }
     const MutantResult run_mutant = search_for(line, seeds, options);
     if (run_mutant.report.interrupted) return report_interruption(shown);
-    print_row(line, run_mutant);
-    if (run_mutant.shown != nullptr) {
-      ++shown;
-      detecting.insert(run_mutant.shown->seed);
+    const bool detected = run_mutant.shown != nullptr;
+    if (detected) detecting[{line.lifecycle, line.tier}].insert(run_mutant.shown->seed);
+    if (has_test) {
+      fmt::print("  seed {} {} detects it\n", line.seed, detected ? "also" : "no longer");
+      continue;
     }
+    print_row(line, run_mutant);
+    if (detected) ++shown;
   }
-  SeedRunnerOptions clean = options;
-  clean.seconds_max = 0;
-  const SeedRunnerReport control = run_seeds({detecting.begin(), detecting.end()}, clean);
+  const SeedRunnerReport control = run_without_mutant(detecting, options);
   if (control.interrupted) return report_interruption(shown);
   const std::size_t survived = kMutantList.size() - shown - directed;
   fmt::print(

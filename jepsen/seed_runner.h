@@ -53,9 +53,10 @@ struct SeedRunnerOptions {
 [[nodiscard]] std::string_view detected_by(const MutantDescription& line, const FailedSeed& failed);
 
 // For each mutant without a directed test, runs its listed seed and then `seeds` until one of its
-// expected checks fails or `options.seconds_max` has passed. Then runs the detecting seeds without
-// a mutant; they must pass. Prints a table. Returns 0 if every mutant was killed (detected) and the
-// control runs are clean; otherwise kInterrupted or a Verdict exit code.
+// expected checks fails or `options.seconds_max` has passed. For the others, runs only the listed
+// seed, which need not detect the mutant. Then runs the detecting seeds without a mutant; they must
+// pass. Prints a table. Returns 0 if every mutant was killed (detected) and the control runs are
+// clean; otherwise kInterrupted or a Verdict exit code.
 [[nodiscard]] int kill_mutants(std::vector<std::uint64_t> seeds, const SeedRunnerOptions& options);
 
 }  // namespace lignum::jepsen
