@@ -24,7 +24,8 @@ struct MutantDescription {
   // A seed that has detected it, or 0. It is tried first, but may fail to detect it once the
   // simulation has changed.
   std::uint64_t seed = 0;
-  // For a bug that the simulator practically never reaches: the directed test that detects it.
+  // For a bug that the simulator reaches rarely or never: the directed test that detects it. The
+  // simulator then runs only `seed`, and need not detect the bug.
   std::string_view test{};
   // The search runs only the scenario with small disks, as `jepsen sim --lifecycle` does.
   bool lifecycle = false;
