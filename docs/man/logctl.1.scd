@@ -41,7 +41,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *sso* *add*|*set*|*ls*|*rm*++
 *logctl* *audit* [_FILTER_...]++
 *logctl* *audit* *verify* [*--head* _HEAD_]++
-*logctl* *backups* *create*|*ls*|*verify*|*delete* _URL_++
+*logctl* *backups* *create*|*ls*|*verify*|*delete*|*resume-expiry* _URL_++
 *logctl* *backups* *create-key*++
 *logctl* *login* [*--sso* _ADDRESS_] [_CONTEXT_]++
 *logctl* *logout* [_CONTEXT_]++
