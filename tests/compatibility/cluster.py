@@ -153,6 +153,17 @@ class Cluster(contextlib.ExitStack):
     def json(self, *words, **options):
         return json_lines(self.logctl(*words, "-o", "json", **options))
 
+    def lasting_json(self, *words, **options):
+        """Like json(), but without the users of single sign-on, who expire."""
+        return [line for line in self.json(*words, **options) if words[0] != "users" or not line.get("provider")]
+
+    def jwt_login(self, path):
+        return ["--jwt-file", path, f"--cluster-key={self.json('sso', 'ls')[0]['cluster_key']}"]
+
+    def offloaded_records(self, stream):
+        return sum(shard.get("tier", {}).get("offloaded_records", 0)
+                   for shard in self.json("streams", "describe", stream)[0]["shards"])
+
     def spawn(self, *words, login=None, **options):
         process = subprocess.Popen(self.command(*words, login=login), cwd=self.directory, text=True,
                                    **options)

@@ -7,16 +7,38 @@ record.py describes the files.
 """
 
 import json
+import os
 import pathlib
 import shutil
 import sys
 import tempfile
+import time
 import unittest
+import unittest.mock
 
-from cluster import FOLLOWED_FILE, GOLDEN, Cluster, contents_of, json_lines, output_of, run, runnable
+from cluster import FOLLOWED_FILE, GOLDEN, Cluster, contents_of, json_lines, output_of, run, runnable, wait_until
 
 PROGRAMS = runnable(pathlib.Path(sys.argv.pop(1)).resolve())
 LOGIN = ["--login-file", "login"]
+# libfaketime would also shift the absolute deadlines of Asio's monotonic timerfd, and so stall reactors.
+EARLIER_CLOCK = """
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+int clock_gettime(clockid_t clock, struct timespec* now) {
+  const int result = syscall(SYS_clock_gettime, clock, now);
+  if (clock == CLOCK_REALTIME) now->tv_sec -= AGE_SECONDS;
+  return result;
+}
+
+time_t time(time_t* out) {
+  struct timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  if (out) *out = now.tv_sec;
+  return now.tv_sec;
+}
+"""
 
 
 def recorded_part(actual, recorded):
@@ -49,9 +71,12 @@ class Backups:
             self.assertEqual(recorded_part(line, wanted), wanted, f"line {number + 1} of {what}")
         self.assertEqual(len(actual), len(recorded), f"lines of {what}")
 
+    def check_outputs(self, outputs):
+        for each in outputs:
+            self.assert_lines(self.cluster.lasting_json(*each["command"], login=LOGIN), each["output"], each["command"])
+
     def check_contents(self):
-        for each in self.expected["outputs"]:
-            self.assert_lines(self.cluster.json(*each["command"], login=LOGIN), each["output"], each["command"])
+        self.check_outputs(self.expected["outputs"])
         self.cluster.logctl("audit", "verify", "--head", self.expected["audit_head"])
 
     def check_appends(self):
@@ -65,14 +90,14 @@ class Backups:
                 last = self.cluster.json("tail", name, "-n", "1")[0]
                 self.assertEqual((last["offset"], last["msg"]), (end, "appended"), name)
 
-    def check_backup(self, name, verify_flags=(), restore_flags=()):
+    def check_backup(self, name, verify_flags=(), restore_flags=(), node_flags=()):
         token = shutil.copy(self.directory / "node1/data/token", self.directory)
         shutil.rmtree(self.directory / "node1/data")
         output_of(run(PROGRAMS / "logctl", *LOGIN, "backups", "verify", self.directory / name,
                       *verify_flags, cwd=self.directory))
         output_of(run(PROGRAMS / "logd", "restore", self.directory / name, "--data", "node1/data",
                       "--token-file", token, "--old-cluster-is-gone", *restore_flags, cwd=self.directory))
-        self.start(1, "--audit-retention", "forever")
+        self.start(1, "--audit-retention", "forever", *node_flags)
         self.check_contents()
         self.check_appends()
 
@@ -95,9 +120,9 @@ class Prerelease(Backups):
 
 
 class Release(Backups):
-    def start_nodes(self):
+    def start_nodes(self, *flags):
         # Without compression, the searches also read the recorded search indexes.
-        self.start(3, "--config", self.directory / "logd.toml", "--compress-segments=false")
+        self.start(3, "--config", self.directory / "logd.toml", "--compress-segments=false", *flags)
 
     def verify_nodes(self):
         """Returns the kinds of findings in the data directories."""
@@ -163,10 +188,108 @@ class Release(Backups):
         output_of(run(PROGRAMS / "logd", "check-config", "--config", self.directory / "logd.toml"))
 
 
+class Level2(Release):
+    """The releases since 1.1."""
+
+    def start_nodes(self):
+        super().start_nodes("--backup-url", self.directory / "tier")
+        # A backup does not have the times of trims.
+        self.check_outputs(self.expected["trims"])
+
+    def check_contents(self):
+        super().check_contents()
+        for path, reply in self.expected["replies"].items():
+            self.assert_lines([json.loads(self.cluster.https(path))], [reply], path)
+        for stream, count in self.expected.get("offloaded", {}).items():
+            self.assertEqual(self.cluster.offloaded_records(stream), count, stream)
+
+    def check_backup(self, name, verify_flags=(), restore_flags=()):
+        if name != "tier":
+            shutil.rmtree(self.directory / "tier")
+        key = ["--backup-key-file", self.directory / "backup.key"] if restore_flags else []
+        super().check_backup(name, verify_flags, restore_flags, ["--backup-url", self.directory / name, *key])
+
+    def test_commands_are_replayed(self):
+        for node in self.directory.glob("node?"):
+            for name in "state", "snapshots":
+                shutil.rmtree(node / "data" / name)
+            (node / "earlier-snapshots").rename(node / "data/snapshots")
+        self.start_nodes()
+        self.check_contents()
+
+    def test_tier_is_restored(self):
+        self.check_backup("tier")
+
+    def test_untiered_backup_is_restored(self):
+        self.expected = self.expected["untiered"]
+        self.check_backup("untiered")
+
+    def test_tier_survives_new_backups_and_expiry(self):
+        tier = self.directory / "tier"
+        # Expiry spares new objects.
+        for path in tier.glob("*/data/*"):
+            os.utime(path, (1, 1))
+        self.start_nodes()
+        done = self.cluster.run("backups", "create", tier, "--retention", "1ms")
+        output_of(done)
+        self.assertRegex(done.stderr, r"deleted \d+ old backup")
+        self.cluster.logctl("backups", "verify", tier)
+        self.check_contents()
+
+    def test_retention_marker_stops_the_default_expiry(self):
+        self.start(3, "--backup-url", self.directory / "tier", "--backup-interval", "3s")
+        wait_until(lambda: any("has been longer than the default" in (node.directory / "log").read_text()
+                               for node in self.cluster.nodes), "a node declines to expire backups")
+
+    def test_ingest_rules_apply(self):
+        self.start_nodes()
+        for phase in self.expected["phases"]:
+            self.cluster.logctl("streams", "create", f"web-{phase}")
+            self.cluster.https(f"/v1/streams/web-{phase}/records", b"healthz\npin=1234\n")
+            self.assertRegex(self.cluster.logctl("read", f"web-{phase}", "-o", "raw"), r"\Apin=[^\d\n]+\n\Z")
+
+    def set_clock_back(self):
+        """Lets the programs of this test continue at the end of the recording."""
+        compiler = next(pathlib.Path("/usr/bin").glob("clang-[0-9]*"), None)
+        sanitized = b"__sanitizer_print_stack_trace" in (PROGRAMS / "logd").read_bytes()
+        if not compiler or sanitized or "libc.so" not in run("ldd", PROGRAMS / "logd").stdout:
+            self.skipTest("needs clang, and dynamically linked programs without a sanitizer")
+        library = self.directory / "clock.so"
+        output_of(run(compiler, f"-DAGE_SECONDS={int(time.time() - self.expected['time'])}", "-shared", "-fPIC",
+                      "-o", library, "-xc", "-", stdin=EARLIER_CLOCK))
+        self.enterContext(unittest.mock.patch.dict(os.environ, LD_PRELOAD=str(library)))
+
+    def test_state_that_expires_is_kept_until_then(self):
+        self.set_clock_back()
+        self.start_nodes()
+        for each in self.expected["rule_states"]:
+            self.check_series(each["command"], each["series"])
+        # The token claims the role "former" too, which the user's newest token lacked.
+        for phase in self.expected["phases"]:
+            user = self.cluster.logctl("whoami", login=self.cluster.jwt_login(f"{phase}.jwt"))
+            self.assertEqual([role in user for role in ("staff", "current", "former")], [True, True, False], user)
+
+    def check_series(self, command, series):
+        def status():
+            return self.cluster.json(*command)[0]["status"]
+
+        wait_until(lambda: status()["last_evaluation"], "the rule's state is loaded")
+        loaded = status()["last_evaluation"]
+        wait_until(lambda: (status()["last_evaluation"] or "") > loaded, "the rule is evaluated")
+        self.assert_lines(status()["series"], series, command)
+
+
+def tests_of(golden):
+    if golden.parent.name == "pre-1.0":
+        return Prerelease
+    # The version cannot tell, because a build has that of the last release until the next one.
+    return Level2 if "tier/" in output_of(run("tar", "-tf", golden)).split() else Release
+
+
 def load_tests(loader, suite, _):
-    for golden in sorted(GOLDEN.glob("*/*.tar.xz")):
+    for golden in sorted(pathlib.Path(os.environ.get("LIGNUM_GOLDEN", GOLDEN)).glob("*/*.tar.xz")):
         version = golden.parent.name
-        tests = Prerelease if version == "pre-1.0" else Release
+        tests = tests_of(golden)
         name = f"{version}-{golden.name.removesuffix('.tar.xz')}"
         suite.addTests(loader.loadTestsFromTestCase(
             type(name, (tests, unittest.TestCase), {"golden": golden, "maxDiff": None})))

@@ -1,16 +1,24 @@
 #!/usr/bin/env -S python3 -B
 """Records the golden files of a release, which golden_test.py gives to every later build.
 
-    tests/compatibility/record.py build/dev/bin [--force]
+    tests/compatibility/record.py build/dev/bin [--force] [--output DIRECTORY]
 
 It writes golden/VERSION/ARCHITECTURE.tar.xz, which contains:
 
-    node1, node2, node3   the data directories of a cluster that was killed under load
-    plain, encrypted      two backups from just before that load, and backup.key
+    node1, node2, node3   the data directories of a cluster that was killed under load, and
+                          earlier snapshot files of them (since 1.1)
+    tier                  its backup location, with the only copy of the offloaded records (since 1.1)
+    plain, encrypted      two backups from just before that load, and backup.key (format 2 since 1.1)
+    untiered              a backup of format 1, from before any stream was tiered (since 1.1)
     expected.json         logctl commands with their output, and other expected results
-    logd.toml, contexts.toml, login, cursor, positions.json, followed.log
+    logd.toml, contexts.toml, login, cursor, positions.json, followed.log, *.jwt
 
-Nothing in it may expire. Extend it when a release stores something new.
+Nothing in it may expire, except what no setting can keep: the users of single sign-on, and the states
+of rules. Those are checked with the clock set back.
+
+Extend it when a release stores something new. Create that both before and after the restart in fill(),
+so that it is in the snapshot files as well as in the logs. To try a change, record with --output, and
+give golden_test.py that directory in LIGNUM_GOLDEN.
 """
 
 import argparse
@@ -23,8 +31,15 @@ import sys
 import tarfile
 import tempfile
 import threading
+import time
 
-from cluster import FOLLOWED_FILE, GOLDEN, Cluster, architecture_of, json_lines, output_of, run, runnable, wait_until
+from cluster import (FOLLOWED_FILE, GOLDEN, HERE, Cluster, architecture_of, json_lines, output_of, run, runnable,
+                     wait_until)
+
+sys.path += [str(HERE.parent / "e2e"), str(HERE.parent / "server/kafka")]
+
+from admin import Admin  # noqa: E402
+from sso_test import SigningKey, base64url  # noqa: E402
 
 SETTINGS = """\
 groups = 2
@@ -32,6 +47,10 @@ seal_after = "1s"
 flush_threads = 2
 
 [audit]
+retention = "forever"
+
+[backup]
+interval = "36500d"
 retention = "forever"
 
 [streams]
@@ -45,11 +64,16 @@ memory = "256MiB"
 level = "info"
 """
 CENTURY_MS = 100 * 365 * 86_400_000
+# The suffixes of the objects that are created before and after the restart.
+PHASES = ["saved", "logged"]
 STREAMS = ["app", "grown", "moved", "trimmed", "table", "retried", "limited", "wide", "agent",
-           "agent-stateless"]
+           "agent-stateless", *(f"{kind}-{phase}" for kind in ("topic", "cut", "tiered") for phase in PHASES)]
+# What logctl does not print: sets, who may own rules, and which streams are topics or were dropped.
+PATHS = ["/v1/markers", "/v1/receivers",
+         "/v1/streams?names=true&only=app,topic-saved,topic-logged,dropped-saved,dropped-logged"]
 # Members that depend on the time, on the placement of shards or on the size of files.
 UNSTABLE = {"bytes", "group", "producers", "compaction", "lag_ms", "last_active", "last_used",
-            "status", "paused"}
+            "status", "paused", "tier", "epoch"}
 
 
 def stable(value):
@@ -124,6 +148,155 @@ def add_compacted_stream(cluster):
     append(cluster, "table", range(100, 105))
 
 
+def add_documents(cluster, phase):
+    """Adds every kind of document with all its fields, and removes one."""
+    objects = {
+        "policies": [{"name": f"{phase}-*", "shard_count": 2, "retention": "30d", "retention_bytes": "1GiB",
+                      "local_retention": "7d", "evict": "after:6h"}],
+        "ingest_rules": [{"name": f"mask-{phase}", "streams": [f"web-{phase}*"], "query": r'| mask "pin=(\d+)"'},
+                         {"name": f"drop-{phase}", "streams": [f"web-{phase}"], "query": "healthz", "drop": True}],
+        "searches": [{"name": phase, "owner": "ada", "streams": ["app", "agent*"], "query": "timeout", "since": "2h",
+                      "until": "1h", "by": "host", "columns": ["host", "code"], "description": "Größe",
+                      "viewers": ["shop"], "private": True}]}
+    cluster.logctl("apply", "-f", "-", "--set", phase, "--allow-data-loss", "--yes", stdin=json.dumps(objects))
+    cluster.logctl("policies", "add", "removed", "--shards", "3")
+    cluster.logctl("policies", "rm", "removed", "--yes")
+
+
+def add_rules(cluster, phase):
+    receiver = f"chat-{phase}"
+    cluster.logctl("receivers", "add", receiver, "--slack", "https://chat.example.com/hook")
+    cluster.logctl("receivers", "restrict", receiver, "--to", "shop")
+    cluster.logctl("alerts", "restrict", "--to", f"shop,staff-{phase}")
+    cluster.logctl("alerts", "add", f"computed-{phase}", "app",
+                   '_stream=app took>500ms | parse | mask "pin" | set env=prod | rename host as node'
+                   " | stats count() if (code>=500) as bad, count() as all by node"
+                   " | math bad / all as share | fields node, share",
+                   "--above", "1000000", "--samples", "3", "--keep-firing-for", "1h", "--notify", receiver,
+                   "--annotation", "summary={{ $value | humanize }}", "--owner", "shop", "--viewers", "developers")
+    cluster.logctl("alerts", "add", f"silent-{phase}", "app", "| stats count() by host", "--absent",
+                   "--window", "1h", "--forget-after", "7d")
+    cluster.logctl("metrics", "add", f"idle_{phase}", "limited", "--expire", "1d", "--viewers", "shop")
+
+
+def add_rule_states(cluster):
+    """Leaves series in __alerts that no evaluation can bring back, because their records are gone."""
+    def status(kind, name):
+        return cluster.json(kind, "describe", name)[0]["status"]
+
+    rules = {("alerts", "kept"): ["--window", "5s", "--keep-firing-for", "7d"],
+             ("alerts", "quiet"): ["--window", "5s", "--absent", "--forget-after", "7d"],
+             ("metrics", "seen"): ["--expire", "7d"]}
+    cluster.logctl("streams", "create", "watched")
+    for (kind, name), flags in rules.items():
+        cluster.logctl(kind, "add", name, "watched", "| stats count() by host", "--every", "5s", "--owner", "ada",
+                       *flags)
+    wait_until(lambda: all(status(*rule)["last_evaluation"] for rule in rules), "the rules are evaluated")
+    cluster.logctl("append", "watched", stdin="host=a\nhost=a\nhost=b\n")
+    wait_until(lambda: status("alerts", "quiet")["firing_count"] == 2, "the hosts are silent")
+    silent = status("alerts", "quiet")["last_evaluation"]
+    wait_until(lambda: all(status(*rule)["last_evaluation"] >= silent for rule in rules), "all rules have caught up")
+    cluster.logctl("streams", "trim", "watched/0", "--before", "3", "--yes")
+    states = [{"command": [kind, "describe", name], "series": status(kind, name)["series"]} for kind, name in rules]
+    assert all(len(each["series"]) >= 2 for each in states), states
+    return states
+
+
+def add_single_sign_on(cluster, phase):
+    """Logs a user in with two tokens, and leaves a third that is older and claims more roles."""
+    issuer = f"https://{phase}.example.com"
+    with tempfile.TemporaryDirectory() as temporary:
+        key = SigningKey(pathlib.Path(temporary), "key")
+        keys, secret = key.file.with_name("keys.json"), key.file.with_name("secret")
+        keys.write_text(json.dumps({"keys": [key.jwk]}))
+        secret.touch(0o600)
+        secret.write_text("golden")
+        cluster.logctl("sso", "add", phase, "--issuer", issuer, "--audience", "lignum", "--jwks-file", keys,
+                       "--client-id", "web", "--client-secret-file", secret, "--client-auth", "post",
+                       "--device-client-id", "cli", "--device-client-secret-file", secret)
+        for role, match in ("staff", "email=*@example.com"), ("current", "groups=current"), ("former", "groups=former"):
+            cluster.logctl("roles", "add", f"{role}-{phase}", "--read", role, "--match", f"{phase}:{match}")
+        now = int(time.time())
+        for age, groups in enumerate([["current"], [], ["current", "former"]]):
+            claims = {"iss": issuer, "aud": "lignum", "sub": "eve", "iat": now - age, "exp": now + 86_400,
+                      "email": "eve@example.com", "email_verified": True, "groups": groups}
+            signed = ".".join(base64url(json.dumps(part).encode()) for part in ({"alg": "ES256", "kid": "key"}, claims))
+            token = cluster.directory / f"{phase}.jwt"
+            token.touch(0o600)
+            token.write_text(f"{signed}.{base64url(key.sign('ES256', signed.encode()))}")
+            if "former" not in groups:
+                cluster.logctl("whoami", login=cluster.jwt_login(token))
+
+
+def add_topics(cluster, phase):
+    """Creates two streams through Kafka, and deletes one by its ID, which drops its shard for good."""
+    node, authority = cluster.nodes[0], cluster.directory / "ca.pem"
+    authority.write_text(cluster.logctl("cluster", "certificate"))
+    kafka = Admin(node.endpoint, "ada", cluster.key(), authority, host=node.http_host)
+    with kafka.file:
+        for topic in f"topic-{phase}", f"dropped-{phase}":
+            assert kafka.create(topic, {})[0] == 0
+            append(cluster, topic, range(5))
+        assert kafka.delete_by_id(f"dropped-{phase}") == 0
+
+
+def add_trim(cluster, phase):
+    """Returns a test of an alert whose first windows are skipped only if the trim's time is known."""
+    stream = f"cut-{phase}"
+    cluster.logctl("streams", "create", stream)
+    for _ in range(3):
+        # Each record needs an evaluation of its own.
+        time.sleep(2)
+        cluster.logctl("append", stream, stdin="line\n")
+    first, _, last = (each["append_time"] for each in cluster.json("read", stream))
+    cluster.logctl("streams", "trim", f"{stream}/0", "--before", "1", "--yes")
+    return ["alerts", "test", "--streams", stream, "--every", "1s", "--window", "1s", "--since", first, "--until", last]
+
+
+def add_level_2(cluster, phase):
+    """Adds what feature level 2 stores, except for the tier. Returns the command of add_trim()."""
+    for add in add_documents, add_single_sign_on, add_rules, add_topics:
+        add(cluster, phase)
+    return add_trim(cluster, phase)
+
+
+def offload(cluster, stream):
+    def is_offloaded():
+        cluster.logctl("backups", "create", cluster.directory / "tier")
+        return cluster.offloaded_records(stream) == sum(
+            shard["end_offset"] for shard in cluster.json("streams", "describe", stream)[0]["shards"])
+
+    wait_until(is_offloaded, f"{stream} is offloaded")
+
+
+def add_accepted_loss(cluster):
+    cluster.logctl("streams", "create", "lossy", "--local-retention", "0s")
+    append(cluster, "lossy", range(10))
+    offload(cluster, "lossy")
+    for path in cluster.directory.glob("tier/*/data/*"):
+        if path.read_bytes().startswith(b"LCOL"):
+            path.unlink()
+    cluster.logctl("backups", "create", cluster.directory / "tier", "--accept-loss", "--yes")
+    append(cluster, "lossy", range(10, 20))
+    offload(cluster, "lossy")
+
+
+def add_tiered_stream(cluster, phase):
+    """Leaves offloaded records, of which some are trimmed or erased, and local ones."""
+    stream = f"tiered-{phase}"
+    cluster.logctl("streams", "create", stream, "--shards", "2", "--local-retention", "0s")
+    append(cluster, stream, range(200))
+    # A bundle stores these batches whole.
+    append(cluster, stream, range(200, 220), "--compress", "zstd")
+    offload(cluster, stream)
+    cluster.logctl("streams", "set", stream, "--local-retention", "36500d")
+    cluster.logctl("streams", "trim", f"{stream}/0", "--before", "7", "--yes")
+    # The purge after an erasure would remove the logged commands from their segment.
+    if phase == "saved":
+        cluster.logctl("erase", stream, "--text", "/77 took", "--yes")
+    append(cluster, stream, range(220, 250))
+
+
 def add_clients(cluster):
     """Leaves consumers, a producer, agents, an alert and documents. Returns the producer's ID."""
     cluster.logctl("read", "app", "-n", "700", "--group", "billing")
@@ -152,6 +325,19 @@ def save_cursors(cluster):
             "after_time_cursor": [each for each in cluster.json("read", "wide") if each not in wide]}
 
 
+def outputs_of(cluster, commands):
+    outputs = [{"command": words, "output": stable(cluster.lasting_json(*words))} for words in commands]
+    assert all(each["output"] for each in outputs if each["command"] != ["read", "limited"])
+    return outputs
+
+
+def observe_settings(cluster):
+    kinds = ["users", "roles", "sso", "alerts", "metrics", "receivers", "policies", "searches", "ingest-rules"]
+    return {"outputs": outputs_of(cluster, [[kind, "ls"] for kind in kinds]),
+            "replies": {path: stable(json.loads(cluster.https(path))) for path in PATHS},
+            "audit_head": cluster.logctl("audit", "verify").split()[-1]}
+
+
 def observe(cluster):
     commands = [[*words, stream] for stream in STREAMS for words in (["read"], ["streams", "describe"])]
     commands += [["read", "app", "--query", "timeout host:web1"],
@@ -159,20 +345,24 @@ def observe(cluster):
                  ["read", "app", "--since", "2026-01-01T00:03:00Z", "--until", "2026-01-01T00:03:20Z"],
                  ["count", "app", "--by", "host,level"], ["count", "app", "--query", "timeout"],
                  ["consumers", "describe", "billing"], ["consumers", "describe", "archive"],
-                 *([name, "ls"] for name in ["users", "roles", "sso", "alerts", "receivers", "policies", "searches"])]
-    outputs = [{"command": words, "output": stable(cluster.json(*words))} for words in commands]
-    assert all(each["output"] for each in outputs if each["command"] != ["read", "limited"])
+                 ["read", "lossy", "--skip-gaps"], ["read", "tiered-*", "--query", "timeout host:web1"],
+                 ["read", "tiered-*", "--since", "2026-01-01T00:03:00Z", "--until", "2026-01-01T00:03:20Z"],
+                 ["count", "tiered-*", "--by", "host,level"], ["count", "tiered-*", "--query", "level:error"]]
+    outputs = outputs_of(cluster, commands)
     events = cluster.json("read", "__audit")
     outputs.append({"command": ["read", "__audit", "-n", str(len(events))], "output": events})
-    return {"outputs": outputs, "audit_head": cluster.logctl("audit", "verify").split()[-1]}
+    settings = observe_settings(cluster)
+    offloaded = {stream: cluster.offloaded_records(stream) for stream in STREAMS if stream.startswith("tiered")}
+    return settings | {"outputs": outputs + settings["outputs"], "offloaded": offloaded}
 
 
 def back_up(cluster):
     (cluster.directory / "backup.key").touch(0o600)
     (cluster.directory / "backup.key").write_text(cluster.logctl("backups", "create-key"))
-    for name, flags in ("plain", []), ("encrypted", ["--key-file", "backup.key"]):
-        (cluster.directory / name).mkdir()
-        cluster.logctl("backups", "create", cluster.directory / name, *flags)
+    for name, flags in ("tier", []), ("plain", []), ("encrypted", ["--key-file", "backup.key"]):
+        # The loss in "lossy" must be accepted for each location. Earlier backups would fail to verify.
+        cluster.logctl("backups", "create", cluster.directory / name, "--accept-loss", "--yes", "--retention", "1ms",
+                       *flags)
 
 
 def kill_under_load(cluster):
@@ -199,7 +389,10 @@ def file_map(cluster, node):
 
 def tear_tail(cluster, node):
     """Adds the start of a frame to an active segment. Only a power failure would tear it reliably."""
-    path, tail = [each for each in file_map(cluster, node) if each[1]["use"] == "zero_tail"][-1]
+    parts = {(path, part["use"]): part for path, part in file_map(cluster, node)}
+    # Manifests, and spare and sealed segments, have zeros too.
+    path, tail = [(path, part) for (path, use), part in parts.items()
+                  if use == "zero_tail" and (path, "entries") in parts and (path, "footer") not in parts][-1]
     with path.open("r+b") as segment:
         segment.seek(4096)
         frame = segment.read(min(100, tail["bytes"]))
@@ -219,6 +412,26 @@ def has_compressed_segment(group):
     return False
 
 
+def save_snapshot_files(cluster):
+    """Copies snapshot files from which the later commands can be replayed.
+
+    A group writes new ones after each trim, so the last ones cover all trims, offloads and drops.
+    """
+    def listing():
+        return {*cluster.directory.glob("node?/data/snapshots/*/*"), *cluster.directory.glob("node?/data/groups/*/*")}
+
+    # This makes the cleaner finish now. Later it would remove entries that the copies need.
+    for shard in "filler/0", "filler/1":
+        cluster.logctl("streams", "trim", shard, "--before", "1", "--yes")
+    files = None
+    while files != listing():
+        files = listing()
+        # The cleaner pauses for 5 seconds between its steps.
+        time.sleep(8)
+    for node in cluster.nodes:
+        shutil.copytree(node.data / "snapshots", node.directory / "earlier-snapshots")
+
+
 def fill(cluster):
     """Creates all state on a new cluster, and returns the expected results."""
     cluster.start(3)
@@ -226,34 +439,54 @@ def fill(cluster):
     add_access(cluster)
     add_streams(cluster)
     add_compacted_stream(cluster)
+    trims = [add_level_2(cluster, "saved")]
+    untiered = observe_settings(cluster)
+    untiered["outputs"] += outputs_of(cluster, [["read", stream] for stream in ("moved", "trimmed", "table")])
+    cluster.logctl("backups", "create", cluster.directory / "untiered")
+    # After the restart, the evaluator writes a checkpoint. Only those have the rules' recent events.
+    rule_states = add_rule_states(cluster)
+    add_accepted_loss(cluster)
+    add_tiered_stream(cluster, "saved")
     wait_for_segments(cluster, has_compressed_segment, "compressed segments")
     # A shutdown writes checkpoints and snapshot files. Later changes are only in the logs. Sealed
     # segments get search indexes in separate files if they are not compressed.
     for node in cluster.nodes:
         node.stop()
     for node in cluster.nodes:
-        node.flags = [*node.flags, "--compress-segments=false"]
+        node.flags = [*node.flags, "--compress-segments=false", "--seal-after", "off"]
         node.restart()
     cluster.wait_ready()
     append(cluster, "app", range(2000, 3500))
     # This seals the active segment of both groups, which has up to 1 MiB.
     cluster.logctl("streams", "create", "filler", "--shards", "2")
+    first, second = (shard["group"] for shard in cluster.json("streams", "describe", "filler")[0]["shards"])
+    if first == second:
+        cluster.logctl("shards", "move", "filler/0", "--to", str(3 - first))
     cluster.logctl("append", "filler", "--records", "--keep-shards", "--batch-size", "64KiB",
                    stdin="".join(json.dumps({"shard": n % 2, "msg": "x" * 50_000}) + "\n" for n in range(44)))
     wait_for_segments(cluster, lambda group: any(group.glob("*.index")), "search indexes")
-    return {"producer": add_clients(cluster), **save_cursors(cluster), **observe(cluster)}
+    save_snapshot_files(cluster)
+    trims.append(add_level_2(cluster, "logged"))
+    add_tiered_stream(cluster, "logged")
+    return {"phases": PHASES, "untiered": untiered, "trims": outputs_of(cluster, trims),
+            "rule_states": rule_states, "producer": add_clients(cluster), **save_cursors(cluster), **observe(cluster)}
 
 
 def record(programs, directory):
     (directory / "logd.toml").write_text(SETTINGS)
-    with Cluster(programs, directory, ["--config", directory / "logd.toml"]) as cluster:
+    for name in "tier", "plain", "encrypted", "untiered":
+        (directory / name).mkdir()
+    flags = ["--config", directory / "logd.toml", "--backup-url", directory / "tier"]
+    with Cluster(programs, directory, flags) as cluster:
         expected = fill(cluster)
         back_up(cluster)
         expected["acknowledged"] = kill_under_load(cluster)
+    expected["time"] = time.time()
     tear_tail(cluster, cluster.nodes[1])
     uses = {part["use"] for node in cluster.nodes for _, part in file_map(cluster, node)}
     assert uses >= {"compressed_segment", "search_index", "torn"}, uses
     assert all(any(node.data.glob("snapshots/*/snapshot-*")) for node in cluster.nodes)
+    assert any(directory.glob("tier/*/markers/retention"))
     (directory / "expected.json").write_text(json.dumps(expected, ensure_ascii=False), encoding="utf-8")
 
 
@@ -261,7 +494,7 @@ def archive(directory, path):
     def normalize(member):
         # The node recreates its reserve, which is 16 MiB of zeros. The others are not inputs.
         name = pathlib.PurePath(member.name).name
-        if name in ("reserve", "log", "LOG", "LOG.old", "lost.json") or name.endswith(".lock"):
+        if name in ("reserve", "log", "LOG", "LOG.old", "lost.json", "ca.pem") or name.endswith(".lock"):
             return None
         member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
         return member
@@ -275,10 +508,11 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("programs", type=pathlib.Path, help="the directory of logd and logctl")
     parser.add_argument("--force", action="store_true", help="replace the files of this version")
+    parser.add_argument("--output", type=pathlib.Path, default=GOLDEN, help="a directory to use instead of golden")
     arguments = parser.parse_args()
     architecture, _ = architecture_of(arguments.programs)
     programs = runnable(arguments.programs.resolve())
-    target = GOLDEN / output_of(run(programs / "logd", "--version")).split()[1] / f"{architecture}.tar.xz"
+    target = arguments.output / output_of(run(programs / "logd", "--version")).split()[1] / f"{architecture}.tar.xz"
     if target.exists() and not arguments.force:
         sys.exit(f"{target} exists; --force replaces it, but never do that for a published release")
     with tempfile.TemporaryDirectory() as temporary:

@@ -73,9 +73,9 @@ def take_sized(reply):
 
 
 class Admin(Connection):
-    def __init__(self, endpoint, user=None, key=None, authority=None, timeout=30):
+    def __init__(self, endpoint, user=None, key=None, authority=None, timeout=30, host="127.0.0.1"):
         """With a user, logs in over TLS; `authority` is the path of the cluster's certificate."""
-        opened = socket.create_connection(("127.0.0.1", int(endpoint.rpartition(":")[2])), timeout)
+        opened = socket.create_connection((host, int(endpoint.rpartition(":")[2])), timeout)
         if user:
             opened = ssl.create_default_context(cafile=authority).wrap_socket(
                 opened, server_hostname="localhost")
@@ -93,6 +93,15 @@ class Admin(Connection):
         reply.take("i")
         reply.text()
         return reply.take("h")[0], reply.text()
+
+    def delete_by_id(self, topic):
+        """Asks for the topic's ID, and deletes that. The name must be shorter than 127 bytes."""
+        name = bytes([len(topic) + 1]) + topic.encode()
+        metadata = self.ask(3, 12, b"\0\2" + bytes(16) + name + bytes(4)).read()
+        topic_id = metadata.partition(name)[2][:16]
+        reply = self.ask(20, 6, b"\0\2\0" + topic_id + pack("bib", 0, 30000, 0))
+        reply.read(max(reply.take("bibb")[3] - 1, 0) + len(topic_id))
+        return reply.take("h")[0]
 
     def _alter(self, key, topic, body, only_check):
         reply = self.ask(key, 0, array([b"\2" + text(topic) + body]) + pack("?", only_check))
