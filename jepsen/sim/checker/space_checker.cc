@@ -62,11 +62,14 @@ LogFileSizes measure_logs(const SimDisk& disk) {
   return sizes;
 }
 
-// Counts the records at the offsets [from, end) that were appended at or before `time`.
-std::uint64_t count_appended_by(const auto& records, Offset from, Offset end, WallTime time) {
+// Counts the records at the offsets [from, end) that were appended at or before `time`, and
+// sent at or before `sent`.
+std::uint64_t count_appended_by(const auto& records, Offset from, Offset end, WallTime time,
+                                MonotonicTime sent) {
   std::uint64_t count = 0;
   for (const auto& [offset, record] : records) {
-    if (offset >= from && offset < end && record.append_time <= time) ++count;
+    if (offset >= from && offset < end && record.append_time <= time && record.sent <= sent)
+      ++count;
   }
   return count;
 }
@@ -195,10 +198,14 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
       const auto* const route = table->find(key.stream);
       if (route == nullptr || route->evict_after_ms < 0) continue;
       // The records of a tiered stream are offloaded instead, and only once they are published.
-      const Offset end =
-          streams_[key.stream].tiered ? hosted->data()->state().offloadable_until(key) : shard.next;
-      bytes += streams_[key.stream].record_bytes *
-               count_appended_by(appended_[net::shard_of(key)], shard.local_from(), end, *horizon);
+      const bool tiered = streams_[key.stream].tiered;
+      const Offset end = tiered ? hosted->data()->state().offloadable_until(key) : shard.next;
+      // The streams of a group share one horizon, so it can pass records that are below their
+      // minimum age. check_start() verifies that those stay. An offload has no minimum age.
+      const Duration age = tiered ? Duration() : route->evict_after_ms * kMillisecond;
+      bytes += streams_[key.stream].record_bytes * count_appended_by(appended_[net::shard_of(key)],
+                                                                     shard.local_from(), end,
+                                                                     *horizon, world_.now() - age);
     }
   }
   return bytes;

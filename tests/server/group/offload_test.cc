@@ -252,6 +252,28 @@ TEST_F(OffloadTest, DiskLimitOffloadsPublishedRecordsAndDeletesNone) {
   }
 }
 
+TEST_F(OffloadTest, HorizonOfAnOffloadSparesOlderRecordsBelowTheirMinimumAge) {
+  serve();
+  set({.local_retention_ms = to_millis(kDay)});
+  wire::Request request = create_request("young");
+  request.mutable_create_stream()->set_evict_after_ms(to_millis(kMinute));
+  const StreamId young(clients->call(0, request).response.create_stream().stream().id());
+  clients->advance(kSecond);
+  const StreamId tiered = std::exchange(key.stream, young);
+  append(200);
+  key.stream = tiered;
+  append_and_publish(60);
+  cluster->node(0).host().disk_limit().set({.limit = 8 * kSegmentSize});
+  clients->advance(kSettle);
+  EXPECT_TRUE(shard().has_offloaded());
+  key.stream = young;
+  EXPECT_EQ(shard().start, Offset(0));
+  // Once they are old enough, only the excess is evicted, and not all below the earlier horizon.
+  clients->advance(kMinute);
+  EXPECT_GT(shard().start, Offset(0));
+  EXPECT_LT(shard().start, Offset(100));
+}
+
 // The group of a newer section asks for this if recovered metadata has forgotten the tiering.
 TEST_F(OffloadTest, EvictionOfAnOffloadedSectionFails) {
   serve();
