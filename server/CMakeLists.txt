@@ -207,14 +207,15 @@ lignum_library(lignum_http_formats
     http/otlp/otlp_logs.cc
     http/otlp/otlp_records.cc
     http/ingest/push_batch.cc
+    http/ingest/service_name.cc
     http/proto_reader.cc
     http/loki/push_decoder.cc
     http/loki/replies.cc
     http/otlp/otlp_value.cc
     http/elasticsearch/setup_replies.cc
   PUBLIC lignum_client lignum_formats lignum_logql lignum_wire Boost::json
-  PRIVATE lignum_query lignum_parse lignum_state lignum_text protobuf::libprotobuf-lite fmt::fmt
-          PkgConfig::RE2 PkgConfig::XXHASH)
+  PRIVATE lignum_ingest lignum_query lignum_parse lignum_state lignum_text
+          protobuf::libprotobuf-lite fmt::fmt PkgConfig::RE2 PkgConfig::XXHASH)
 
 # The parts of the syslog input that do no I/O: framing, formats and the shares of senders.
 lignum_library(lignum_syslog_formats

@@ -234,15 +234,6 @@ void print_field_hint(Session& session, const json::value& rule) {
   if (hint) session.terminal.status("hint: " + *hint);
 }
 
-// A rule that relies on Loki's guess never fires, and its evaluation cannot tell.
-void print_service_name_hint(Session& session, std::string_view name, const json::value& rule) {
-  if (!cell_in(rule, "logql", "").contains("service_name")) return;
-  session.terminal.status(
-      fmt::format("hint: '{}' uses service_name; check that your agents send it, because unlike "
-                  "Loki, Lignum does not guess one",
-                  name));
-}
-
 Outcome run_rules_list(Session& session, const AlertsOptions& options) {
   const Alerts& request = options.request;
   TRY_ASSIGN(rules, list_rules(session, request.metric()));
@@ -406,7 +397,6 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
     note_if_managed(session, request.metric() ? "metrics" : "alerts", request.name());
   }
   if (document.contains("query") || document.contains("streams")) print_field_hint(session, *reply);
-  if (document.contains("logql")) print_service_name_hint(session, request.name(), *reply);
   if (const std::string warning = cell_in(*reply, "warning", ""); !warning.empty()) {
     session.terminal.error("warning: notifications will fail, because " + warning);
   }
@@ -536,7 +526,6 @@ Outcome run_alerts_import(Session& session, const AlertsOptions& options) {
     const Result<json::value> reply = call_alerts(session, request);
     if (!reply)
       return explain(reply.error(), {.what = "alert '" + request.name() + "'", .done = "imported"});
-    print_service_name_hint(session, request.name(), *reply);
   }
   session.terminal.status(fmt::format("{} {} of {} rules",
                                       options.dry_run ? "would import" : "imported",

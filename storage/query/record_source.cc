@@ -32,6 +32,15 @@ const std::vector<std::vector<std::string>>& source_parts() {
   return kParts;
 }
 
+// A service_name may be a guess. A copy of job="journal" must not take the place of the unit.
+bool is_redundant_service_name(const ReadRecord& record, std::string_view value) {
+  return value == "unknown_service" ||
+         std::ranges::any_of(record.fields, [value](const FieldView& field) {
+           return field.value == value && field.name != "service_name" &&
+                  is_source_field(field.name);
+         });
+}
+
 }  // namespace
 
 std::vector<SourceField> source_of(const ReadRecord& record) {
@@ -44,6 +53,7 @@ std::vector<SourceField> source_of(const ReadRecord& record) {
       std::string value = std::move(values[i]).value_or("");
       // Filebeat's `host` is an object, which has the name as a member.
       if (value.empty() || value.starts_with('{')) continue;
+      if (names[i] == "service_name" && is_redundant_service_name(record, value)) continue;
       source.push_back({.name = names[i], .value = std::move(value)});
       break;
     }

@@ -223,12 +223,6 @@ groups:
         self.assertEqual(self.receiver.alerts("/loki1", "Oops")[0]["annotations"], {"summary": "a", "value": "1"})
         self.assertEqual(self.logctl_json("alerts", "describe", "Oops-2")[0]["labels"], {"alertname": "Oops"})
 
-    def test_rule_on_service_name_gets_a_hint(self):
-        expr = 'sum(rate({service_name="shop"}[5m])) > 1'
-        rules = json.dumps({"groups": [{"name": "g", "rules": [{"alert": "Guessed", "expr": expr}]}]})
-        self.refused(0, "does not guess", "alerts", "import", "/dev/stdin", stdin=rules)
-        self.refused(0, "does not guess", "alerts", "set", "Guessed", "--logql", expr)
-
     def test_import_replaces_only_rules_from_the_same_file_and_group(self):
         def expr(app):
             return f'sum(rate({{app="{app}"}}[5m])) > 1'

@@ -335,7 +335,8 @@ class Bulk(ElasticsearchCase):
         body = b'{"streams":[{"stream":{"app":"x","app":"twice"},"values": [["0","x",{"a":"1","a":"2"}]]%s}]}'
         for more, status in (b"", 204), (b',"values":[]', 400), (b',"values":null', 400):
             self.assertEqual(self.call("/loki/api/v1/push", body % more, JSON, self.admin).status, status)
-        self.assertEqual([record["fields"] for record in self.records("twice")], [{"app": "twice", "a": "2"}])
+        self.assertEqual([record["fields"] for record in self.records("twice")],
+                         [{"app": "twice", "a": "2", "service_name": "twice"}])
 
     def test_label_level_takes_precedence(self):
         streams = [{"stream": {"app": "stated", **labels}, "values": [["0", "x", metadata]]} for labels, metadata in (
@@ -351,15 +352,6 @@ class Bulk(ElasticsearchCase):
                  "timed out, host: db1 did not answer", ": :"]
         self.call("/v1/streams/prose/records", "\n".join(lines).encode(), JSON, self.admin)
         self.assertEqual([record["msg"] for record in self.records("prose")], lines)
-
-    def test_missing_service_name_is_explained(self):
-        self.push_line({"app": "unnamed"}, "x")
-        self.push_line({"service_name": "named", "app": "named"}, "x")
-        for selector, warns in {'service_name="unnamed"': True, 'service_name=~"unn.*"': True, 'app="nobody"': False,
-                                'service_name="named"': False, 'stream="named", service_name="nobody"': False}.items():
-            for form in "query_range?query={%s}", "query?query=sum(rate({%s}[1h])) or vector(0)":
-                reply = self.call("/loki/api/v1/" + urllib.parse.quote(form % selector, safe="?="), key=self.admin)
-                self.assertEqual((reply.status, b"does not guess" in reply.body), (200, warns), form % selector)
 
     def test_label_severity_gives_the_level(self):
         self.push_line({"app": "severe", "severity": "error"}, "refused")

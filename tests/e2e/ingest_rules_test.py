@@ -210,6 +210,45 @@ class Inputs(RulesCase):
         self.assertEqual(found.stdout, "")
 
 
+class ServiceNames(RulesCase):
+    def names(self, stream, path, body):
+        self.post(path, json.dumps(body), JSON | {"X-Lignum-Stream": stream})
+        return [record.get("fields", {}).get("service_name") for record in self.records(stream)]
+
+    def push(self, stream, labels, at=10**18, line="x"):
+        values = [[str(at), line, {"service": "metadata"}]]
+        return self.names(stream, LOKI_PUSH, {"streams": [{"stream": each, "values": values} for each in labels]})
+
+    def test_loki_labels_are_tried_in_order(self):
+        labels = [{"job": "j", "container": "c", "app": ""}, {"app": "a", "service_name": "own"},
+                  {"service_name": "", "job": "j"}, {"host": "h"}, {"app": "a" * 3000}]
+        self.assertEqual(self.push("order", labels), ["c", "own", "j", "unknown_service", "unknown_service"])
+
+    def test_only_indexed_attributes_of_a_resource_count(self):
+        resources = [{"k8s.job.name": "j", "container.name": "c"}, {"app": "a"}, {"service.name": "own"}]
+        logs = [{"resource": {"attributes": each}, "scopeLogs": [{"logRecords": [{}]}]} for each in resources]
+        self.assertEqual(self.names("resources", "/v1/logs", {"resourceLogs": logs}), ["j", "unknown_service", None])
+
+    def test_guess_is_not_part_of_the_fingerprint(self):
+        for _ in range(2):
+            self.assertEqual(self.push("retried", [{"app": "a"}]), ["a"])
+        self.assertEqual(self.push("retried", [{"app": "a", "service_name": "a"}]), ["a", "a"])
+
+    def test_every_part_has_the_guess(self):
+        self.assertEqual(self.push("parts", [{"app": "a"}], line="x" * 1_500_000), ["a", "a"])
+
+    def test_rules_see_the_guess_and_it_reveals_nothing(self):
+        for number, (query, names) in enumerate({
+                "service_name=shop-7": [], "| fields -service_name": [None], "| fields -app": [None],
+                '| mask "app=(.+)"': [None], '| mask "app=(.+)" | mask "7"': [None], '| mask "7"': ["shop-***"],
+                "| rename app as a": ["shop-7"], '| set service_name="own" | fields -app': ["own"]}.items()):
+            self.rule(f"rule{number}", f"rule{number}-*", query)
+            # A line without a time is appended in another way.
+            for at in 0, 10**18:
+                with self.subTest(query=query, at=at):
+                    self.assertEqual(self.push(f"rule{number}-{at}", [{"app": "shop-7"}], at), names)
+
+
 class Users(RulesCase):
     has_users = True
 

@@ -42,6 +42,7 @@
 #include "server/http/http_server.h"
 #include "server/http/ingest/push_batch.h"
 #include "server/http/ingest/request_appender.h"
+#include "server/http/ingest/service_name.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
@@ -82,10 +83,12 @@ void reserve_capacity(Record& record) {
 
 // Runs the selected ingest rules on a record, and charges the memory by which it grows. Returns
 // false if it is dropped.
-Result<bool> apply_rules_to(Record& record, ingest::RuleRunner& runner, std::size_t growth_max,
-                            net::MemoryMeter& memory) {
+Result<bool> apply_rules_to(Record& record, const ServiceGuess& service, ingest::RuleRunner& runner,
+                            std::size_t growth_max, net::MemoryMeter& memory) {
   const std::size_t charged = memory_of(record);
+  const std::string guessed = service.is_added() ? record.fields.back().value : "";
   TRY_ASSIGN(outcome, runner.apply(record, {.growth_max = growth_max}));
+  service.remove_if_hidden(guessed, record);
   TRY(memory.add(std::max(memory_of(record), charged) - charged));
   return outcome != ingest::RuleRunner::Outcome::kDropped;
 }
@@ -163,6 +166,7 @@ class ContentAppend {
     bool is_long = false;
     // Identifies the batch with the previous version of the document, or is 0 if none is known.
     std::uint64_t predecessor = 0;
+    ServiceGuess service = {};
   };
 
   void add_line(Record&& record, std::uint64_t fingerprint, bool is_long);
@@ -263,6 +267,11 @@ void ContentAppend::add(PushRecord record) {
     // recent_ may know the first part from before an upgrade, which must not count for the whole.
     add_line(std::move(record.record), fingerprint - 1, true);
   }
+  // Parts that are cut as in version 1.0 have no space for another field.
+  if (lines_.size() == first + 1) {
+    record.service.add_to(lines_.back().record);
+    lines_.back().service = record.service;
+  }
   if (!record.id) return;
   lines_.back().id = record.id;
   lines_.back().parts = static_cast<std::uint32_t>(lines_.size() - first);
@@ -343,7 +352,7 @@ Result<void> ContentAppend::apply_rules(ingest::RuleRunner& runner, net::MemoryM
     for (Line& line : batch) {
       if (line.skipped) continue;
       const std::size_t before = size_of(line.record);
-      TRY_ASSIGN(is_kept, apply_rules_to(line.record, runner, spare, memory));
+      TRY_ASSIGN(is_kept, apply_rules_to(line.record, line.service, runner, spare, memory));
       line.skipped = !is_kept;
       if (is_kept) spare -= std::min(spare, std::max(size_of(line.record), before) - before);
     }
@@ -455,11 +464,13 @@ Result<RequestAppender::Outcome> append_new(const HandlerContext& backend,
   bool has_rules = false;
   std::optional<net::Grant> parser;
   for (std::size_t i = 0; i < records.size(); ++i) {
+    records[i].service.add_to(records[i].record);
     if (i == 0 || records[i].stream != records[i - 1].stream)
       has_rules = runner.select(records[i].stream);
     if (!has_rules) continue;
     if (!parser) parser = backend.take_parser();
-    TRY_ASSIGN(is_kept, apply_rules_to(records[i].record, runner, kBatchBytesMax, backend.memory));
+    TRY_ASSIGN(is_kept, apply_rules_to(records[i].record, records[i].service, runner,
+                                       kBatchBytesMax, backend.memory));
     dropped[i] = !is_kept;
   }
   parser.reset();
@@ -720,7 +731,13 @@ Result<PushBatch> read_request(const Request& request, const PushDecoder& decode
   // For the two fields that tag_tenant() adds.
   const std::size_t tenant_tag_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
   TRY(memory.add(batch.records.size() * tenant_tag_bytes));
-  for (PushRecord& sent : batch.records) tag_tenant(tenant, sent);
+  std::size_t guess_bytes = 0;
+  for (PushRecord& sent : batch.records) {
+    tag_tenant(tenant, sent);
+    const std::size_t bytes = sent.service.bytes_for(sent.record);
+    if (bytes > 0) guess_bytes += sizeof(Field) + 2 * bytes;
+  }
+  TRY(memory.add(guess_bytes));
   return batch;
 }
 
@@ -747,7 +764,9 @@ PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushB
     return outcome;
   }
   std::uint64_t bytes = 0;
-  for (const PushRecord& sent : batch.records) bytes += ingest::quota_bytes(sent.record);
+  for (const PushRecord& sent : batch.records) {
+    bytes += ingest::quota_bytes(sent.record) + sent.service.bytes_for(sent.record);
+  }
   if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
   const RequestAppender::Outcome appended = append_sent(backend, streams->usable, std::move(batch),
                                                         deduplication, salt, outcome.duplicates);

@@ -16,6 +16,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "server/http/ingest/service_name.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {
@@ -42,6 +43,7 @@ struct PushRecord {
   // The timestamp at the sender's full precision, in nanoseconds since the epoch.
   std::optional<std::int64_t> time_ns = std::nullopt;
   std::optional<DocumentId> id = std::nullopt;
+  ServiceGuess service = {};
 };
 
 // The decoded contents of one request.

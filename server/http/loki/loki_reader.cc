@@ -1,10 +1,6 @@
 #include "server/http/loki/loki_reader.h"
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
-
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstdint>
 #include <cstdlib>
@@ -33,7 +29,6 @@
 #include "server/logql/logql.h"
 #include "server/logql/range_pushdown.h"
 #include "server/logql/stages.h"
-#include "storage/query/loki_field_names.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {
@@ -194,48 +189,6 @@ Result<void> LokiReader::each_count(const logql::LokiQuery& query, const Timesta
   return aggregate(query, event_times_of(range), by, [&](const Tail::Item& item) {
     visit(counts_in(by, item));
     return Result<void>();
-  });
-}
-
-Result<void> LokiReader::explain_empty(const logql::LokiQuery& query, const LokiRange& range) {
-  // The default of Loki's setting discover_service_name, in its order.
-  static constexpr std::array<std::string_view, 13> kSources = {"service",
-                                                                "app",
-                                                                "application",
-                                                                "app_name",
-                                                                "name",
-                                                                "app_kubernetes_io_name",
-                                                                "container",
-                                                                "container_name",
-                                                                "k8s_container_name",
-                                                                "component",
-                                                                "workload",
-                                                                "job",
-                                                                "k8s_job_name"};
-  const auto field = [](std::string_view label) {
-    return query::quoted(fmt::format("{}{}", query::kLabelPrefix, label));
-  };
-  if (!query.query.contains(field("service_name"))) return {};
-  std::array<std::string, kSources.size()> fields;
-  std::ranges::transform(kSources, fields.begin(), field);
-  const logql::LokiQuery unnamed{
-      .streams = query.streams,
-      .stream_conditions = query.stream_conditions,
-      .query =
-          fmt::format("(NOT {}:*) AND ({}:*)", field("service_name"), fmt::join(fields, ":* OR "))};
-  TRY_ASSIGN(options, loki_tail_options(client_, unnamed, range));
-  if (options.streams.empty()) return {};
-  // Counts need far less memory than records, and the first one suffices.
-  const CountBy by{.field = {}};
-  options.count = by;
-  options.results_only = true;
-  TRY_ASSIGN(tail, client_.tail(std::move(options)));
-  return drain(*tail, [&](const Tail::Item& item) {
-    if (counts_in(by, item).records.empty()) return true;
-    warnings_.insert(
-        "no line matched, but some lines have no service_name; unlike Loki, Lignum does not guess "
-        "one, so select them by stream or by a label such as app, container or job");
-    return false;
   });
 }
 

@@ -88,10 +88,6 @@ class LokiReader {
                                         const CountBy& by,
                                         const std::function<void(const Counts&)>& visit);
 
-  // For a `query` that has found nothing: adds a warning if it selects by service_name, and the
-  // range has a line for which Loki would have guessed that label.
-  [[nodiscard]] Result<void> explain_empty(const logql::LokiQuery& query, const LokiRange& range);
-
   // Returns the HTTP reply: `body` with warnings() added, or the error in Loki's format.
   [[nodiscard]] Reply reply(Result<std::string> body);
 

@@ -38,17 +38,12 @@ class LokiSampler {
         .end = std::max(WallTime(), steps_.end - source.offset + Duration(1))};
     TRY_ASSIGN(query, resolved(source.lines));
     const CountBy request = logql::range_request(aggregation, steps_, query.named_streams);
-    bool found = false;
-    TRY(reader_.aggregate(query, range, request, [&](const Tail::Item& item) {
-      if (const auto* counts = std::get_if<Counts>(&item)) {
-        found = found || !counts->state.empty();
+    return reader_.aggregate(query, range, request, [&](const Tail::Item& item) {
+      if (const auto* counts = std::get_if<Counts>(&item))
         return samples.merge_state(counts->state);
-      }
       const auto* const record = std::get_if<ReadRecord>(&item);
-      found = found || record != nullptr;
       return record == nullptr ? Result<void>() : samples.add(query, *record);
-    }));
-    return found ? Result<void>() : reader_.explain_empty(query, range);
+    });
   }
 
  private:

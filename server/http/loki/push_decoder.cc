@@ -23,6 +23,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/ingest/push_batch.h"
+#include "server/http/ingest/service_name.h"
 #include "server/http/json_body.h"
 #include "server/http/proto_reader.h"
 #include "server/logql/lexer.h"
@@ -63,6 +64,7 @@ class LokiLines {
     label_names_.clear();
     for (const Field& label : labels_) label_names_.insert(query::label_name(label.name));
     stream_ = chosen_stream_ ? std::string(*chosen_stream_) : stream_of_labels();
+    service_ = ServiceGuess::from_labels(labels_);
   }
 
   void add_label(std::string_view name, std::string value, std::vector<Field>& labels) {
@@ -72,7 +74,10 @@ class LokiLines {
   void add(std::optional<std::int64_t> time_ns, std::string_view line,
            std::span<const Field> metadata) {
     if (!memory().scratch(line.size())) return;
-    PushRecord sent{.stream = stream_, .record = {.value = to_bytes(line)}, .time_ns = time_ns};
+    PushRecord sent{.stream = stream_,
+                    .record = {.value = to_bytes(line)},
+                    .time_ns = time_ns,
+                    .service = service_};
     if (time_ns) sent.record.time = *time_ns / kNsPerMs;
     // A record has one level, and {level="info"} must find the lines that were sent with that
     // label. So it takes precedence over a detected_level, which is only a guess.
@@ -136,6 +141,7 @@ class LokiLines {
   const std::optional<std::string_view> chosen_stream_;
   PushBatchBuilder records_;
   std::string stream_;
+  ServiceGuess service_;
   std::vector<Field> labels_;
   // The names of labels_, as LogQL spells them.
   std::set<std::string> label_names_;

@@ -64,7 +64,6 @@ Result<std::string> range_query(const HandlerContext& backend, LokiReader& reade
   // One more line shows whether the limit falls among equal timestamps.
   TRY_ASSIGN(lines, reader.lines(query, {.range = range, .backward = backward, .limit = limit + 1},
                                  interval.value_or(std::chrono::nanoseconds(0)).count()));
-  if (lines.empty()) TRY(reader.explain_empty(query, event_times_of(range)));
   if (lines.size() > limit) {
     if (const auto time = lines[limit].time; time == lines[limit - 1].time) {
       reader.warnings().insert(fmt::format(

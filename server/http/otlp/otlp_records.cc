@@ -13,6 +13,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/ingest/push_batch.h"
+#include "server/http/ingest/service_name.h"
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/loki_field_names.h"
@@ -44,6 +45,7 @@ std::optional<Level> take_level(std::vector<Field>& fields) {
 
 void OtlpRecords::begin_resource(std::vector<Field> attributes) {
   resource_ = std::move(attributes);
+  service_ = ServiceGuess::from_resource(resource_);
   resource_names_.clear();
   for (const Field& field : resource_)
     resource_names_.emplace(query::label_name(field.name), field.name);
@@ -66,7 +68,7 @@ void OtlpRecords::begin_scope(std::string name, std::string version,
 }
 
 void OtlpRecords::add(OtlpLogRecord log) {
-  PushRecord sent{.stream = stream_, .record = {}};
+  PushRecord sent{.stream = stream_, .record = {}, .service = service_};
   Record& record = sent.record;
   // Go programs send an unset time as a negative number. Read without its sign, it would be in the
   // year 2339, where no search of recent records and no alert looks.

@@ -14,6 +14,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/ingest/push_batch.h"
+#include "server/http/ingest/service_name.h"
 
 namespace lignum::server::http {
 
@@ -65,6 +66,7 @@ class OtlpRecords {
   const std::optional<std::string_view> chosen_stream_;
   PushBatchBuilder records_;
   std::string stream_;
+  ServiceGuess service_;
   std::vector<Field> resource_;
   // The names in resource_, by their spelling in LogQL. The views point into it.
   std::map<std::string, std::string_view> resource_names_;

@@ -133,7 +133,7 @@ def check_order_of_logctl_and_http(node, loki):
     expect("HTTP, reverse", messages(node, f"{path}&reverse=true&limit=9&since={since}&until={until}"),
            between[:-10:-1])
     expect("the default order", logctl(node, "read", "cli-*", "-o", "cat").stdout.splitlines() != everything, True)
-    expect("fields", sorted(json.loads(node.request(path + "&limit=1"))["fields"]), ["app", "pod", "set"])
+    expect("fields", sorted(json.loads(node.request(path + "&limit=1"))["fields"]), ["app", "pod", "service_name", "set"])
     for words, advice in [(("tail", "-f"), "omit -f"), (("read", "--show-cursor"), "no cursor"),
                           (("read", "-C", "1"), "-C"), (("read", "--to", "5"), "offset")]:
         done = logctl(node, *words, "cli-a/0", "--order", "event-time")
@@ -225,13 +225,15 @@ def check_index(node, loki):
     loki.push({"app": "ix-a", "env": "dev"}, [(T0, "12")])
     loki.push({"app": "ix-b", "env": "prod", "team": "y"}, [(T0, "a=1 b=2 c=3"), (T0 + 1, "a=2"), (T0 - 1, "early")])
     both = '{app=~"ix-.*"}'
-    expect("labels", loki.get("labels", query=both, **HOUR)["data"], ["app", "env", "stream", "stream_extracted", "team"])
+    expect("labels", loki.get("labels", query=both, **HOUR)["data"],
+           ["app", "env", "service_name", "stream", "stream_extracted", "team"])
     for label, query, wanted in [("stream", '{env="dev"}', ["ix-a"]), ("stream", both, ["ix-a", "ix-b"]),
                                  ("stream_extracted", both, ["stderr"]), ("env", '{stream="stderr"}', ["prod"]),
                                  ("detected_level", both, ["unknown"]), ("a", both, [])]:
         expect(f"{label} of {query}", loki.get(f"label/{label}/values", query=query, **HOUR)["data"], wanted)
     expect("series", loki.get("series", **{"match[]": ['{env="dev"}', '{team="y"}', '{app="ix-b"}']}, **HOUR)["data"],
-           [{"app": "ix-a", "env": "dev", "stream": "ix-a"}, {"app": "ix-b", "env": "prod", "stream": "ix-b", "team": "y"}])
+           [{"app": "ix-a", "env": "dev", "service_name": "ix-a", "stream": "ix-a"},
+            {"app": "ix-b", "env": "prod", "service_name": "ix-b", "stream": "ix-b", "team": "y"}])
     expect("stats", loki.get("index/stats", query='{env="prod"}', **HOUR), {"streams": 2, "chunks": 2, "bytes": 22, "entries": 4})
     expect("volume", volumes(loki, query=both), [({"app": "ix-b"}, 14), ({"app": "ix-a"}, 10)])
     expect("limit", volumes(loki, query='{app="ix-a",env!=""}', limit=1), [({"app": "ix-a", "env": "prod"}, 8)])
@@ -380,7 +382,7 @@ def check_limits_of_counts(node, loki):
     expect("the newest lines", [at for at, _ in loki.lines(**query)], [T0 + n * MS // 10 for n in range(99_901, 100_001)])
     expect("values", len(warned(loki.get("label/id/values", **query), "limited to 100000 values")["data"]), 100_000)
     series = warned(warned(loki.get("series", **query), "newest 100000 lines"), "the label id is left out")
-    expect("series", series["data"], [{"app": "many", "few": few, "stream": "many"} for few in "01"])
+    expect("series", series["data"], [{"app": "many", "few": few, "service_name": "many", "stream": "many"} for few in "01"])
     stats = warned(loki.get("index/stats", **query), "estimated")
     expect("stats", (stats["entries"], stats["bytes"]), (100_001, 400_004))
     query["end"] = T0 + SECOND
@@ -390,7 +392,8 @@ def check_limits_of_counts(node, loki):
     expect("fields", len(warned(loki.get("detected_field/id/values", line_limit=5000, **query), "1000 of 1100")["values"]), 1000)
     names = [f"name{n:03}" for n in range(150)]
     loki.push({"app": "names"}, [(T0, "line", {name: "x"}) for name in names])
-    expect("names", loki.get("labels", query='{stream="names"}', **HOUR), {"status": "success", "data": ["app", *names, "stream"]})
+    expect("names", loki.get("labels", query='{stream="names"}', **HOUR),
+           {"status": "success", "data": ["app", *names, "service_name", "stream"]})
     expect("the last name", loki.get("label/name149/values", query='{stream="names"}', **HOUR)["data"], ["x"])
 
 

@@ -119,8 +119,8 @@ TEST_F(LokiReadTest, AggregatesUnwrappedValues) {
 }
 
 TEST_F(LokiReadTest, ListsLabelsAndTheirValues) {
-  EXPECT_EQ(list("labels"), R"(["app","host","level","stream"])");
-  EXPECT_EQ(list("labels", R"({app="json"})"), R"(["app","stream"])");
+  EXPECT_EQ(list("labels"), R"(["app","host","level","service_name","stream"])");
+  EXPECT_EQ(list("labels", R"({app="json"})"), R"(["app","service_name","stream"])");
   EXPECT_EQ(list("label/app/values"), R"(["json","shop"])");
   EXPECT_EQ(list("label/stream/values"), R"(["json","shop"])");
   EXPECT_EQ(list("label/host/values", R"({app="shop"})"), R"(["a","b"])");
@@ -131,8 +131,8 @@ TEST_F(LokiReadTest, ListsLabelsAndTheirValues) {
   const HttpReply earlier = call("GET", "/loki/api/v1/label/app/values?start=1000&end=2000");
   EXPECT_EQ(json::serialize(json::parse(earlier.body).at("data")), "[]");
   EXPECT_EQ(json::serialize(ask("series", "match[]=" + escaped(R"({app="shop"})")).at("data")),
-            R"([{"app":"shop","host":"a","level":"error","stream":"shop"},)"
-            R"({"app":"shop","host":"b","level":"info","stream":"shop"}])");
+            R"([{"app":"shop","host":"a","level":"error","service_name":"shop","stream":"shop"},)"
+            R"({"app":"shop","host":"b","level":"info","service_name":"shop","stream":"shop"}])");
 }
 
 TEST_F(LokiReadTest, DetectsFieldsInTheLine) {

@@ -177,6 +177,18 @@ TEST(RecordFields, SourceHasTheFileOnlyWithoutAContainer) {
       "kubernetes.pod_name=a;kubernetes.container_name=b;");
 }
 
+TEST(RecordFields, GuessedServiceNameDoesNotReplaceTheUnitAsSource) {
+  const auto source = [](std::string_view service) {
+    const std::vector<FieldView> fields = {{.name = "job", .value = "journal"},
+                                           {.name = "unit", .value = "ssh"},
+                                           {.name = "service_name", .value = service}};
+    return source_of(shop_record("", fields)).at(0).value;
+  };
+  EXPECT_EQ(source("journal"), "ssh");
+  EXPECT_EQ(source("unknown_service"), "ssh");
+  EXPECT_EQ(source("shop"), "shop");
+}
+
 TEST(QueryMarker, HidesOnlySearchesByFieldsFromTheFirstVersion) {
   for (const std::string text : {"status>=500", "level:error -user:*", R"("_stream"="a")", "a !~ b",
                                  R"("_label.k8s_pod"="a")", "log-level=x", "_exists_:src"}) {
