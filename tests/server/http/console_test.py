@@ -154,7 +154,7 @@ class Console(PageCase):
             page.expect_text("Kafka topics were not searched")
         self.show("#streams=pay*&q=paid", self.reader)
         page.expect_text("No stream that you may read matches pay*.")
-        self.show("#streams=*&q=payments", self.add_user("colleague", "--read", "first"))
+        self.show("#streams=*&q=payments", self.add_user("neighbor", "--read", "first"))
         page.expect_text("Only the streams that you may read were searched.")
         self.show("#q=paid")
         page.expect_texts("#rows .msg", ["paid in first"])
