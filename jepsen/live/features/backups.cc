@@ -50,7 +50,9 @@ class BackupsFeature final : public Feature {
       return std::chrono::seconds(2 + static_cast<int>(context_.recorder.seconds()) / 40);
     };
     while (stop.wait_for(pause())) {
-      const int status = create(kFaultTimeout).exit_code;
+      // On a busy machine, one backup can last through all the faults of a short run. Killing it
+      // would leave nothing to check.
+      const int status = create(complete_ == 0 ? 2 * kFaultTimeout : kFaultTimeout).exit_code;
       ++(status == 0 ? complete_ : status == kIncomplete ? incomplete_ : failed_);
     }
   }
