@@ -133,9 +133,8 @@ GroupBackupReader::Pages GroupBackupReader::pages_after(const std::string& after
   machine_.for_each([&](std::string_view key, std::string_view value) {
     if (page->more || key <= after_key) return;
     // A restore builds the tier from the backup's list, which is newer.
-    if (shards_ != nullptr && TierTable::owns_key(key)) return;
-    // A restore writes no records of dropped shards to the disk, so it need not know them.
-    if (shards_ != nullptr && DroppedShards::owns_key(key)) return;
+    // It writes no records of dropped shards to the disk, so it need not know them.
+    if (shards_ != nullptr && (TierTable::owns_key(key) || DroppedShards::owns_key(key))) return;
     auto retained = backup_value(key, value);
     if (!retained) return;
     // The ShardEnd of a shard repeats its erased offsets.

@@ -818,9 +818,8 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
                       .next_after = planned.last_append,
                       .bounds = *bounds,
                       .closed_time = bounds->closed_time(replica_.closed_time())};
-  if (outcome.batches.size() > kReadBatchesMax) {
-    outcome.batches.erase(outcome.batches.begin() + kReadBatchesMax, outcome.batches.end());
-  }
+  const auto kept = static_cast<std::ptrdiff_t>(std::min(outcome.batches.size(), kReadBatchesMax));
+  outcome.batches.erase(outcome.batches.begin() + kept, outcome.batches.end());
   // A plain read has covered everything up to its last batch.
   if (!fetched.last && !outcome.batches.empty()) {
     const EntryHeader& last = outcome.batches.back().header;

@@ -20,7 +20,7 @@
 #include "server/group/tier_cache.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/segment_index.h"
-#include "storage/log/segment.h"
+#include "storage/log/segment.h"  // IWYU pragma: keep
 
 namespace lignum::server {
 

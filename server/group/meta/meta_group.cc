@@ -157,6 +157,18 @@ struct Gathered {
   Reply<Done> done;
 };
 
+// The reserve of a full disk is small, and slow to renew, so it is kept for the changes that
+// decide which records are deleted. Stricter settings free the disk, and more generous ones
+// cannot wait either, because the records that they protect would be gone by then.
+// A retry changes nothing here, but has yet to reach a data group that was waiting for space.
+bool may_use_reserve(const net::StreamSettings& settings, const net::StreamRoute& current,
+                     const net::StreamRoute& updated) {
+  const bool sets_limit = settings.retention_ms || settings.retention_bytes ||
+                          settings.config.contains(kRetentionMs) ||
+                          settings.config.contains(kRetentionBytes);
+  return !settings.shards && (sets_limit || affects_deletion(current, updated));
+}
+
 }  // namespace
 
 MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
@@ -563,15 +575,7 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
     const auto updated = update_stream(*current, settings);
     const auto applies = updated ? check_retention_applies(*updated, settings) : Result<void>();
     if (!applies) return reply(refuse(applies.error()));
-    // The reserve of a full disk is small, and slow to renew, so it is kept for the changes that
-    // decide which records are deleted. Stricter settings free the disk, and more generous ones
-    // cannot wait either, because the records that they protect would be gone by then.
-    // A retry changes nothing here, but has yet to reach a data group that was waiting for space.
-    const bool sets_limit = settings.retention_ms || settings.retention_bytes ||
-                            settings.config.contains(kRetentionMs) ||
-                            settings.config.contains(kRetentionBytes);
-    if (updated && !settings.shards && (sets_limit || affects_deletion(*current, *updated)))
-      use = EntryUse::kFreesSpace;
+    if (updated && may_use_reserve(settings, *current, *updated)) use = EntryUse::kFreesSpace;
     if (updated && !was_tiered) settings.local_retention_ms = updated->local_retention_ms;
   }
   const auto allowed =
