@@ -318,6 +318,15 @@ void BackupWorkload::make_one() {
 
 bool BackupWorkload::settle_tier() {
   constexpr int kRoundsMax = 10;
+  // A recovery from a lost quorum stops expiry until the operator resumes it. In any other run, a
+  // tier that counts as forked is a false alarm, and its garbage must fail the run.
+  if (world_.faults.contains("quorum lost")) {
+    net::BackupRepository repository(store_, kSimulatedCluster.text(), keys());
+    if (const auto resumed = repository.resolve_fork(); !resumed) {
+      world_.violate(Verdict::kLiveness, "expiry does not resume: " + resumed.error().message());
+      return false;
+    }
+  }
   std::string problem;
   for (int round = 0; round < kRoundsMax && wait_until(world_.now() + round * kSecond); ++round) {
     store_.clock += kKeepMax + kDay;
