@@ -129,7 +129,10 @@ Result<void> TieredGroupBackup::copy_new(WallTime moment) {
       ++unsaved;
       TRY(pack({bundle}));
     }
-    if (unsaved < kSaveAfterBundles + saved / kSaveAfterFraction) continue;
+    // An independent copy, whose version is negative, has no publication to continue from. Without
+    // a final checkpoint, each attempt after a compaction would take longer than the previous one.
+    const bool is_final = tier_.version < WallTime() && reached == moment && unsaved > 0;
+    if (!is_final && unsaved < kSaveAfterBundles + saved / kSaveAfterFraction) continue;
     saved += std::exchange(unsaved, 0);
     TRY(close_sublist());
     TRY(deps_.keep(list_));

@@ -339,6 +339,22 @@ TEST_F(PublishTest, IndependentCopyHasOffloadedRecords) {
   expect_verified(*other);
 }
 
+TEST_F(PublishTest, IndependentCopyResumesAfterTheGroupsThatItHasFinished) {
+  offload();
+  other->fault = [](MemoryStore::Call call, const std::string& name) {
+    return call == MemoryStore::Call::kPut && name.contains("/backups/")
+               ? MemoryStore::Fault::kFails
+               : MemoryStore::Fault::kNone;
+  };
+  ASSERT_NE(failure_in(*other), "");
+  other->fault = nullptr;
+  append_batches(3);
+  const net::BackupResult copy = back_up(other.get());
+  EXPECT_TRUE(copy.complete());
+  EXPECT_EQ(copy.copied.records_done, 3U);
+  expect_verified(*other);
+}
+
 TEST_F(PublishTest, AcceptedLossCannotReplaceAnIndependentCopy) {
   offload();
   ASSERT_TRUE(back_up(other.get()).complete());
