@@ -11,6 +11,7 @@ The clients are installed with:
 """
 
 import base64
+import concurrent.futures
 import gzip
 import http.client
 import importlib.util
@@ -388,6 +389,20 @@ class Bulk(ElasticsearchCase):
         body = encode([(stream, 10**18, "x") for stream in ["a-table", *(f"after-table-{i}" for i in range(20))]])
         self.assertEqual(self.call(path, body, content_type, self.admin).status, 400)
         self.assertEqual(len(self.records("after-table-*")), 20)
+
+    def test_stream_that_becomes_compacted_during_a_push_costs_no_other_records(self):
+        path, content_type, encode = PUSH_FORMATS["loki-json"]
+        # Only lines with a time are deduplicated.
+        for name, nanos in ("racing-timed", 10**18), ("racing-untimed", 0):
+            with self.subTest(name), concurrent.futures.ThreadPoolExecutor() as pool:
+                # The policy changes while the push creates the other streams. Any other order must pass too.
+                body = encode([(stream, nanos, "x") for stream in [name, *(f"{name}-{i}" for i in range(300))]])
+                reply = pool.submit(self.call, path, body, content_type, self.admin)
+                while not reply.done() and self.call(f"/v1/streams/{name}-0", key=self.admin).status == 404:
+                    pass
+                self.logctl("streams", "set", name, "--config", "cleanup.policy=compact")
+                self.assertEqual(reply.result().status, 204 if self.records(name) else 400)
+                self.assertEqual(len(self.records(f"{name}-*")), 300)
 
     def test_attribute_of_a_line_does_not_hide_the_label_of_its_source(self):
         otlp = {"resourceLogs": [{"resource": {"attributes": {"service.name": "caller"}},

@@ -93,6 +93,12 @@ Result<bool> apply_rules_to(Record& record, const ServiceGuess& service, ingest:
   return outcome != ingest::RuleRunner::Outcome::kDropped;
 }
 
+// True if a stream would reject its records again on a retry.
+bool is_permanent_rejection(const Error& error) {
+  return error.code() == Errc::kPermissionDenied || error.code() == Errc::kInvalidArgument ||
+         error.code() == Errc::kTooLarge;
+}
+
 // Appends the records of one request to one stream, idempotently.
 //
 // The batches, their IDs and their shard depend only on the records, and a shard deduplicates such
@@ -141,8 +147,10 @@ class ContentAppend {
   // Sends the next batch; returns false if there is none. The previous batch must have completed.
   // Batches that consist only of skipped lines are not sent.
   [[nodiscard]] Result<bool> send(net::AdminClient& client);
-  // Blocks until the batch has its outcome.
+  // Blocks until the batch has its outcome. A permanent rejection only sets rejection() and ends
+  // this stream, because the sender will not repeat the records of the request's other streams.
   [[nodiscard]] Result<void> wait();
+  [[nodiscard]] const std::optional<Error>& rejection() const { return rejection_; }
   // The number of records that are known to be in the log.
   [[nodiscard]] std::uint64_t appended() const { return appended_; }
 
@@ -211,6 +219,7 @@ class ContentAppend {
   // Chosen by the first record.
   ShardNumber shard_;
   std::future<net::CallResult> reply_;
+  std::optional<Error> rejection_;
 };
 
 // Equal only for records with the same time, level, text, fields and ID.
@@ -403,6 +412,7 @@ std::uint64_t ContentAppend::batch_hash() const {
 }
 
 Result<bool> ContentAppend::send(net::AdminClient& client) {
+  if (rejection_) return false;
   BatchBuilder builder;
   TRY(encode_parts(kPartsPerBatch, builder));
   while (builder.empty() && end_ < lines_.size()) {
@@ -425,6 +435,10 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
 
 Result<void> ContentAppend::wait() {
   const net::CallResult reply = reply_.get();
+  if (reply.error && is_permanent_rejection(*reply.error)) {
+    rejection_ = reply.error;
+    return {};
+  }
   if (reply.error) return std::unexpected(*reply.error);
   if (!parts_.empty()) return {};
   appended_ = end_;
@@ -568,7 +582,11 @@ Result<RequestAppender::Outcome> append_deduplicated(const HandlerContext& backe
     const auto appended = append_together(backend.client, std::span(appends).subspan(i, count));
     if (!appended) outcome.error = appended.error();
   }
-  for (const ContentAppend& append : appends) outcome.appended += append.appended();
+  for (const ContentAppend& append : appends) {
+    outcome.appended += append.appended();
+    // Any other error takes precedence, because it needs a retry.
+    if (!outcome.error) outcome.error = append.rejection();
+  }
   return outcome;
 }
 
@@ -658,10 +676,7 @@ Result<ResolvedStreams> resolve_streams(const HandlerContext& backend, Exchange&
       streams.emplace(sent.stream, *stream);
       continue;
     }
-    const Errc code = stream.error().code();
-    const bool permanent = code == Errc::kPermissionDenied || code == Errc::kInvalidArgument ||
-                           code == Errc::kTooLarge;
-    if (!permanent) return std::unexpected(stream.error());
+    if (!is_permanent_rejection(stream.error())) return std::unexpected(stream.error());
     log_refusal(backend.log, exchange, stream.error());
     rejected.emplace(sent.stream, stream.error());
   }
