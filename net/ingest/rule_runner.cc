@@ -326,7 +326,9 @@ Result<RuleRunner::Outcome> RuleRunner::run_selected(Record& record, const Optio
       // A lack of memory fails the request, which can be retried, and not the rule.
       TRY(memory_->check());
     }
+    const auto key = record.key;
     const Outcome outcome = adopt_result(rule, std::move(result), limits, options, record);
+    has_changed_key_ |= record.key != key;
     if (outcome == Outcome::kUnchanged) ++counts.unchanged;
     if (outcome == Outcome::kChanged) ++counts.changed;
     if (outcome == Outcome::kFailed) ++counts.failed;

@@ -80,6 +80,8 @@ class RuleRunner {
   [[nodiscard]] std::span<const RuleCounts> counts() const { return counts_; }
   // The total quota_bytes() of the records that apply() has received.
   [[nodiscard]] std::uint64_t received_bytes() const { return received_bytes_; }
+  // True if a rule has masked or removed the key of any of them.
+  [[nodiscard]] bool has_changed_key() const { return has_changed_key_; }
 
  private:
   [[nodiscard]] Result<Outcome> run_selected(Record& record, const Options& options);
@@ -103,6 +105,7 @@ class RuleRunner {
   std::vector<RuleCounts> counts_;
   std::uint64_t received_bytes_ = 0;
   std::vector<FieldView> fields_;
+  bool has_changed_key_ = false;
 };
 
 }  // namespace lignum::ingest

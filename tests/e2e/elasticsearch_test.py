@@ -347,6 +347,15 @@ class Bulk(ElasticsearchCase):
         self.assertEqual(self.logql_count(
             '{app="stated", level="info"} | detected_level_extracted="warn" or level_extracted="warn"'), 4)
 
+    def test_mask_does_not_merge_the_keys_of_a_compacted_stream(self):
+        self.logctl("streams", "create", "keyed-table", "--config", "cleanup.policy=compact")
+        self.logctl("ingest-rules", "add", "keyed", "keyed-*", '| mask "card[0-9]+"')
+        for stream, key, status in ("table", "card1", 400), ("table", "ada", 200), ("log", "card1", 200):
+            reply = self.call(f"/v1/streams/keyed-{stream}/records?key={key}", b"card2", key=self.admin)
+            self.assertEqual(reply.status, status, reply.body)
+        self.assertCountEqual([(record["key"], record["msg"]) for record in self.records("keyed-*")],
+                              [("ada", "***"), ("***", "***")])
+
     def test_removed_field_does_not_cut_plain_text(self):
         self.logctl("ingest-rules", "add", "prose", "prose", "| fields -host, -agent.name")
         lines = ["panic: no route to host: db1 is down", "{main} invalid name: can't start, giving up",

@@ -28,6 +28,7 @@
 #include "net/ingest/record_parser.h"
 #include "net/ingest/rule_runner.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -40,6 +41,7 @@
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
 #include "server/service/node_ingest_rules.h"  // IWYU pragma: keep
+#include "server/state/meta/stream_config.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
@@ -358,6 +360,18 @@ Result<std::shared_ptr<const ingest::IngestRules>> rules_for_request(const Handl
   return rules->any_applies_to(stream) ? rules : nullptr;
 }
 
+// A mask makes different keys equal, so a compaction would delete all their values but one. Storing
+// the original keys instead would reveal what the rule hides.
+Result<void> check_keys_may_change(const HandlerContext& backend, const std::string& stream) {
+  const auto table = backend.node.router.table();
+  const net::StreamRoute* const route = table->find(stream);
+  if (route == nullptr || !requires_keys(*route)) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("an ingest rule hides the key of a record, but stream '{}' is compacted "
+                          "by key; use other keys, or exclude the stream from the rule",
+                          stream));
+}
+
 // Appends to the stream that now has this name. The cluster client learns of a deletion only when
 // an append to the old stream fails, which can be days later. That must not become a 404, after
 // which shippers discard their batch.
@@ -407,6 +421,7 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
   TRY_ASSIGN(body, std::move(parsed));
   const std::vector<BorrowedRecord>& records = body.records;
   TRY(backend.streams.find(stream, create, *backend.node.router.table(), backend.client));
+  if (runner && runner->has_changed_key()) TRY(check_keys_may_change(backend, stream));
   if (records.empty() && body.dropped == 0) return acknowledged(0, {}, false);
   if (runner) {
     backend.node.ingest_rules->add_counts(*runner);
