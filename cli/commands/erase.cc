@@ -386,6 +386,20 @@ bool only_excludes(const query::Node& node) {
                                      std::ranges::all_of(node.children, only_excludes));
 }
 
+// Refuses host=web1 --query 'host=web*'. Each seems to narrow the other, but they mean either.
+Result<void> check_query_narrows(const FilterFlags& filters) {
+  if (!filters.query) return {};
+  TRY_ASSIGN(text, query_of({.matches = filters.matches}));
+  TRY_ASSIGN(arguments, query::Query::parse(text));
+  TRY_ASSIGN(flag, query::Query::parse(*filters.query));
+  if (!arguments.root().equality || !flag.root().equality ||
+      arguments.root().name != flag.root().name)
+    return {};
+  return fail(Errc::kInvalidArgument,
+              "an argument and --query compare the same field, which would erase the matches of "
+              "either; put both in --query, joined by AND or OR");
+}
+
 // Refuses the filters that an unset shell variable or a leading dash produces. They would select
 // all or nearly all records of the period.
 Result<void> check_filters(const ReadArguments& arguments, const std::optional<std::string>& text) {
@@ -417,7 +431,7 @@ Result<void> check_filters(const ReadArguments& arguments, const std::optional<s
     return fail(Errc::kInvalidArgument,
                 ambiguous.message + ". Otherwise, quote the value within --query");
   }
-  return {};
+  return check_query_narrows(filters);
 }
 
 class EraseCommand final : public Command {

@@ -170,6 +170,14 @@ class Agent(NodeCase):
 
 
 class Selection(NodeCase):
+    def test_argument_does_not_widen_the_query(self):
+        self.logctl("append", "hosts", "--create", "--records", stdin="".join(
+            json.dumps({"msg": host, "fields": {"host": host, "zone": "a"}}) + "\n" for host in ("web1", "web2")))
+        refused = self.run_logctl("erase", "hosts", "host=web1", "--query", "host=web*", "--yes")
+        self.assertEqual(refused.returncode, 2, refused.stderr)
+        self.logctl("erase", "hosts", "host=web1", "--query", "zone=a", "--yes")
+        self.assertEqual(self.logctl("read", "hosts", "-o", "cat").splitlines(), ["web2"])
+
     def test_text_finds_a_secret_wherever_it_is(self):
         secret = '-pa$$ "wörd'
         places = [{"msg": f"pw%3D{secret}x"}, {"msg": "key", "key": secret}, {"msg": "name", "fields": {secret: "1"}},
