@@ -22,6 +22,7 @@ lignum_library(lignum_cli FRONT_END
     agent/followed_file_set.cc
     agent/follow_state.cc
     agent/followed_file.cc
+    agent/gzip_content.cc
     agent/input_supervisor.cc
     agent/journal_reader.cc
     agent/journal_record.cc
@@ -56,7 +57,7 @@ lignum_library(lignum_cli FRONT_END
   PUBLIC lignum_audit_chain lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
-    PkgConfig::CURL PkgConfig::YAML tomlplusplus::tomlplusplus)
+    PkgConfig::CURL PkgConfig::YAML tomlplusplus::tomlplusplus ZLIB::ZLIB)
 target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
 
 add_executable(logctl main.cc)

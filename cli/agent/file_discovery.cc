@@ -152,6 +152,16 @@ bool is_rotation(std::string_view added) {
   return (added.starts_with('-') || added.starts_with('_')) && digits >= 4;
 }
 
+bool is_rotated_as(const fs::path& path, const fs::path& other, DirectoryWatcher::Form form) {
+  if (!is_compressed(other.native())) {
+    return form == DirectoryWatcher::Form::kPlain && is_rotated_name(path, other);
+  }
+  if (form != DirectoryWatcher::Form::kCompressed) return false;
+  const fs::path plain = fs::path(other).replace_extension();
+  // While both forms of a rotated file exist, the plain one is read.
+  return plain == path || (is_rotated_name(path, plain) && !stat_path(plain));
+}
+
 }  // namespace
 
 bool is_compressed(std::string_view path) {
@@ -210,7 +220,7 @@ bool DirectoryWatcher::is_current(const fs::path& path, const Listing& directory
   return !directory.stale && fs::last_write_time(path, error) == directory.changed_at;
 }
 
-bool DirectoryWatcher::open_rotated(const fs::path& path, const IsWanted& is_wanted,
+bool DirectoryWatcher::open_rotated(const fs::path& path, Form form, const IsWanted& is_wanted,
                                     std::vector<Found>& found) {
   const Listing& directory = list(path.parent_path());
   const std::string stem = path.stem();
@@ -218,7 +228,7 @@ bool DirectoryWatcher::open_rotated(const fs::path& path, const IsWanted& is_wan
   for (auto name = std::ranges::lower_bound(directory.names, stem);
        name != directory.names.end() && name->starts_with(stem); ++name) {
     fs::path other = path.parent_path() / *name;
-    if (!is_rotated_name(path, other) || is_compressed(*name)) continue;
+    if (!is_rotated_as(path, other, form)) continue;
     const auto file_stat = stat_path(other);
     if (!file_stat || !is_wanted(*file_stat)) continue;
     // A rotation may have renamed a file that was already opened under its previous name.
@@ -245,11 +255,12 @@ bool DirectoryWatcher::open_rotated(const fs::path& path, const IsWanted& is_wan
 }
 
 std::vector<DirectoryWatcher::Found> DirectoryWatcher::rotated(const std::string& path,
-                                                               const IsWanted& is_wanted) {
+                                                               const IsWanted& is_wanted,
+                                                               Form form) {
   const fs::path real = real_path(path);
   std::vector<Found> found;
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
-    if (open_rotated(real, is_wanted, found)) break;
+    if (open_rotated(real, form, is_wanted, found)) break;
     interruptible_sleep(std::chrono::milliseconds(1));
   }
   // A copy may have been completed since it was opened.

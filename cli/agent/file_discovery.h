@@ -59,9 +59,12 @@ class DirectoryWatcher {
   // The caller's filter: returns true for the files that rotated() should return.
   using IsWanted = std::function<bool(const FileStat& file_stat)>;
 
-  // Opens the wanted files that have a rotated name of `path`, except compressed ones. If the
+  enum class Form : std::uint8_t { kPlain, kCompressed };
+
+  // Opens the wanted files of this form that have a rotated name of `path`. If the
   // directory changes meanwhile, it searches again, and returns the files of all attempts.
-  [[nodiscard]] std::vector<Found> rotated(const std::string& path, const IsWanted& is_wanted);
+  [[nodiscard]] std::vector<Found> rotated(const std::string& path, const IsWanted& is_wanted,
+                                           Form form = Form::kPlain);
   // Opens the file that has the inode of `id` in the directory of `path`, whatever its name.
   [[nodiscard]] std::optional<Found> numbered(const std::string& path, const FileId& id);
   // Returns and clears the errors of the wanted files that rotated() could not open.
@@ -84,8 +87,8 @@ class DirectoryWatcher {
   // False if a file may have been renamed since the listing.
   [[nodiscard]] static bool is_current(const std::filesystem::path& path, const Listing& directory);
   // Adds to `found`. Returns false if a file may have been renamed meanwhile.
-  [[nodiscard]] bool open_rotated(const std::filesystem::path& path, const IsWanted& is_wanted,
-                                  std::vector<Found>& found);
+  [[nodiscard]] bool open_rotated(const std::filesystem::path& path, Form form,
+                                  const IsWanted& is_wanted, std::vector<Found>& found);
 
   std::unordered_map<std::string, Listing> directories_;
   std::vector<std::string> errors_;

@@ -91,6 +91,7 @@ json::object file_object(const TrackedFile& file) {
                          {"written_ns", file.written_ns},
                          {"start", file.start}};
   if (file.trace.head && file.trace.end > 0) object["head_hash"] = *file.trace.head;
+  if (file.is_archive) object["compression"] = "gzip";
   return object;
 }
 
@@ -112,7 +113,8 @@ TrackedFile tracked_of(Members& file) {
           .found_ns = file.number<std::int64_t>("found_ns"),
           .seen_ns = file.number<std::int64_t>("seen_ns"),
           .written_ns = file.number<std::int64_t>("written_ns"),
-          .start = file.number("start")};
+          .start = file.number("start"),
+          .is_archive = file.has("compression")};
 }
 
 json::object journal_object(const TrackedJournal& journal) {

@@ -37,6 +37,9 @@ struct TrackedFile {
   std::int64_t written_ns = 0;
   // The content before this position was skipped (--from-end).
   std::uint64_t start = 0;
+  // True if `id` is an archive, which is a rotated file that gzip has compressed. Positions then
+  // count uncompressed bytes, and `trace` covers all of them.
+  bool is_archive = false;
 };
 
 // The persistent state of one journal file.

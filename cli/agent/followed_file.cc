@@ -410,6 +410,7 @@ void FollowedFile::skip_to(const FilePosition& sent) {
 
 void FollowedFile::continue_in(LogFile copy) {
   tracked_.id = copy.file_stat().id;
+  tracked_.is_archive = false;
   file_ = std::move(copy);
   // It may include bytes that were read after the truncation.
   prefix_ = PrefixHash();

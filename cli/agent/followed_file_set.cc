@@ -12,12 +12,14 @@
 #include <deque>
 #include <filesystem>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
 #include <random>
 #include <span>
 #include <string>
 #include <system_error>
+#include <tuple>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -127,6 +129,18 @@ FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns,
       first_look_ns_(state.last_scan_ns == 0 ? now_ns : state.last_scan_ns),
       now_ns_(now_ns) {
   load(state.files);
+  // Ordered by length, so that a path claims its archives before its rotated names can.
+  std::map<std::pair<std::size_t, std::string>, std::vector<TrackedFile>> by_path;
+  for (const TrackedFile& tracked : state.files)
+    by_path[{tracked.path.size(), tracked.path}].push_back(tracked);
+  // A pattern such as app.log* may have found a file of app.log under its rotated name.
+  for (const TrackedFile& tracked : state.files) {
+    for (const std::string& path : paths_before_rotation(tracked.path)) {
+      const auto original = by_path.find({path.size(), path});
+      if (original != by_path.end()) original->second.push_back(tracked);
+    }
+  }
+  for (auto& [key, earlier] : by_path) add_archives(key.second, std::move(earlier));
   for (const TrackedFile& tracked : state.files) tell_if_rotated_away(tracked);
 }
 
@@ -322,7 +336,8 @@ void FileSet::check_closed(const FileId& id) {
   TrackedFile tracked = closed->second;
   const auto found = directories_.numbered(tracked.path, id);
   const bool is_last = paths_[tracked.path].last == id;
-  if (found && found->file_stat.bytes > tracked.position) {
+  if (found &&
+      (tracked.is_archive ? tracked.trace.end : found->file_stat.bytes) > tracked.position) {
     if (has_capacity()) {
       closed_.erase(closed);
       reopen(std::move(tracked));
@@ -438,6 +453,7 @@ void FileSet::skip_sent(const std::unordered_map<std::string, FilePosition>& sen
 // copied, truncated or replaced.
 
 void FileSet::reopen(TrackedFile tracked) {
+  if (tracked.is_archive) return reopen_archive(std::move(tracked));
   auto file = find_content(tracked);
   if (!file) {
     truncated_.insert(tracked.id);
@@ -708,6 +724,103 @@ bool FileSet::is_copy(const std::string& path, const LogFile& other) {
   return false;
 }
 
+void FileSet::reopen_archive(TrackedFile tracked) {
+  if (tracked.position < tracked.trace.end) {
+    auto found = directories_.numbered(tracked.path, tracked.id);
+    if (found && found->file.decompress() && found->file.holds(tracked.trace)) {
+      return add_archive(std::move(tracked), std::move(found->file));
+    }
+    truncated_.insert(tracked.id);
+  }
+  closed_.insert_or_assign(tracked.id, std::move(tracked));
+}
+
+void FileSet::add_archives(const std::string& path, std::vector<TrackedFile> earlier) {
+  std::ranges::sort(earlier, {}, [&path](const TrackedFile& tracked) {
+    return std::tuple(tracked.path == path, tracked.seen_ns, tracked.written_ns);
+  });
+  const TrackedFile last = earlier.back();
+  const auto at_path = stat_path(path);
+  // A file that was empty shows no sign of a truncation.
+  const bool may_be_copied = last.trace.end == 0 && at_path && at_path->id == last.id &&
+                             at_path->written_ns != last.written_ns;
+  // Older files are compressed first, so a plain file has no compressed successors.
+  const bool may_have_successors = is_gone(last.id) || last.is_archive || may_be_copied;
+  std::erase_if(earlier, [this](const TrackedFile& tracked) {
+    return tracked.trace.end == 0 || !is_gone(tracked.id);
+  });
+  if (earlier.empty() && !may_have_successors) return;
+  std::int64_t since_ns = last.written_ns;
+  for (const TrackedFile& tracked : earlier) since_ns = std::min(since_ns, tracked.written_ns);
+
+  std::vector<DirectoryWatcher::Found> missed;
+  for (DirectoryWatcher::Found& archive : find_archives(path, since_ns)) {
+    const std::int64_t written_ns = archive.file_stat.written_ns;
+    const auto known = std::ranges::find_if(earlier, [&](const TrackedFile& tracked) {
+      return written_ns >= tracked.written_ns && archive.file.holds(tracked.trace) &&
+             archive.file.holds(tracked.prefix);
+    });
+    if (known != earlier.end()) {
+      // Some programs give an archive the time of its compression, so an old one can look new.
+      if (known->id == last.id) missed.clear();
+      if (PathFiles& at = paths_[known->path]; at.last == known->id) at.last = archive.file_stat.id;
+      closed_.erase(known->id);
+      add_archive(*known, std::move(archive.file));
+      std::erase_if(earlier, [id = known->id](const TrackedFile& other) { return other.id == id; });
+    } else if (may_have_successors &&
+               written_ns > std::max(last.written_ns, last.seen_ns - kClockLagNs)) {
+      missed.push_back(std::move(archive));
+    }
+  }
+  for (DirectoryWatcher::Found& archive : missed) {
+    TrackedFile tracked = track(path, archive.file, 0);
+    // The search for missed plain files starts at this time.
+    tracked.seen_ns = last.seen_ns;
+    add_archive(std::move(tracked), std::move(archive.file));
+  }
+}
+
+std::vector<DirectoryWatcher::Found> FileSet::find_archives(const std::string& path,
+                                                            std::int64_t since_ns) {
+  const auto is_wanted = [&](const FileStat& file_stat) {
+    const FileId& id = file_stat.id;
+    return file_stat.written_ns >= since_ns && !open_.contains(id) &&
+           (!closed_.contains(id) || is_gone(id));
+  };
+  std::vector<DirectoryWatcher::Found> archives;
+  for (auto& found : open_rotated(path, is_wanted, DirectoryWatcher::Form::kCompressed)) {
+    if (found.file.decompress()) {
+      archives.push_back(std::move(found));
+    } else {
+      tell_once(
+          fmt::format("'{}' is not an intact gzip file; lines of this rotated file may be missing",
+                      found.path.native()));
+    }
+  }
+  // gzip and logrotate keep the time of the last line.
+  std::ranges::sort(archives, {}, [](const DirectoryWatcher::Found& archive) {
+    return std::pair(archive.file_stat.written_ns, archive.file_stat.birth_ns);
+  });
+  return archives;
+}
+
+void FileSet::add_archive(TrackedFile tracked, LogFile file) {
+  const FileStat file_stat = file.file_stat();
+  tracked.id = file_stat.id;
+  tracked.trace = file.trace(file_stat.bytes);
+  tracked.written_ns = file_stat.written_ns;
+  tracked.is_archive = true;
+  if (tracked.position >= file_stat.bytes) {
+    closed_.insert_or_assign(tracked.id, std::move(tracked));
+    return;
+  }
+  const auto& files = paths_[tracked.path].files;
+  const auto next = std::ranges::find_if(files, [&](const std::unique_ptr<FollowedFile>& other) {
+    return !other->tracked().is_archive || other->tracked().written_ns > file_stat.written_ns;
+  });
+  add_new(static_cast<std::size_t>(next - files.begin()), std::move(tracked), std::move(file));
+}
+
 TrackedFile FileSet::track(const std::string& path, const LogFile& file,
                            std::uint64_t position) const {
   const FileStat file_stat = file.file_stat();
@@ -760,17 +873,16 @@ void FileSet::tell_lost(const TrackedFile& tracked, std::uint64_t position) cons
 }
 
 // tell_lost() knows only the bytes that the agent has seen. A program may have written many more
-// while the agent was stopped, and Logback, for example, compresses a file as soon as it rotates
-// it.
+// while the agent was stopped.
 void FileSet::tell_if_rotated_away(const TrackedFile& tracked) {
   const auto at_path = stat_path(tracked.path);
-  if (!at_path || paths_[tracked.path].last != tracked.id) return;
+  if (!at_path || tracked.is_archive || paths_[tracked.path].last != tracked.id) return;
   if (truncated_.contains(tracked.id)) {
     // Otherwise reopen() has found a copy.
     if (!closed_.contains(tracked.id)) return;
     return notify_(fmt::format(
-        "'{}' was compressed, truncated, deleted or moved away while the agent was stopped; any "
-        "lines that it had received meanwhile are missing",
+        "'{}' was compressed, truncated, deleted or moved away while the agent was stopped; "
+        "lines that it had received meanwhile may be missing",
         tracked.path));
   }
   if (at_path->id == tracked.id) return;
@@ -847,8 +959,9 @@ std::optional<LogFile> FileSet::open(const std::string& path) {
 }
 
 std::vector<DirectoryWatcher::Found> FileSet::open_rotated(
-    const std::string& path, const DirectoryWatcher::IsWanted& is_wanted) {
-  std::vector<DirectoryWatcher::Found> found = directories_.rotated(path, is_wanted);
+    const std::string& path, const DirectoryWatcher::IsWanted& is_wanted,
+    DirectoryWatcher::Form form) {
+  std::vector<DirectoryWatcher::Found> found = directories_.rotated(path, is_wanted, form);
   for (const std::string& error : directories_.take_errors()) {
     tell_unread(error + "; lines of this rotated file may be missing");
   }

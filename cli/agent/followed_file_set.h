@@ -41,9 +41,11 @@ namespace lignum::cli {
 //     replaced by a longer copy        (rsync, editors) reading continues in the copy
 //     rotated repeatedly between scans the intermediate files are found by their names, app.log.N,
 //                                      and because they are newer than the last scan
+//     compressed between two runs      the rest is read from the archive, app.log.N.gz, that has
+//                                      the same trace; later archives are read in full
 //
 // If there are more files than descriptors, idle files are closed and the others are read in turn.
-// Compressed files are never read. Not thread-safe.
+// Patterns never select compressed files. Not thread-safe.
 class FileSet {
  public:
   struct Options {
@@ -213,6 +215,22 @@ class FileSet {
   // expected.
   [[nodiscard]] bool is_copy(const std::string& path, const LogFile& other);
 
+  // Like reopen(), for a file with TrackedFile::is_archive.
+  void reopen_archive(TrackedFile tracked);
+  // Adds the archives that hold lines which the last run has not sent. `earlier` is that run's
+  // state of the files of `path` and of its rotated names. Must directly follow load().
+  void add_archives(const std::string& path, std::vector<TrackedFile> earlier);
+  // Returns the unknown archives of `path` that were written since `since_ns`, decompressed, the
+  // oldest first. Reports those that cannot be read.
+  [[nodiscard]] std::vector<DirectoryWatcher::Found> find_archives(const std::string& path,
+                                                                   std::int64_t since_ns);
+  // Continues `tracked` in the archive `file`, before the plain files of its path.
+  void add_archive(TrackedFile tracked, LogFile file);
+  // True if reopen() has found neither this file's content nor a copy of it.
+  [[nodiscard]] bool is_gone(const FileId& id) const {
+    return truncated_.contains(id) && closed_.contains(id);
+  }
+
   // Returns the state of a file that has just been found, and is read from `position`.
   [[nodiscard]] TrackedFile track(const std::string& path, const LogFile& file,
                                   std::uint64_t position) const;
@@ -228,7 +246,8 @@ class FileSet {
   [[nodiscard]] std::optional<LogFile> open(const std::string& path);
   // Like DirectoryWatcher::rotated(), and reports the files that cannot be opened.
   [[nodiscard]] std::vector<DirectoryWatcher::Found> open_rotated(
-      const std::string& path, const DirectoryWatcher::IsWanted& is_wanted);
+      const std::string& path, const DirectoryWatcher::IsWanted& is_wanted,
+      DirectoryWatcher::Form form = DirectoryWatcher::Form::kPlain);
   void tell_lost(const TrackedFile& tracked, std::uint64_t position) const;
   // Reports if a file that was current in the last run has been rotated in a way that can hide
   // lines.

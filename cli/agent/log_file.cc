@@ -20,6 +20,7 @@
 #include <system_error>
 #include <utility>
 
+#include "cli/agent/gzip_content.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 
@@ -106,11 +107,19 @@ LogFile::~LogFile() {
   if (descriptor_ >= 0) ::close(descriptor_);
 }
 
+bool LogFile::decompress() {
+  gzip_ = GzipContent::open(descriptor_);
+  return gzip_ != nullptr;
+}
+
 FileStat LogFile::file_stat() const {
-  return stat_file(descriptor_, "", AT_EMPTY_PATH).value_or(FileStat{});
+  FileStat found = stat_file(descriptor_, "", AT_EMPTY_PATH).value_or(FileStat{});
+  if (gzip_) found.bytes = gzip_->bytes();
+  return found;
 }
 
 std::size_t LogFile::read(std::uint64_t position, std::span<char> buffer) const {
+  if (gzip_) return gzip_->read(position, buffer);
   const auto got = ::pread(descriptor_, buffer.data(), buffer.size(), static_cast<off_t>(position));
   return got < 0 ? 0 : static_cast<std::size_t>(got);
 }
@@ -131,6 +140,7 @@ FileTrace LogFile::trace(std::uint64_t end) const {
 
 FileTrace LogFile::present_trace(std::uint64_t position) const {
   const std::uint64_t bytes = file_stat().bytes;
+  if (gzip_) return trace(bytes);
   char last = '\0';
   if (bytes > 0) static_cast<void>(read(bytes - 1, {&last, 1}));
   return trace(last == '\0' ? position : std::max(position, bytes));
@@ -185,6 +195,7 @@ FileContent LogFile::content() const {
 }
 
 bool LogFile::has_data_after(std::uint64_t position) const {
+  if (gzip_) return position < gzip_->bytes();
   std::string part(std::size_t{64} << 10, '\0');
   for (;;) {
     // NOLINTNEXTLINE(misc-include-cleaner): unistd.h has SEEK_DATA.

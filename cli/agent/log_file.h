@@ -13,6 +13,7 @@
 #include <string>
 #include <utility>
 
+#include "cli/agent/gzip_content.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {
@@ -104,12 +105,18 @@ class LogFile {
  public:
   // Opens the file for reading. Returns kIo, with the reason, on failure.
   [[nodiscard]] static Result<LogFile> open(const std::string& path);
-  LogFile(LogFile&& other) noexcept : descriptor_(std::exchange(other.descriptor_, -1)) {}
+  LogFile(LogFile&& other) noexcept
+      : descriptor_(std::exchange(other.descriptor_, -1)), gzip_(std::move(other.gzip_)) {}
   LogFile& operator=(LogFile&& other) noexcept {
     std::swap(descriptor_, other.descriptor_);
+    std::swap(gzip_, other.gzip_);
     return *this;
   }
   ~LogFile();
+
+  // Makes all other functions refer to the uncompressed content and its size. Reads the whole file.
+  // Returns false, and changes nothing, unless it is an intact gzip file.
+  [[nodiscard]] bool decompress();
 
   [[nodiscard]] FileStat file_stat() const;
   // Reads from the byte `position` into `buffer`. Returns the number of bytes read, 0 at the end.
@@ -133,12 +140,14 @@ class LogFile {
   [[nodiscard]] bool begins_with(const LogFile& other) const;
   // Detects the type of content from the first bytes.
   [[nodiscard]] FileContent content() const;
-  // False if there is nothing after `position`, or only zeros.
+  // False if there is nothing after `position`, or only zeros that a program may yet overwrite.
   [[nodiscard]] bool has_data_after(std::uint64_t position) const;
 
  private:
   explicit LogFile(int descriptor) : descriptor_(descriptor) {}
   int descriptor_;
+  // Set by decompress().
+  std::unique_ptr<GzipContent> gzip_;
 };
 
 }  // namespace lignum::cli

@@ -130,7 +130,7 @@ const std::vector<Layer> kLayers = {
      .project = kBase + Names{"raft/entry.h", "storage/", "net/", "cli/"},
      // The baseline of the benchmark speaks the wire protocol; Boost.JSON reports by error_code.
      .third_parties = {"fmt/", "boost/json", "boost/system/", "google/", "CLI/", "toml++/", "curl/",
-                       "re2/", "systemd/", "xxhash.h", "yaml-cpp/"}},
+                       "re2/", "systemd/", "xxhash.h", "yaml-cpp/", "zconf.h", "zlib.h"}},
 };
 
 // Adapters to the operating system and to LevelDB. The server core uses their interfaces instead.
