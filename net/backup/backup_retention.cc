@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
 #include <utility>
@@ -111,11 +112,24 @@ class Expiry {
     return recovery_in(metadata);
   }
 
+  // True if the operator has resumed expiry after the newest recovery, and so has accepted what it
+  // forgot. One of the backups that existed then must show that recovery.
+  Result<bool> is_recovery_accepted() {
+    for (const std::string& name : std::views::reverse(resolved_)) {
+      const auto backup = repository_.backup(name);
+      const auto recovery = backup ? recovery_of(*backup) : std::unexpected(backup.error());
+      if (!recovery && !is_corruption(recovery.error())) return std::unexpected(recovery.error());
+      if (recovery && *recovery == newest_recovery_) return true;
+    }
+    return false;
+  }
+
   // Marks the tier as forked, and fails, if the metadata was recovered from a lost quorum since
   // this backup. It may have forgotten a stream, a group or a longer retention. The data groups
   // then delete offloaded records like any others, so their tier versions show nothing.
   Result<void> check_same_recovery(const std::string& name, const schema::BackupRecord& backup) {
-    if (!newest_record_.published() || !backup.published() || resolved_.contains(name)) return {};
+    if (!newest_record_.published() || !backup.published()) return {};
+    if (recovery_accepted_ && resolved_.contains(name)) return {};
     if (!newest_recovery_) {
       TRY_ASSIGN(newest, recovery_of(newest_record_));
       newest_recovery_ = newest;
@@ -124,6 +138,11 @@ class Expiry {
     if (!recovery && !is_corruption(recovery.error())) return std::unexpected(recovery.error());
     // A backup without readable metadata cannot be restored.
     if (!recovery || *recovery == newest_recovery_) return {};
+    if (resolved_.contains(name)) {
+      TRY_ASSIGN(accepted, is_recovery_accepted());
+      recovery_accepted_ = accepted;
+      if (accepted) return {};
+    }
     TRY(repository_.mark_forked());
     return fail(Errc::kOtherHistory, repository_.fork_warning());
   }
@@ -266,6 +285,7 @@ class Expiry {
   std::map<std::uint32_t, std::map<std::int64_t, std::int64_t>> versions_by_cutoff_;
   std::set<std::string> resolved_;
   std::optional<std::uint64_t> newest_recovery_;
+  bool recovery_accepted_ = false;
   std::set<std::string> unneeded_;
   // The hashes of the lists and sublists whose objects are kept.
   std::set<std::string> lists_read_;

@@ -80,6 +80,12 @@ class Clone(secrets_test.Case):
 
 class Recovery(secrets_test.Case):
     def test_backups_of_a_forgotten_stream_do_not_expire(self):
+        self.check_forgotten_stream(resumed=False)
+
+    def test_resuming_does_not_cover_a_later_recovery(self):
+        self.check_forgotten_stream(resumed=True)
+
+    def check_forgotten_stream(self, resumed):
         store = self.directory / "store"
         store.mkdir()
         survivor, *lost = self.start_three("--backup-url", store)
@@ -92,8 +98,13 @@ class Recovery(secrets_test.Case):
         survivor.logctl("append", "app", stdin="only here\n")
         survivor.logctl("backups", "create", store)
         wait_for(lambda: survivor.run("verify", "--cluster").returncode == 0)
+        directory = next(store.glob("*/data")).parent
+        resume = "backups", "resume-expiry", store, directory.name, "--yes"
         for node in (*lost, survivor):
             node.stop()
+        if resumed:
+            (directory / "backups/forked").touch()
+            survivor.logctl(*resume)
         # The survivor lags only in group 0, so it has every publication.
         for part in ("state", "groups/0", "snapshots/0"):
             shutil.rmtree(survivor.data / part)
@@ -110,7 +121,7 @@ class Recovery(secrets_test.Case):
         message = wait_for(lambda: (done := survivor.run(*expire)).returncode == 0 and done, survivor.log).stderr
         self.assertLess(backups, set(store.glob("*/backups/2*")), message)
         self.assertIn(WARNING, message)
-        survivor.logctl("backups", "resume-expiry", store, next(store.glob("*/data")).parent.name, "--yes")
+        survivor.logctl(*resume)
         for _ in range(2):
             self.assertRegex(survivor.run(*expire).stderr, r"deleted \d+ old backup")
 

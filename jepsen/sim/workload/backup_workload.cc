@@ -318,24 +318,26 @@ void BackupWorkload::make_one() {
 
 bool BackupWorkload::settle_tier() {
   constexpr int kRoundsMax = 10;
-  // A recovery from a lost quorum stops expiry until the operator resumes it. In any other run, a
-  // tier that counts as forked is a false alarm, and its garbage must fail the run.
-  if (world_.faults.contains("quorum lost")) {
+  std::string problem;
+  for (int round = 0; round < kRoundsMax && wait_until(world_.now() + round * kSecond); ++round) {
+    // A recovery from a lost quorum stops expiry until the operator resumes it after a backup. In
+    // any other run, a tier that counts as forked is a false alarm, and its garbage must fail the
+    // run.
     net::BackupRepository repository(store_, kSimulatedCluster.text(), keys());
-    if (const auto resumed = repository.resolve_fork(); !resumed) {
+    const auto resumed =
+        world_.faults.contains("quorum lost") ? repository.resolve_fork() : Result<void>();
+    if (!resumed) {
       world_.violate(Verdict::kLiveness, "expiry does not resume: " + resumed.error().message());
       return false;
     }
-  }
-  std::string problem;
-  for (int round = 0; round < kRoundsMax && wait_until(world_.now() + round * kSecond); ++round) {
     store_.clock += kKeepMax + kDay;
     const auto outcome = run_job();
-    if (outcome && outcome->complete()) {
-      problem = tier_->checker().find_garbage();
+    if (!outcome) {
+      problem = "backups do not recover: " + outcome.error().message();
+    } else if (!outcome->complete()) {
+      problem = "backups do not recover: " + net::missing_in(outcome->backup);
     } else {
-      problem = "backups do not recover: " +
-                (outcome ? net::missing_in(outcome->backup) : outcome.error().message());
+      problem = tier_->checker().find_garbage();
     }
     // The second round has no new records, and deletes what the first one has left over.
     if (!problem.empty() || round == 0) continue;
