@@ -207,7 +207,8 @@ rejected.
 
 *--backup-retention* _DURATION_ (*LOGD_BACKUP_RETENTION*, _backup.retention_)
 	Retention period of backups, or forever. The newest complete backup is always kept. With tiered
-	streams, the period is at least twice the backup interval. Default: 30d.
+	streams, the period is at least twice the backup interval. From feature level 2 on, the longest
+	value that is set on any node applies. Default: 30d.
 
 *--backup-rate* _RATE_ (*LOGD_BACKUP_RATE*, _backup.rate_)
 	Maximum read throughput of a backup, or unlimited. Default: 20MiB/s.

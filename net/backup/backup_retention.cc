@@ -369,7 +369,7 @@ Result<Expired> remove_backups(BackupRepository& repository,
                    static_cast<double>(removed.objects) / static_cast<double>(objects.size())));
     }
   }
-  TRY(repository.remove_retention_marker());
+  TRY(repository.remove_retentions());
   // The tier marker goes last, so that `logctl backups ls` shows what an interruption has left.
   if (including_tier) TRY(repository.remove_tier_marker());
   return removed;

@@ -8,9 +8,11 @@
 #include <array>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <functional>
 #include <iterator>
+#include <optional>
 #include <ranges>
 #include <set>
 #include <span>
@@ -46,7 +48,11 @@ namespace lignum::net {
 
 namespace {
 
-constexpr const char* kRetentionMarkerPath = "/markers/retention";
+constexpr const char* kRetentionDirectory = "/retention";
+
+std::string retention_path(const std::string& cluster, NodeId node) {
+  return fmt::format("{}{}/{}", cluster, kRetentionDirectory, node.value());
+}
 
 constexpr std::size_t kHashBytes = 32;
 constexpr std::size_t kClusterDigits = 32;
@@ -405,20 +411,36 @@ std::string BackupRepository::fork_warning() const {
       cluster_);
 }
 
-Result<bool> BackupRepository::has_retention_marker() {
-  const auto found = store_.find(cluster_ + kRetentionMarkerPath);
-  if (found || found.error().code() == Errc::kNotFound) return found.has_value();
-  return std::unexpected(found.error());
+Result<std::optional<Duration>> BackupRepository::retention_of(NodeId node) {
+  const std::string path = retention_path(cluster_, node);
+  const auto bytes = store_.get(path);
+  if (!bytes && bytes.error().code() == Errc::kNotFound) return std::nullopt;
+  TRY(bytes);
+  std::string text;
+  for (const std::byte byte : *bytes) text += static_cast<char>(byte);
+  const auto micros = parse_integer<std::int64_t>(text);
+  if (!micros) return fail(Errc::kCorrupt, path + " does not hold a number; delete that file");
+  return Duration(*micros);
 }
 
-Result<void> BackupRepository::put_retention_marker() {
-  constexpr std::string_view kText = "Only nodes that set backup.retention delete these backups.\n";
-  return store_.put(cluster_ + kRetentionMarkerPath, std::as_bytes(std::span(kText)));
+Result<void> BackupRepository::put_retention(NodeId node, Duration keep) {
+  const std::string text = std::to_string(keep.count());
+  return store_.put(retention_path(cluster_, node), std::as_bytes(std::span(text)));
 }
 
-Result<void> BackupRepository::remove_retention_marker() {
-  TRY_ASSIGN(exists, has_retention_marker());
-  return exists ? store_.remove(cluster_ + kRetentionMarkerPath) : Result<void>();
+Result<std::vector<NodeId>> BackupRepository::nodes_with_retention() {
+  TRY_ASSIGN(found, store_.list(cluster_ + kRetentionDirectory));
+  std::vector<NodeId> nodes;
+  for (const auto& [name, object] : found) {
+    if (const auto id = parse_integer<std::uint32_t>(name)) nodes.emplace_back(*id);
+  }
+  return nodes;
+}
+
+Result<void> BackupRepository::remove_retentions() {
+  TRY_ASSIGN(nodes, nodes_with_retention());
+  for (const NodeId node : nodes) TRY(store_.remove(retention_path(cluster_, node)));
+  return {};
 }
 
 Result<std::vector<std::string>> BackupRepository::backups() {

@@ -10,7 +10,7 @@
 //                                    GroupState and BundleList
 //     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
 //     CLUSTER/open/TIME[-GROUP]      OpenBackup
-//     CLUSTER/markers/retention      see has_retention_marker(); its text is ignored
+//     CLUSTER/retention/NODE         see retention_of(); microseconds, in decimal
 //
 // Format 2 is for clusters that offload records to the store, which is then called their tier. It
 // has other bundles, with sidecars (storage/log/column_bundle.h), and sublists (sublist.h).
@@ -36,6 +36,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -125,11 +126,13 @@ class BackupRepository {
   // Tells the operator of a forked tier what to do.
   [[nodiscard]] std::string fork_warning() const;
 
-  // This marker says that a node has been configured to keep backups longer than by default. It
-  // needs no seal, because it only prevents deletions.
-  [[nodiscard]] Result<bool> has_retention_marker();
-  [[nodiscard]] Result<void> put_retention_marker();
-  [[nodiscard]] Result<void> remove_retention_marker();
+  // A node records its backup.retention here. That needs no seal, because it only prevents
+  // deletions. The result is empty if the node has recorded none, and kCorrupt if it is malformed.
+  [[nodiscard]] Result<std::optional<Duration>> retention_of(NodeId node);
+  [[nodiscard]] Result<void> put_retention(NodeId node, Duration keep);
+  // Returns the nodes that have recorded one, including former members.
+  [[nodiscard]] Result<std::vector<NodeId>> nodes_with_retention();
+  [[nodiscard]] Result<void> remove_retentions();
 
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();

@@ -53,6 +53,7 @@ class BackupSchedule::Worker {
         yield_handler_(std::move(yield_handler)) {}
 
   struct Node {
+    NodeId id;
     bool leads = false;
     // A cluster that has never had a stream needs no backup. Often it is about to be deleted,
     // because its node was meant to join another one.
@@ -82,6 +83,8 @@ class BackupSchedule::Worker {
   static constexpr Duration kCheckIntervalWhileDue = 30 * kSecond;
   // The backoff after a failure doubles, up to the check interval.
   static constexpr Duration kFirstRetry = 5 * kSecond;
+  // Expiry runs even with the retention `forever`, because interrupted backups leave orphans.
+  static constexpr std::chrono::days kKeepForever{36500};
 
   // Returns the node's state for the next iteration, or nothing if the thread should exit.
   std::optional<Node> wait_until(Clock::time_point time) EXCLUDES(mutex_);
@@ -97,12 +100,15 @@ class BackupSchedule::Worker {
   // Calls back_up(), at low priority unless a stream is tiered.
   Result<void> back_up_with_priority(storage::ObjectStore& store, const Node& node,
                                      const net::BackupKeys& keys) EXCLUDES(mutex_);
-  // Whichever node leads deletes the old backups. These two keep one that lacks backup.retention
-  // from deleting what another was told to keep. They communicate through the store, because that
-  // other node is typically down when this one takes over.
-  Result<void> mark_long_retention(net::BackupRepository repository) const;
-  Result<void> check_may_expire(net::BackupRepository& repository) const;
-  void expire(net::BackupRepository repository, const net::BackupResult& newest) EXCLUDES(mutex_);
+  // Whichever node leads deletes the old backups. These two keep it from deleting what another was
+  // told to keep. They communicate through the store, because that other node is typically down
+  // when this one takes over.
+  Result<void> record_retention(net::BackupRepository repository, NodeId self) const;
+  Result<Duration> longest_retention(net::BackupRepository& repository, const Node& node)
+      EXCLUDES(mutex_);
+  Duration own_retention() const { return options_.backup_retention.value_or(kKeepForever); }
+  void expire(net::BackupRepository repository, const Node& node, const net::BackupResult& newest)
+      EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
   void report(Severity severity, const std::string& text) EXCLUDES(mutex_);
 
@@ -191,7 +197,7 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
     if (!is_needed) age_from_ = Clock::now();
   }
   if (is_needed && node.feature_level >= kRetentionMarkerLevel) {
-    const auto marked = mark_long_retention({*store, cluster_});
+    const auto marked = record_retention({*store, cluster_}, node.id);
     if (!marked && !interrupted_) report(Severity::kWarn, marked.error().message());
   }
   if (!node.leads || !is_needed) return due;
@@ -291,42 +297,56 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
     warnings_ = fmt::format("{}", fmt::join(outcome.warnings, "; "));
     warnings_of_ = net::backup_start_time(outcome.backup);
   }
-  if (outcome.complete()) expire({store, cluster_, keys}, outcome);
+  if (outcome.complete()) expire({store, cluster_, keys}, node, outcome);
   return {};
 }
 
-Result<void> BackupSchedule::Worker::mark_long_retention(net::BackupRepository repository) const {
-  const auto& retention = options_.backup_retention;
-  if (retention && retention <= Options().backup_retention) return {};
-  TRY_ASSIGN(marked, repository.has_retention_marker());
-  return marked ? Result<void>() : repository.put_retention_marker();
+Result<void> BackupSchedule::Worker::record_retention(net::BackupRepository repository,
+                                                      NodeId self) const {
+  // A setting that is missing may have been lost, so it does not replace one that was chosen.
+  if (retention_is_default_) return {};
+  const auto recorded = repository.retention_of(self);
+  if (!recorded && !net::is_corruption(recorded.error())) return std::unexpected(recorded.error());
+  if (recorded && *recorded == own_retention()) return {};
+  return repository.put_retention(self, own_retention());
 }
 
-Result<void> BackupSchedule::Worker::check_may_expire(net::BackupRepository& repository) const {
-  if (!retention_is_default_) return {};
-  TRY_ASSIGN(marked, repository.has_retention_marker());
-  if (!marked) return {};
-  return fail(Errc::kInvalidArgument,
-              "backup.retention is not set on this node, but has been longer than the default in "
-              "this cluster; set it on every node");
+Result<Duration> BackupSchedule::Worker::longest_retention(net::BackupRepository& repository,
+                                                           const Node& node) {
+  Duration longest = own_retention();
+  TRY_ASSIGN(ids, repository.nodes_with_retention());
+  for (const NodeId id : ids) {
+    // A removed node cannot change its value, so that only overrides the default.
+    if (!retention_is_default_ && node.table && node.table->is_former_member(id)) continue;
+    TRY_ASSIGN(keep, repository.retention_of(id));
+    if (!keep || *keep <= longest) continue;
+    longest = *keep;
+    report(Severity::kWarn,
+           fmt::format("keeping backups longer than this node would, because backup.retention was "
+                       "last set to {} on node {}; set the same value on every node",
+                       longest == kKeepForever
+                           ? "forever"
+                           : human_duration(std::chrono::ceil<std::chrono::milliseconds>(longest)),
+                       id.value()));
+  }
+  return longest;
 }
 
-void BackupSchedule::Worker::expire(net::BackupRepository repository,
+void BackupSchedule::Worker::expire(net::BackupRepository repository, const Node& node,
                                     const net::BackupResult& newest) {
   // Expiry reads the object lists of all backups, so it does not run after each of frequent
   // backups.
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
-  // Even with keep = forever, interrupted backups leave orphan objects.
-  Duration keep = options_.backup_retention.value_or(std::chrono::days(36500));
+  const auto longest = longest_retention(repository, node);
+  Duration keep = longest.value_or(own_retention());
   // If this is a clone, the original needs their last common backup until it has made its next one.
   if (newest.backup.published()) keep = std::max<Duration>(keep, 2 * options_.backup_interval);
-  const auto allowed = check_may_expire(repository);
   const auto expired =
-      allowed ? net::expire_backups(repository, newest.name, keep, newest.listed_before)
-              : std::unexpected(allowed.error());
+      longest ? net::expire_backups(repository, newest.name, keep, newest.listed_before)
+              : std::unexpected(longest.error());
   if (!expired && expired.error().code() == Errc::kCancelled) return;
-  next_expiry_ = Clock::now() + std::min(keep, 30 * kDay) / kExpiriesPerKeep;
+  next_expiry_ = Clock::now() + std::min(own_retention(), 30 * kDay) / kExpiriesPerKeep;
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) report(Severity::kWarn, "cannot delete old backups: " + error);
   const std::string deleted = expired ? net::describe(*expired) : "";
@@ -420,7 +440,8 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
   ClientOptions client = InternalClients(node, endpoint).options();
   client.name = "backup";
   const Worker::Lines lines =
-      worker_->update({.leads = node.router.meta_leader() == NodeId(node.info.node_id),
+      worker_->update({.id = NodeId(node.info.node_id),
+                       .leads = node.router.meta_leader() == NodeId(node.info.node_id),
                        .has_streams = table != nullptr && table->has_streams(),
                        .table = table,
                        .client = std::move(client),

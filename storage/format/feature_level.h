@@ -40,7 +40,7 @@ inline constexpr FeatureLevel kAlertExtensionsLevel{2};
 // Since version 1.1, single sign-on stores when claims were issued, matches of domains, and a
 // provider's authentication method and device client.
 inline constexpr FeatureLevel kSsoExtensionsLevel{2};
-// The retention marker in a backup location (net/backup/repository.h).
+// The nodes' retentions in a backup location (net/backup/repository.h).
 inline constexpr FeatureLevel kRetentionMarkerLevel{2};
 // Since version 1.1, the metadata stores stream policies, saved searches, ingest rules, the markers
 // of sets, and the viewers of alerts.

@@ -238,7 +238,7 @@ class Level2(Release):
 
     def test_retention_marker_stops_the_default_expiry(self):
         self.start(3, "--backup-url", self.directory / "tier", "--backup-interval", "3s")
-        wait_until(lambda: any("has been longer than the default" in (node.directory / "log").read_text()
+        wait_until(lambda: any("was last set to forever" in (node.directory / "log").read_text()
                                for node in self.cluster.nodes), "a node declines to expire backups")
 
     def test_ingest_rules_apply(self):

@@ -486,7 +486,7 @@ def record(programs, directory):
     uses = {part["use"] for node in cluster.nodes for _, part in file_map(cluster, node)}
     assert uses >= {"compressed_segment", "search_index", "torn"}, uses
     assert all(any(node.data.glob("snapshots/*/snapshot-*")) for node in cluster.nodes)
-    assert any(directory.glob("tier/*/markers/retention"))
+    assert any(directory.glob("tier/*/retention/*"))
     (directory / "expected.json").write_text(json.dumps(expected, ensure_ascii=False), encoding="utf-8")
 
 

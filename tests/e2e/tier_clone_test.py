@@ -1,4 +1,4 @@
-"""A cluster and a clone of its data directory share one backup location.
+"""Expiry spares the backups that a clone, a recovered cluster or another node still needs.
 
 Usage: tier_clone_test.py PROGRAMS [TEST...]
 """
@@ -124,6 +124,38 @@ class Recovery(secrets_test.Case):
         survivor.logctl(*resume)
         for _ in range(2):
             self.assertRegex(survivor.run(*expire).stderr, r"deleted \d+ old backup")
+
+
+class DifferingRetention(secrets_test.Case):
+    def setUp(self):
+        super().setUp()
+        self.store = self.directory / "store"
+        self.store.mkdir()
+        self.nodes = self.start_three("--backup-url", self.store, "--backup-interval", "1s", "--backup-retention", "1s")
+        self.nodes[0].logctl("streams", "create", "app")
+        self.set_third("365d")
+        wait_for(lambda: any("last set to 365d" in node.log() for node in self.nodes))
+        self.nodes[2].stop()
+        self.kept = self.backups()
+        wait_for(lambda: len(self.backups() - self.kept) >= 3 or self.kept - self.backups())
+        self.assertLess(self.kept, self.backups())
+
+    def backups(self):
+        return {path for path in self.store.glob("*/backups/2*") if not path.suffix}
+
+    def set_third(self, retention):
+        third = self.nodes[2]
+        third.stop()
+        third.flags = (*third.flags[:-1], retention)
+        self.assertTrue(third.start(), third.log())
+
+    def test_longest_applies_until_its_node_shortens_it(self):
+        self.set_third("1s")
+        wait_for(lambda: not self.kept & self.backups())
+
+    def test_longest_applies_until_its_node_is_removed(self):
+        self.nodes[0].logctl("nodes", "rm", "3", "--yes")
+        wait_for(lambda: not self.kept & self.backups())
 
 
 if __name__ == "__main__":

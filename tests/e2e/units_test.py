@@ -185,12 +185,12 @@ class BackupSchedule(BackupCase):
 class LongBackupRetention(BackupCase):
     flags = ("--backup-url", "{directory}/backups", "--backup-interval", "1s", "--backup-retention", "365d")
 
-    def test_a_node_without_the_setting_deletes_no_backup(self):
+    def test_a_node_without_the_setting_keeps_its_last_value(self):
         self.wait_until(self.backups, "there is a backup")
         self.node.stop()
         self.start_node(self.directory, ["--backup-url", self.directory / "backups", "--backup-interval", "1s"])
-        refusal = "cannot delete old backups: backup.retention is not set"
-        self.wait_until(lambda: refusal in (self.directory / "log").read_text(), "it refuses")
+        warning = "backup.retention was last set to 365d"
+        self.wait_until(lambda: warning in (self.directory / "log").read_text(), "it warns")
 
 
 if __name__ == "__main__":
