@@ -68,6 +68,8 @@ struct EvictionRequest {
   ReplicaId from;
   ReplicaId to;
   WallTime horizon{};
+  // The routing table from whose eviction policies the horizon was computed; 0 at feature level 1.
+  Epoch epoch{};
 };
 
 // The address that a node had in one run of its process. The latest run takes precedence.

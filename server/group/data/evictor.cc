@@ -28,6 +28,7 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
+#include "storage/format/feature_level.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 
@@ -55,6 +56,7 @@ void Evictor::start() {
 }
 
 std::optional<MonotonicTime> Evictor::on_timer(const Now& now, bool starts_known) {
+  note_loosened_policies();
   if (stopped_ || deps_.replica.halted() || (!deps_.limit.is_set() && !pass_)) return std::nullopt;
   if (now.monotonic < next_tick_) return next_tick_;
   next_tick_ = now.monotonic + kTick;
@@ -141,6 +143,7 @@ void Evictor::update_forecast(const Now& now, bool lags) {
                                   : evictable_until(*table, key.stream, now);
   });
   next_forecast_ = now.monotonic + static_cast<std::int64_t>(forecast.cost) * kPausePerCost;
+  if (deps_.router.feature_level() >= kEvictionEpochLevel) forecast_epoch_ = table->epoch();
   snapshot_file_needed_ = forecast.snapshot_file;
   deps_.limit.report_forecast(deps_.replica.group(), std::move(forecast), now.monotonic);
 }
@@ -192,7 +195,8 @@ void Evictor::request_eviction(WallTime horizon, MonotonicTime now) {
   if (!leader || (horizon == requested_ && now < requested_at_ + kRepeat)) return;
   requested_ = horizon;
   requested_at_ = now;
-  const net::EvictionRequest request{.from = self, .to = *leader, .horizon = horizon};
+  const net::EvictionRequest request{
+      .from = self, .to = *leader, .horizon = horizon, .epoch = forecast_epoch_};
   if (*leader == self) return receive(request);
   // The leader knows this message, because no stream is evictable until all nodes are upgraded.
   deps_.env.send({.group = replica.group(), .incarnation = replica.incarnation(), .body = request});
@@ -207,10 +211,35 @@ void Evictor::receive(const net::EvictionRequest& request) {
     return;
   }
   const MonotonicTime now = deps_.env.now().monotonic;
-  pass_ =
-      Pass{.requester = request.from.node, .horizon = request.horizon, .deadline = now + kPassMax};
+  pass_ = Pass{.requester = request.from.node,
+               .horizon = request.horizon,
+               .epoch = request.epoch,
+               .deadline = now + kPassMax};
   continue_pass(now);
   replica.wake_by(now + kTick);
+}
+
+void Evictor::note_loosened_policies() {
+  const auto table = deps_.router.table();
+  if (table == nullptr || table == table_) return;
+  const auto older = std::exchange(table_, table);
+  if (older == nullptr) return;
+  for (const StreamId id : table->changed_since(*older)) {
+    const net::StreamRoute* const before = older->find(id);
+    const net::StreamRoute* const after = table->find(id);
+    if (after == nullptr || after->evict_after_ms < 0) {
+      loosened_at_.erase(id);
+    } else if (before != nullptr &&
+               (before->evict_after_ms < 0 || after->evict_after_ms < before->evict_after_ms)) {
+      loosened_at_[id] = table->epoch();
+    }
+  }
+}
+
+bool Evictor::is_loosened_since(StreamId stream, Epoch epoch) const {
+  const auto loosened = loosened_at_.find(stream);
+  // At feature level 1 a node sends no epoch, and must still be able to free its disk.
+  return epoch != Epoch() && loosened != loosened_at_.end() && loosened->second > epoch;
 }
 
 void Evictor::continue_pass(MonotonicTime now) {
@@ -236,11 +265,16 @@ void Evictor::trim_shards() {
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
   const WallTime horizon = pass_->horizon;
   const NodeId requester = pass_->requester;
-  const auto table = deps_.router.table();
+  const Epoch epoch = pass_->epoch;
+  note_loosened_policies();
+  const auto table = table_;
   const auto& shards = deps_.state.shards();
   storage::FooterSet footers = std::exchange(pass_->footers, {});
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
+    // The horizon did not count on this stream's records, so it may cover far more of them than
+    // the requester needs. The stream waits for a later request.
+    if (is_loosened_since(each->first.stream, epoch)) continue;
     // The pass resumes at the shard that failed. If it skipped that one, the requester would stay
     // above its limit although the shard has records to give up.
     if (!free_shard(*table, each->first, horizon, requester, footers)) break;

@@ -8,6 +8,8 @@
 
 #include <cstddef>
 #include <functional>
+#include <map>
+#include <memory>
 #include <optional>
 
 #include "net/peer/peer_message.h"
@@ -84,6 +86,8 @@ class Evictor {
     // The node that is above its limit.
     NodeId requester{};
     WallTime horizon{};
+    // See EvictionRequest::epoch.
+    Epoch epoch{};
     MonotonicTime deadline{};
     // The shard with which the pass continues.
     ShardKey next{};
@@ -107,6 +111,10 @@ class Evictor {
   [[nodiscard]] std::optional<WallTime> offloadable_until(const net::RoutingTable& table,
                                                           ShardKey key, const Now& now,
                                                           bool lags) const;
+  // Brings `table_` and `loosened_at_` up to date. Followers do so too, because they may lead next.
+  void note_loosened_policies();
+  // True if the stream's policy may allow more than it did in the routing table `epoch`.
+  [[nodiscard]] bool is_loosened_since(StreamId stream, Epoch epoch) const;
   void continue_pass(MonotonicTime now);
   // True for a follower that has not recently been found to have applied all that is committed.
   [[nodiscard]] bool may_lag(MonotonicTime now);
@@ -127,6 +135,12 @@ class Evictor {
   MonotonicTime next_forecast_;
   // SpaceForecast::snapshot_file of the last forecast; 0 if the cleaner has nothing to free.
   Index snapshot_file_needed_;
+  // The routing table of the last forecast; 0 at feature level 1.
+  Epoch forecast_epoch_;
+  // The last routing table that this replica has seen; may be null.
+  std::shared_ptr<const net::RoutingTable> table_;
+  // The table in which it has last seen each stream's eviction policy become looser.
+  std::map<StreamId, Epoch> loosened_at_;
   // The last horizon that this replica has requested, and when.
   WallTime requested_;
   MonotonicTime requested_at_;

@@ -468,6 +468,7 @@ TEST(RaftCodecTest, SizeMessagesRoundTripAndAreValidated) {
 
 TEST(RaftCodecTest, EvictionRequestRoundTripsAndIsValidated) {
   EXPECT_EQ(snapshot_back(EvictionRequest{.horizon = wall_time(60)})->horizon, wall_time(60));
+  EXPECT_EQ(snapshot_back(EvictionRequest{.epoch = Epoch(7)})->epoch, Epoch(7));
   EXPECT_EQ(snapshot_back(EvictionRequest{.horizon = WallTime::max()}).error().code(),
             Errc::kProtocol);
 }

@@ -890,6 +890,28 @@ TEST_F(EvictionTest, TrimsCountOnlyOnceTheyAreAppliedAndOverlapsCountOnce) {
   EXPECT_EQ(trimmed(TrimCause::Kind::kRequest), 5U);
 }
 
+TEST_F(EvictionTest, HorizonSparesAStreamThatWasLoosenedSince) {
+  serve(3);
+  create("kept", kNever);
+  create("app", 0);
+  append("kept", 500);
+  append("app", 100);
+  const std::size_t follower = (leader() + 1) % 3;
+  const NodeId id = cluster->cell(follower).self.node;
+  cluster->on_deliver([id](const net::PeerMessage& message) {
+    return message.group != kMetaGroup || (message.to().node != id && message.from().node != id);
+  });
+  advance(5 * kSecond);
+  ASSERT_TRUE(set_policy("kept", 0).response.has_change_stream());
+  set_limit(kLimit, follower);
+  advance(kRound);
+  EXPECT_GT(start("app"), 0U);
+  EXPECT_EQ(start("kept"), 0U);
+  cluster->on_deliver(nullptr);
+  advance(2 * kRound);
+  expect_near_limit(follower);
+}
+
 TEST_F(EvictionTest, RequestOfNonMemberIsIgnored) {
   serve(3);
   create("app", 0);
