@@ -46,6 +46,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/checksums.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
 #include "storage/text/units.h"
@@ -444,7 +445,8 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
                             .rate = options.rate.value_or(net::kBackupRate),
                             .meter = meter,
                             .stop = interrupted,
-                            .keys = keys};
+                            .keys = keys,
+                            .pause_holder = crc32c(to_bytes(options.url))};
   if (options.accept_loss) run.accepted_losses.emplace();
   auto outcome = net::run_live_backup(run, *store);
   // The first backup only finds the losses, so the second accepts none that were not shown.

@@ -158,7 +158,7 @@ class BackupJob {
   const BackupOptions& options_;
   ClusterReader::Cluster info_;
   BackupRepository repository_;
-  CompactionPauses pauses_{cluster_};
+  CompactionPauses pauses_{cluster_, options_.pause_holder};
   const BackupSigner sign_ = [this](const std::string& digest) { return cluster_.sign(digest); };
   std::map<GroupId, Source> sources_;
   std::string last_name_;

@@ -44,6 +44,9 @@ struct BackupOptions {
   std::vector<BackupKey> keys{};
   // The backup warns if a group's list of bundles is larger than this.
   std::uint64_t list_warning_bytes = storage::kObjectBytesMax / 2;
+  // A backup ends only the pauses of compaction that have its holder. Successive backups to one
+  // location should have the same, so that the pause of a killed one does not outlast the next.
+  std::uint32_t pause_holder = 0;
 
   // The remaining options apply to clusters with tiered streams.
   // The store is a node's backup.url, so the backup fails if it cannot be the tier.

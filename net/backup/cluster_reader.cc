@@ -133,9 +133,11 @@ Result<ClusterReader::Times> ClusterReader::times(GroupId group) {
                .now = wall_time(page.reply.now_us())};
 }
 
-Result<void> ClusterReader::pause_compaction(GroupId group, Duration duration) {
+Result<void> ClusterReader::pause_compaction(GroupId group, std::uint32_t holder,
+                                             Duration duration) {
   wire::Request request;
   request.mutable_read_group()->set_group(group.value());
+  request.mutable_read_group()->set_pause_holder(holder);
   request.mutable_read_group()->set_pause_compaction_ms(
       static_cast<std::uint32_t>(to_millis(duration)));
   TRY(read_group(std::move(request)));

@@ -84,8 +84,9 @@ class ClusterReader {
   [[nodiscard]] Result<void> probe(const schema::BundleRecord& sublist);
 
   // Makes the group's current leader finish no compaction for this long, because that would delete
-  // records that the backup has yet to copy. Zero ends the pause.
-  [[nodiscard]] Result<void> pause_compaction(GroupId group, Duration duration);
+  // records that the backup has yet to copy. Zero ends the pause of `holder`.
+  [[nodiscard]] Result<void> pause_compaction(GroupId group, std::uint32_t holder,
+                                              Duration duration);
 
   // Requests the cluster's signature for the SHA-256 digest of a backup file
   // (ClusterKeys::sign_backup()).

@@ -4,6 +4,7 @@
 // compaction deletes records that the backup may not have copied yet, and their replacements are
 // later than its cutoff time.
 
+#include <cstdint>
 #include <set>
 
 #include "net/backup/cluster_reader.h"
@@ -22,8 +23,9 @@ class CompactionPauses {
   // above 110 KiB/s.
   static constexpr int kRepliesPerRenewal = 8;
 
-  // `cluster` must outlive this object.
-  explicit CompactionPauses(ClusterReader& cluster) : cluster_(cluster) {}
+  // `cluster` must outlive this object. `holder` is BackupOptions::pause_holder.
+  CompactionPauses(ClusterReader& cluster, std::uint32_t holder)
+      : cluster_(cluster), holder_(holder) {}
   CompactionPauses(const CompactionPauses&) = delete;
   CompactionPauses& operator=(const CompactionPauses&) = delete;
   ~CompactionPauses() {
@@ -31,22 +33,24 @@ class CompactionPauses {
   }
 
   void pause(GroupId group) {
-    if (cluster_.pause_compaction(group, kDuration)) groups_.insert(group);
+    if (cluster_.pause_compaction(group, holder_, kDuration)) groups_.insert(group);
   }
   void resume(GroupId group) {
-    if (groups_.erase(group) > 0) static_cast<void>(cluster_.pause_compaction(group, {}));
+    if (groups_.erase(group) > 0) static_cast<void>(cluster_.pause_compaction(group, holder_, {}));
   }
   // Call this after each reply with batches.
   void on_reply() {
     if (++replies_ % kRepliesPerRenewal != 0) return;
     // A group that is unavailable would delay every renewal.
-    std::erase_if(groups_,
-                  [this](GroupId group) { return !cluster_.pause_compaction(group, kDuration); });
+    std::erase_if(groups_, [this](GroupId group) {
+      return !cluster_.pause_compaction(group, holder_, kDuration);
+    });
   }
 
  private:
   ClusterReader& cluster_;
   std::set<GroupId> groups_;
+  const std::uint32_t holder_;
   int replies_ = 0;
 };
 

@@ -97,6 +97,7 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
   return make_backup(cluster, store,
                      {.progress = progress,
                       .keys = backup.keys,
+                      .pause_holder = backup.pause_holder,
                       .scheduled = backup.scheduled,
                       .accepted_losses = backup.accepted_losses});
 }

@@ -61,6 +61,7 @@ struct BackupRunOptions {
   std::vector<BackupKey> keys;
   // As in BackupOptions.
   bool scheduled = false;
+  std::uint32_t pause_holder = 0;
   std::optional<BackupLosses> accepted_losses{};
 };
 

@@ -385,9 +385,10 @@ void serve_read_group(const Router& router, const NodeInfo& info, const Call& ca
   };
   const GroupId group(call.request.read_group().group());
   if (group == kMetaGroup) return router.on_meta(use);
-  const auto pause = [duration = request.pause_compaction_ms() * kMillisecond,
+  const auto pause = [holder = request.pause_holder(),
+                      duration = request.pause_compaction_ms() * kMillisecond,
                       back](DataGroup& data) {
-    const auto paused = data.pause_compaction(duration);
+    const auto paused = data.pause_compaction(holder, duration);
     ServiceReply result;
     result.response.mutable_read_group();
     (*back)(paused ? std::move(result) : failure(paused.error()));

@@ -49,6 +49,11 @@ class CompactionFeature final : public Feature {
   }
 
   Result<void> verify() override {
+    // On a busy machine, one backup can pause compaction through all the faults of a short run.
+    static_cast<void>(eventually(cluster::kPatience, [this] {
+      if (removed_ == 0) note_progress();
+      return removed_ > 0;
+    }));
     return read_replicas(
         context_.live_cluster, stream_, [&](const Replica& replica) -> Result<void> {
           std::map<std::string, std::string> table;

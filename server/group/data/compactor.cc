@@ -145,7 +145,7 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
   }
   // A backup pauses only the last step, because no other deletes anything. The originals would be
   // gone, and their copy may be later than the backup's cutoff time (invariant E7).
-  if (now.monotonic >= paused_until_) end_compactions();
+  end_compactions_unless_paused(now.monotonic);
   if (attempt_ != nullptr) {
     if (retry_at_ && *retry_at_ <= now.monotonic) step();
     return retry_at_;
@@ -204,14 +204,23 @@ void Compactor::end() {
   shortened_.clear();
   dirty_bytes_ = 0;
   // The backup sends the end of its pause to the next leader.
-  paused_until_ = {};
+  paused_until_.clear();
 }
 
-void Compactor::pause(Duration duration) {
+void Compactor::pause(std::uint32_t holder, Duration duration) {
   const MonotonicTime now = deps_.env.now().monotonic;
-  paused_until_ = now + std::min(duration, kPauseMax);
+  paused_until_[holder] = now + std::min(duration, kPauseMax);
+  if (paused_until_.size() > kPauseHoldersMax) {
+    paused_until_.erase(
+        std::ranges::min_element(paused_until_, {}, [](const auto& each) { return each.second; }));
+  }
   // At once, because the next backup may follow immediately.
-  if (paused_until_ <= now) end_compactions();
+  end_compactions_unless_paused(now);
+}
+
+void Compactor::end_compactions_unless_paused(MonotonicTime now) {
+  std::erase_if(paused_until_, [now](const auto& each) { return each.second <= now; });
+  if (paused_until_.empty()) end_compactions();
 }
 
 // ---------------------------------------------------------------- finding work

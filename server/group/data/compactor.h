@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -57,6 +58,7 @@ class Compactor {
   static constexpr std::size_t kScanStepChunks = 16;
   static constexpr std::size_t kCopyStepChunks = 4;
   static constexpr Duration kPauseMax = 5 * kMinute;
+  static constexpr std::size_t kPauseHoldersMax = 64;
 
   struct Deps {
     Replica& replica;
@@ -78,8 +80,9 @@ class Compactor {
   // Abandons the current attempt, because the replica no longer leads or is stopping.
   void end();
   // No compaction ends for this long, at most kPauseMax, so that a backup finds the records that it
-  // has yet to copy. Replaces the previous pause.
-  void pause(Duration duration);
+  // has yet to copy. Replaces the previous pause of `holder`. Beyond kPauseHoldersMax, the pause
+  // that would end first is dropped.
+  void pause(std::uint32_t holder, Duration duration);
 
   // The size of the dirty records of all compacted shards, as of their last check. 0 unless this
   // replica leads.
@@ -106,6 +109,7 @@ class Compactor {
   [[nodiscard]] AttemptPtr plan(ShardKey key, const Now& now, storage::FooterSet& footers) const;
   // Proposes EndCompaction for the shards of copied_.
   void end_compactions();
+  void end_compactions_unless_paused(MonotonicTime now);
   // Begins with the next shard that is due, if it is this group's turn. Returns when to call
   // on_timer() again.
   [[nodiscard]] std::optional<MonotonicTime> start_attempt(const Now& now,
@@ -144,7 +148,8 @@ class Compactor {
   // After an error, no attempt begins before this time. The delay doubles with each error.
   MonotonicTime next_attempt_;
   Duration backoff_{};
-  MonotonicTime paused_until_;
+  // When the pause of each holder expires.
+  std::map<std::uint32_t, MonotonicTime> paused_until_;
   // True while check_shards() and start_attempt(), respectively, wait for a footer.
   bool checking_ = false;
   bool planning_ = false;

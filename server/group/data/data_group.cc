@@ -637,9 +637,9 @@ std::size_t DataGroup::shard_count() const {
       state_->shards(), [](const auto& each) { return !net::is_compacted_log(each.first); }));
 }
 
-std::expected<Done, Refusal> DataGroup::pause_compaction(Duration duration) {
+std::expected<Done, Refusal> DataGroup::pause_compaction(std::uint32_t holder, Duration duration) {
   if (!replica_.admitting()) return std::unexpected(not_admitting());
-  compactor_.pause(duration);
+  compactor_.pause(holder, duration);
   return Done{};
 }
 

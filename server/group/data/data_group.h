@@ -186,7 +186,8 @@ class DataGroup final : public Group {
   // Moves shards between this group and others.
   [[nodiscard]] ShardMover& mover() { return mover_; }
   // As Compactor::pause(). Refuses unless this replica leads.
-  [[nodiscard]] std::expected<Done, Refusal> pause_compaction(Duration duration);
+  [[nodiscard]] std::expected<Done, Refusal> pause_compaction(std::uint32_t holder,
+                                                              Duration duration);
   [[nodiscard]] std::uint64_t compaction_dirty_bytes() const { return compactor_.dirty_bytes(); }
   // As tier_usage_of().
   [[nodiscard]] std::optional<TierUsage> tier_usage(ShardKey key) const {

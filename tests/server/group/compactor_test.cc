@@ -56,6 +56,14 @@ class CompactorTest : public ::testing::Test {
     net::encode_config(config, *request.mutable_change_stream()->mutable_config());
     return request;
   }
+  void pause(std::uint32_t holder, std::uint32_t ms) {
+    wire::Request request;
+    wire::ReadGroupRequest& read = *request.mutable_read_group();
+    read.set_group(cluster.node(0).host().router().table()->find("table")->shards.at(0).value());
+    read.set_pause_holder(holder);
+    read.set_pause_compaction_ms(ms);
+    ASSERT_EQ(code_of(ask(request)), Errc{});
+  }
   // Updates one key every second, and returns the number of compactions so far.
   std::uint64_t update_for(int seconds) {
     const Bytes key = std::as_bytes(std::span("key"));
@@ -93,6 +101,17 @@ TEST_F(CompactorTest, CompactionTakesAllDirtyRecordsIfOnlyAShortMaximumLagIsSet)
   ASSERT_EQ(code_of(ask(compact_request({{"max.compaction.lag.ms", "30000"}}))), Errc{});
   EXPECT_EQ(update_for(50), 1U);
   EXPECT_GE(ask(read_request(stream, 0, 0)).response.read().compacted_below(), 29U);
+}
+
+TEST_F(CompactorTest, CompactionWaitsUntilEveryPauseHasEndedOrExpired) {
+  ASSERT_EQ(code_of(ask(compact_request({{"max.compaction.lag.ms", "30000"}}))), Errc{});
+  pause(1, 300'000);
+  pause(2, 60'000);
+  pause(1, 0);
+  update_for(55);
+  EXPECT_EQ(ask(read_request(stream, 0, 0)).response.read().compacted_below(), 0U);
+  update_for(10);
+  EXPECT_GT(ask(read_request(stream, 0, 0)).response.read().compacted_below(), 0U);
 }
 
 TEST_F(CompactorTest, ReportsWhatEachCompactionDeletes) {
