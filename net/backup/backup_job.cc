@@ -587,6 +587,7 @@ void BackupJob::read_states() {
 
 Result<void> BackupJob::read_moment() {
   std::vector<WallTime> closed;
+  GroupId latest;
   WallTime slowest_clock = WallTime::max();
   for (const GroupId group : info_.groups) {
     Source& source = sources_[group];
@@ -594,14 +595,22 @@ Result<void> BackupJob::read_moment() {
     const auto times = cluster_.times(group);
     if (times) {
       closed.push_back(times->closed);
+      if (times->closed == std::ranges::max(closed)) latest = group;
       slowest_clock = std::min(slowest_clock, times->now);
     } else {
       source.now = std::unexpected(times.error());
     }
   }
   if (closed.empty()) return std::unexpected(sources_[info_.groups.front()].now.error());
-  // Include the wall clock, or all backups of an idle cluster would have the same cutoff time.
-  moment_ = std::max(std::ranges::max(closed), slowest_clock);
+  moment_ = std::ranges::max(closed);
+  // The backups of an idle cluster should not all have the same cutoff time. But one follower may
+  // have given all the clock readings, and a leader refuses a time that is ahead of both its clock
+  // and all append times. So a leader first commits an entry. If it cannot, the cutoff is still
+  // valid.
+  if (slowest_clock > moment_ && cluster_.batches(latest, moment_, moment_ + Duration(1))) {
+    if (const auto times = cluster_.times(latest))
+      moment_ = std::clamp(times->closed, moment_, slowest_clock);
+  }
   return {};
 }
 

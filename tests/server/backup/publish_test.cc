@@ -294,6 +294,20 @@ TEST_F(PublishTest, MajorityMustReadTheLocationWithItsKey) {
   EXPECT_EQ(missing_after_backup(), "");
 }
 
+TEST_F(PublishTest, BackupCompletesThroughAFollowerWhoseClockIsAhead) {
+  const WallTime before = reader.times(kData)->now;
+  cluster.advance(kSecond);
+  net::ClusterReader skewed([this](const wire::Request& request) {
+    net::CallResult result = ask(request);
+    if (const std::int64_t now = result.response.read_group().now_us(); now != 0)
+      result.response.mutable_read_group()->set_now_us(now + to_micros(kHour));
+    return result;
+  });
+  const schema::BackupRecord backup = net::make_backup(skewed, *store, options).value().backup;
+  EXPECT_EQ(net::missing_in(backup), "");
+  EXPECT_GE(wall_time(backup.cutoff_us()), before + kSecond);
+}
+
 TEST_F(PublishTest, TierMovesOnlyWithItsObjectsAndTheNodes) {
   offload();
   mount({other, other, other});
