@@ -288,8 +288,11 @@ void serve_tier_probe(const Router& router, NodeId node, const Call& call,
       unasked.push_back(each.replica.node);
   }
   const auto record = std::make_shared<schema::BundleRecord>();
-  if (unasked.empty() || !parse_proto(*record, probe.sublist()))
+  if (!parse_proto(*record, probe.sublist()))
     return (*back)(failure(Error(Errc::kInvalidArgument, "the probe of the tier is malformed")));
+  // The others refer the client to a new node before it has received the metadata that lists it.
+  if (unasked.empty())
+    return (*back)(failure(Error(Errc::kUnavailable, "the list of nodes is outdated; retry")));
   // The choice varies, so that the client gets past a node that is down, or whose store hangs.
   const auto any = static_cast<std::size_t>(to_micros(router.now().wall)) % unasked.size();
   const Refusal referral{.error = Error(Errc::kNotLeader, "too few nodes respond"),

@@ -308,6 +308,14 @@ TEST_F(PublishTest, BackupCompletesThroughAFollowerWhoseClockIsAhead) {
   EXPECT_GE(wall_time(backup.cutoff_us()), before + kSecond);
 }
 
+// This happens on a node that has just joined, and does not list itself yet.
+TEST_F(PublishTest, ProbeMayBeRetriedIfNoNodeIsLeftToAsk) {
+  wire::Request request;
+  for (const std::uint32_t node : {1U, 2U, 3U})
+    request.mutable_read_group()->mutable_probe()->add_asked(node);
+  EXPECT_EQ(code_of(cluster.call(0, request)), Errc::kUnavailable);
+}
+
 TEST_F(PublishTest, TierMovesOnlyWithItsObjectsAndTheNodes) {
   offload();
   mount({other, other, other});
