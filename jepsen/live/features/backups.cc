@@ -17,6 +17,7 @@
 #include "jepsen/live/disk_and_network.h"
 #include "jepsen/live/features/feature.h"
 #include "jepsen/live/final_reads.h"
+#include "jepsen/live/live_nemesis.h"
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/operator.h"
 #include "jepsen/live/process.h"
@@ -49,12 +50,28 @@ class BackupsFeature final : public Feature {
     const auto pause = [&] {
       return std::chrono::seconds(2 + static_cast<int>(context_.recorder.seconds()) / 40);
     };
+    // Omits a backup that has outlasted the faults.
+    std::vector<double> completed_at;
     while (stop.wait_for(pause())) {
       // On a busy machine, one backup can last through all the faults of a short run. Killing it
       // would leave nothing to check.
-      const int status = create(complete_ == 0 ? 2 * kFaultTimeout : kFaultTimeout).exit_code;
+      const auto timeout = complete_ == 0 ? 2 * kFaultTimeout : kFaultTimeout;
+      // After a longer pause there is more to copy.
+      const cluster::RunResult result = create(timeout + pause());
+      const int status = result.exit_code;
       ++(status == 0 ? complete_ : status == kIncomplete ? incomplete_ : failed_);
+      if (status != 0) {
+        print_progress(context_.recorder.seconds(),
+                       fmt::format("note: a backup ended with status {}: {:?}", status,
+                                   result.out + result.err));
+      } else if (stop.wait_for({})) {
+        completed_at.push_back(context_.recorder.seconds());
+      }
     }
+    const double end = context_.recorder.seconds();
+    std::erase_if(completed_at, [end](double at) { return at < end * 3 / 4; });
+    late_ = completed_at.size();
+    is_long_run_ = end >= kLongRunSeconds;
   }
 
   Result<void> verify() override {
@@ -77,6 +94,7 @@ class BackupsFeature final : public Feature {
 
   [[nodiscard]] std::vector<Count> counts() const override {
     return {{.value = complete_, .what = "complete", .required = true},
+            {.value = late_, .what = "complete in the last quarter", .required = is_long_run_},
             {.value = incomplete_, .what = "incomplete"},
             {.value = failed_, .what = "failed"},
             {.value = compared_, .what = "restored records compared", .required = true}};
@@ -88,6 +106,8 @@ class BackupsFeature final : public Feature {
   // A backup that is killed then is resumed by the next one.
   static constexpr std::chrono::seconds kFaultTimeout{30};
   static constexpr std::chrono::minutes kLongTimeout{10};
+  // In a shorter run, the faults can spoil all late backups by chance.
+  static constexpr double kLongRunSeconds = 1800;
 
   void violate(const std::string& what) const { context_.recorder.violate("backups: " + what); }
 
@@ -167,6 +187,8 @@ class BackupsFeature final : public Feature {
   // The ends of the workload's shards when the last complete backup began.
   std::map<ShardKey, Offset> acknowledged_;
   std::uint64_t complete_ = 0;
+  std::uint64_t late_ = 0;
+  bool is_long_run_ = false;
   std::uint64_t incomplete_ = 0;
   std::uint64_t failed_ = 0;
   std::uint64_t compared_ = 0;

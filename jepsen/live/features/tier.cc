@@ -72,6 +72,7 @@ class TierFeature final : public Feature {
 
   [[nodiscard]] std::vector<Count> counts() const override {
     return {{.value = read_, .what = "offloaded records read", .required = true},
+            {.value = grew_at_, .what = "s from the start to the last offload"},
             {.value = failed_reads_, .what = "failed reads"},
             {.value = outages_, .what = "outages of the store"}};
   }
@@ -112,6 +113,10 @@ class TierFeature final : public Feature {
     const StreamDescription::Shard& shard = described.shards.at(random_.below(kTierShards));
     if (!shard.tier || shard.tier->offloaded_records == 0) return {};
     const std::uint64_t offloaded = shard.tier->offloaded_records;
+    if (offloaded > offloaded_[shard.number]) {
+      offloaded_[shard.number] = offloaded;
+      grew_at_ = static_cast<std::uint64_t>(context_.recorder.seconds());
+    }
     const Offset from(random_.below(offloaded));
     const Offset end = std::min(from + kRecordsPerRead, Offset(offloaded));
     TRY_ASSIGN(tail, client_->tail({.streams = {stream_.name},
@@ -152,6 +157,9 @@ class TierFeature final : public Feature {
   const AuditedStream stream_;
   const std::unique_ptr<Client> client_;
   std::map<ShardNumber, std::map<Offset, std::string>> acknowledged_;
+  // The most offloaded records that each shard has had, and the second in which that last changed.
+  std::map<ShardNumber, std::uint64_t> offloaded_;
+  std::uint64_t grew_at_ = 0;
   bool down_ = false;
   std::uint64_t read_ = 0;
   std::uint64_t failed_reads_ = 0;
