@@ -198,7 +198,7 @@ void TierCache::complete(Env& env, Slot& slot, Result<TierObject> loaded) {
     } else {
       ++stats_.failures;
     }
-    // Kafka's error codes carry no text, so the operator must find the reason in the log.
+    // Readers are not told the reason, so the operator must find it in the log.
     if (!loaded && now >= next_warning_) {
       next_warning_ = now + kMinute;
       warning = "cannot read from the backup location: " + loaded.error().message();

@@ -170,6 +170,13 @@ void encode_node(const NodeInfo& info, wire::StatReply& reply) {
   }
 }
 
+// These texts can quote the store, and name streams. The metrics need only know that there is one.
+void hide_backup_details(wire::BackupStatus& backup) {
+  if (!backup.missing().empty()) backup.set_missing("only administrators see what is missing");
+  if (!backup.error().empty())
+    backup.set_error("the last backup had an error or a warning, which only administrators see");
+}
+
 }  // namespace
 
 void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
@@ -213,6 +220,10 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   stat->respond = std::move(respond);
   wire::StatReply& reply = *stat->result.response.mutable_stat();
   encode_node(context.info, reply);
+  if (reply.has_backup() &&
+      !check_access(*router.users(), context.access, call.caller, Permission::kAdmin, {})) {
+    hide_backup_details(*reply.mutable_backup());
+  }
   encode_pools(context, call, reply);
   reply.set_feature_level(router.feature_level().value());
   reply.set_max_feature_level(router.max_feature_level().value());

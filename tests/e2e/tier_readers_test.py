@@ -4,6 +4,8 @@
     tests/e2e/tier_readers_test.py build/dev/bin
 """
 
+import json
+import re
 import urllib.error
 
 from node_case import NodeCase, main
@@ -35,6 +37,33 @@ class Outage(OffloadedCase):
             self.node.request("/v1/streams/app/counts?step=10s")
         self.assertEqual(failure.exception.code, 503)
         self.assertIn(b"cannot read offloaded records", failure.exception.read())
+
+
+class StoreErrors(OffloadedCase):
+    def test_reader_does_not_see_the_messages_of_the_store(self):
+        self.logctl("users", "add", "ada", "--admin")
+        login = self.directory / "eve"
+        login.touch(0o600)
+        login.write_text(self.logctl("users", "add", "eve", "--read", "app"))
+        self.node.stop()
+        store = self.directory / "backups"
+        store.rename(self.directory / "unmounted")
+        store.touch()
+        self.node.restart()
+
+        def backup_error(**options):
+            status = json.loads(self.run_logctl("cluster", "status", "-o", "json", **options).stdout)
+            return status["nodes"][0]["backup"].get("error", "")
+
+        self.wait_until(lambda: str(store) in backup_error(), "a backup has failed")
+        with self.subTest("status"):
+            self.assertIn("only administrators", backup_error(login=login))
+        key = re.search(r":(lgn_[^@]+)@", login.read_text())[1]
+        with self.assertRaises(urllib.error.HTTPError) as failure:
+            self.node.request("/v1/streams/app/counts?step=10s", headers={"Authorization": f"Bearer {key}"})
+        message = failure.exception.read().decode()
+        self.assertIn("cannot read offloaded records", message)
+        self.assertNotIn(str(store), message)
 
 
 class MovedShard(OffloadedCase):

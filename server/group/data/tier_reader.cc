@@ -36,6 +36,17 @@ std::unexpected<Refusal> not_in_tier() {
       tier_unavailable("the objects do not match their lists; run 'logctl backups verify'"));
 }
 
+// The store's own message can name a role, an account or an internal address, so only the node's
+// log gets it (TierCache::complete()).
+Refusal failed_download(const Error& error) {
+  const bool is_bad = error.code() == Errc::kCorrupt;
+  Refusal failed =
+      tier_unavailable(is_bad ? "an object is missing or corrupt; run 'logctl backups verify'"
+                              : "the download failed; the nodes' logs have the reason");
+  failed.bad_object = is_bad;
+  return failed;
+}
+
 // `next` is the object that follows the sublist.
 std::expected<TierReader::Bundle, Refusal> bundle_in(const TierObject& sublist,
                                                      const TierTarget& target,
@@ -143,8 +154,7 @@ void TierReader::serve(Waiter waiter) {
   if (!loaded || *loaded) {
     ticket.reset();
     if (loaded) return reply(*std::move(loaded));
-    Refusal failed = tier_unavailable(loaded.error().message());
-    failed.bad_object = loaded.error().code() == Errc::kCorrupt;
+    Refusal failed = failed_download(loaded.error());
     if (object.kind != TierObjectKind::kSidecar || !failed.bad_object) {
       return reply(std::unexpected(std::move(failed)));
     }

@@ -122,8 +122,7 @@ TEST_F(TierReadTest, MissingCorruptOrWrongBundleIsNeitherAGapNorAHalt) {
   tier->store->erase(ManualTier::path_of(tier->bundles[0].object()));
   tier->store->objects.at(ManualTier::path_of(tier->bundles[1].object())).back() ^= std::byte{1};
   for (const std::uint64_t from : {0U, 4U, 8U}) expect_retriable(from);
-  EXPECT_THAT(read(0)->error().error.message(),
-              ::testing::HasSubstr(ManualTier::path_of(tier->bundles[0].object())));
+  EXPECT_THAT(read(0)->error().error.message(), ::testing::HasSubstr("missing or corrupt"));
   tier->store->objects = intact;
   node->world.advance(TierCache::kGrace + 2 * kSecond);
   EXPECT_TRUE(has_batch(read(0), 0));
