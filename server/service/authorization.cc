@@ -29,6 +29,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
+#include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "storage/text/units.h"
 
@@ -332,6 +333,20 @@ Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
   return check_permission(*users, policy, caller, requirement);
 }
 
+Result<void> check_may_tier(const Router& router, const AccessPolicy& policy, const Caller& caller,
+                            const net::StreamSettings& settings) {
+  const auto table = router.table();
+  if (!requests_tiering(settings) ||
+      check_access(*router.users(), policy, caller, Permission::kAdmin, {}) ||
+      std::ranges::any_of(table->streams(),
+                          [](const auto* stream) { return is_tiered(*stream); })) {
+    return {};
+  }
+  return fail(Errc::kPermissionDenied,
+              "the first tiered stream changes the format of the cluster's backups; ask an "
+              "administrator to set this local retention");
+}
+
 Result<void> check_request(const Router& router, const AccessPolicy& policy, const Caller& caller,
                            const wire::Request& request) {
   const auto users = router.users();
@@ -362,6 +377,10 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
     return {};
   }
   TRY(check_permission(*users, policy, caller, *requirement));
+  if (request.has_create_stream())
+    TRY(check_may_tier(router, policy, caller, net::settings_of(request.create_stream())));
+  if (request.has_change_stream())
+    TRY(check_may_tier(router, policy, caller, net::settings_of(request.change_stream())));
   // The requirement of a request for one section names no stream.
   if (request.has_group() && (request.has_trim() || request.has_erase())) {
     const StreamId id = net::shard_named_by(request).stream;

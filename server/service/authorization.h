@@ -13,6 +13,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -54,6 +55,11 @@ inline constexpr int kResolveNamesMax = 256;
 // refusal reveals the stream's name only to a user with another permission on it.
 [[nodiscard]] Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
                                              const Caller& caller, const Requirement& requirement);
+// Fails with kPermissionDenied if the settings of a stream or a policy could give the cluster its
+// first tiered stream, and `caller` is no administrator. That changes all backups for good.
+[[nodiscard]] Result<void> check_may_tier(const Router& router, const AccessPolicy& policy,
+                                          const Caller& caller,
+                                          const net::StreamSettings& settings);
 // Like check_requirement(), for a request. Also returns the errors of requirement_of().
 [[nodiscard]] Result<void> check_request(const Router& router, const AccessPolicy& policy,
                                          const Caller& caller, const wire::Request& request);

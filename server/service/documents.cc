@@ -12,6 +12,7 @@
 #include "net/ingest/ingest_rules.h"
 #include "net/proto/commands.pb.h"
 #include "net/proto/documents.pb.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -24,6 +25,7 @@
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/document_json.h"
@@ -98,8 +100,13 @@ ServiceReply documents_reply(std::string_view text) {
   return reply;
 }
 
-void commit_document(const Router& router, const Call& call, const schema::DocumentCommand& change,
-                     Respond respond) {
+void commit_document(const ServiceContext& context, const Call& call,
+                     const schema::DocumentCommand& change, Respond respond) {
+  const Router& router = context.router;
+  const schema::ChangeStream& policy = change.document().settings();
+  const auto permitted =
+      check_may_tier(router, context.access, call.caller, net::settings_of(policy));
+  if (!permitted) return respond(failure(permitted.error()));
   schema::MetaCommand command;
   *command.mutable_documents() = change;
   const schema::Document::Kind kind = change.document().kind();
@@ -115,7 +122,6 @@ void commit_document(const Router& router, const Call& call, const schema::Docum
     const schema::Document* const stored = documents->find(kind, id);
     respond(documents_reply(stored == nullptr ? "{}" : document_json(*stored, *documents, true)));
   };
-  const schema::ChangeStream& policy = change.document().settings();
   const bool tiers = policy.has_local_retention_ms() && policy.local_retention_ms() >= 0;
   router.on_meta(call.audit, [payload = payload_of(command), deadline = call.deadline, use, tiers,
                               done = std::move(done)](MetaGroup& meta) mutable {
@@ -138,7 +144,7 @@ void serve_current_documents(const ServiceContext& context, const std::shared_pt
             const DocumentDecision& decision = **ran;
             if (!decision.command) return respond(documents_reply(decision.json));
             if (call->audit) context.audit->set_detail(*call->audit, decision.audit_detail);
-            commit_document(context.router, *call, *decision.command, std::move(respond));
+            commit_document(context, *call, *decision.command, std::move(respond));
           },
           call->account.name);
 }

@@ -121,5 +121,21 @@ class NodeDefault(SettingsCase):
         self.assertIn("set backup.url", done.stderr)
 
 
+class Permissions(SettingsCase):
+    def test_first_tiered_stream_needs_an_administrator(self):
+        self.logctl("users", "add", "ada", "--admin")
+        login = self.directory / "eve"
+        login.touch(0o600)
+        login.write_text(self.logctl("users", "add", "eve", "--manage", "eve-*"))
+        self.logctl("streams", "create", "eve-old", "--local-retention", "forever", login=login)
+        commands = [[*words.split(), "--local-retention", "1h"]
+                    for words in ("streams create eve-new", "streams set eve-old", "policies add eve-*")]
+        for command in commands:
+            self.assertIn("ask an administrator", self.run_logctl(*command, login=login).stderr)
+        self.logctl("streams", "create", "first", "--local-retention", "1h")
+        for command in commands:
+            self.logctl(*command, login=login)
+
+
 if __name__ == "__main__":
     main()

@@ -293,6 +293,13 @@ std::string eviction_text(std::int64_t after_ms) {
 
 }  // namespace
 
+bool requests_tiering(const net::StreamSettings& settings) {
+  if (requested_config(settings, kRemoteStorageEnable).contains("true")) return true;
+  // In set_tiering(), the topic setting overrides "forever".
+  return settings.local_retention_ms && (*settings.local_retention_ms != -1 ||
+                                         !requested_config(settings, kLocalRetentionMs).empty());
+}
+
 bool takes_default_tiering(const net::StreamSettings& settings) {
   return !settings.local_retention_ms &&
          !requested_config(settings, kCleanupPolicy).contains("compact") &&

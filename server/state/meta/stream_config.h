@@ -68,6 +68,8 @@ struct ConfigDef {
 // Splits a value of type kList at commas, and trims the items. They point into `list`.
 [[nodiscard]] std::vector<std::string_view> split_config_list(std::string_view list);
 
+// False if these settings cannot make a stream tiered.
+[[nodiscard]] bool requests_tiering(const net::StreamSettings& settings);
 // True if a new stream with these settings gets the local retention of a policy or of the node.
 [[nodiscard]] bool takes_default_tiering(const net::StreamSettings& settings);
 // Returns the settings with which a stream is created: `settings`, completed by `defaults`.
