@@ -6,12 +6,14 @@
 
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
+#include <boost/asio/async_result.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/system/error_code.hpp>
 #include <cerrno>
+#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -20,11 +22,13 @@
 #include <string_view>
 #include <utility>
 
+#include "net/rpc/fair_cpu_scheduler.h"
 #include "net/tls/tls_engine.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/time.h"
 #include "server/http/transport.h"
 
 namespace lignum::server::http {
@@ -64,8 +68,9 @@ void TaskQueue::close() {
 }
 
 Connection::Connection(tcp::socket socket, const net::Budgets& budgets,
-                       std::shared_ptr<TaskQueue> tasks)
+                       net::FairCpuScheduler& scheduler, std::shared_ptr<TaskQueue> tasks)
     : budgets_(budgets),
+      scheduler_(scheduler),
       tasks_(std::move(tasks)),
       socket_(std::move(socket)),
       timer_(socket_.get_executor()),
@@ -154,6 +159,7 @@ asio::awaitable<bool> Connection::receive(std::size_t bytes_max, Clock::time_poi
 }
 
 asio::awaitable<bool> Connection::send(std::string_view bytes, Clock::time_point deadline) {
+  free_reads_ = 0;
   while (!bytes.empty()) {
     const Transport::Transfer sent = transport_.write(bytes, false);
     bytes.remove_prefix(sent.bytes);
@@ -177,7 +183,12 @@ asio::awaitable<bool> Connection::resume_after(Status status, Clock::time_point 
   if (status == Status::kClosed) co_return false;
   deadline = std::min(deadline, login_deadline_);
   if (status == Status::kOk) {
-    co_await asio::post(socket_.get_executor(), asio::use_awaitable);
+    if (free_reads_ > 0 && account_.empty()) {
+      --free_reads_;
+      co_await asio::post(socket_.get_executor(), asio::use_awaitable);
+    } else {
+      co_await take_turn();
+    }
     co_return !evicted_ && Clock::now() < deadline;
   }
   socket_ready_ = false;
@@ -190,6 +201,24 @@ asio::awaitable<bool> Connection::resume_after(Status status, Clock::time_point 
                      });
   const bool ready = co_await wait_until([this] { return socket_ready_; }, deadline);
   co_return ready && !evicted_ && Clock::now() < deadline;
+}
+
+asio::awaitable<bool> Connection::yield(Clock::time_point deadline) {
+  free_reads_ = 0;
+  return resume_after(Status::kOk, deadline);
+}
+
+asio::awaitable<void> Connection::take_turn() {
+  const auto enqueue = [this](auto resume) {
+    // The turn may change the account, or destroy the connection.
+    scheduler_.wait(account_, [&scheduler = scheduler_, account = account_,
+                               resume = std::move(resume)]() mutable {
+      const Clock::time_point began = Clock::now();
+      resume();
+      scheduler.charge(account, std::chrono::ceil<Duration>(Clock::now() - began));
+    });
+  };
+  return asio::async_initiate<const asio::use_awaitable_t<>&, void()>(enqueue, asio::use_awaitable);
 }
 
 asio::awaitable<bool> Connection::wait_until(std::function<bool()> condition,

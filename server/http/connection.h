@@ -21,6 +21,7 @@
 #include <string>
 #include <string_view>
 
+#include "net/rpc/fair_cpu_scheduler.h"
 #include "net/tls/tls_engine.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
@@ -51,9 +52,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
  public:
   using Clock = std::chrono::steady_clock;
 
-  // `budgets` outlives the connection. Call charge_to() or clear_account() before anything else.
+  // `budgets` outlives the connection, and `scheduler` all calls. Call charge_to() or
+  // clear_account() before anything else.
   Connection(boost::asio::ip::tcp::socket socket, const net::Budgets& budgets,
-             std::shared_ptr<TaskQueue> tasks);
+             net::FairCpuScheduler& scheduler, std::shared_ptr<TaskQueue> tasks);
 
   // Charges the connection to a user or address, and lifts the login deadline. Never waits.
   // kOverloaded if that account's share is in use; the connection is then unchanged.
@@ -84,6 +86,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // input resets the connection, and the client may then lose the reply.
   [[nodiscard]] boost::asio::awaitable<void> close(Clock::duration linger);
 
+  // Call this before costly work. Waits for the account's time slice, and fails like receive().
+  [[nodiscard]] boost::asio::awaitable<bool> yield(Clock::time_point deadline);
   // Returns true as soon as `condition` holds; false at the deadline or after an eviction. The
   // condition is evaluated again whenever a waker() is called.
   [[nodiscard]] boost::asio::awaitable<bool> wait_until(std::function<bool()> condition,
@@ -102,8 +106,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // only yields, so that a fast client cannot monopolize the thread.
   [[nodiscard]] boost::asio::awaitable<bool> resume_after(Transport::Status status,
                                                           Clock::time_point deadline);
+  // Resumes in the time slice of the connection's account, which pays for all that the coroutine
+  // does until it is suspended again. All connections without an account share one slice.
+  [[nodiscard]] boost::asio::awaitable<void> take_turn();
 
   const net::Budgets& budgets_;
+  net::FairCpuScheduler& scheduler_;
   const std::shared_ptr<TaskQueue> tasks_;
   // Either the slot, or the account and its reservations in the connection and memory pools.
   std::optional<net::LoginSlots::Slot> slot_;
@@ -117,6 +125,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   boost::asio::ip::tcp::socket socket_;
   boost::asio::steady_timer timer_;
   bool socket_ready_ = false;
+  // A new client must be able to name its user without waiting behind all connections that have no
+  // account. So its first reads, which suffice for a head of 8 KiB, need no turn.
+  int free_reads_ = 4;
   std::unique_ptr<net::TlsEngine> tls_;
   Transport transport_;
   std::string input_;

@@ -34,6 +34,7 @@
 #include <thread>
 #include <utility>
 
+#include "net/rpc/fair_cpu_scheduler.h"
 #include "net/tls/tls_server.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
@@ -273,6 +274,7 @@ class HttpSession {
   // Returns true if the connection can serve another request. The caller replies to an error.
   asio::awaitable<Result<bool>> serve_request(Clock::time_point head_deadline) {
     Result<void> step = co_await read_head(head_deadline);
+    if (step) step = co_await yield_if_url_is_costly();
     if (!step) co_return std::unexpected(step.error());
     begin_exchange({.chunks = parser_->get().version() >= 11, .keep_alive = parser_->keep_alive()});
     step = take_head(*parser_, exchange_->request());
@@ -331,6 +333,19 @@ class HttpSession {
       const bool received = co_await connection_->receive(chunk, deadline);
       if (!received) co_return connection_lost();
     }
+  }
+
+  // Even the first read of a new connection, which needs no turn, can hold a thousand parameters.
+  asio::awaitable<Result<void>> yield_if_url_is_costly() {
+    constexpr std::ptrdiff_t kUsualPartsMax = 64;
+    const std::string_view url = view_of(parser_->get().target());
+    if (std::ranges::count(url, '&') + std::ranges::count(url, '/') > kUsualPartsMax) {
+      const Result<void> charged = charge_head();
+      if (!charged) co_return charged;
+      const bool open = co_await connection_->yield(Clock::now() + kSilenceMax);
+      if (!open) co_return connection_lost();
+    }
+    co_return Result<void>();
   }
 
   void begin_exchange(Exchange::Options options) {
@@ -629,7 +644,7 @@ class HttpServer::Impl {
     std::string reached_at = reached_address(socket);
     if (caller.address.empty()) return;
     auto connection =
-        std::make_shared<Connection>(std::move(socket), server_.budgets, server_.tasks);
+        std::make_shared<Connection>(std::move(socket), server_.budgets, scheduler_, server_.tasks);
     auto session = std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller),
                                                  std::move(reached_at));
     asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
@@ -639,6 +654,9 @@ class HttpServer::Impl {
   ServerState server_;
   std::uint16_t port_ = 0;
   asio::io_context io_{1};
+  // Destroyed before io_, to which it then hands the sessions that wait for a turn.
+  net::FairCpuScheduler scheduler_{
+      [this](net::FairCpuScheduler::Task round) { server_.tasks->post(std::move(round)); }};
   tcp::acceptor acceptor_{io_};
   std::thread thread_;
 };

@@ -7,6 +7,8 @@
 import http.client
 import json
 import resource
+import select
+import signal
 import socket
 import ssl
 
@@ -89,6 +91,23 @@ class WithUsers(IsolationCase):
         for count, status in (250, 200), (260, 413):
             headers = {f"h{i}": "" for i in range(count)}
             self.assertEqual(status_of(self.connect(head("GET", "/livez", **headers))), status)
+
+    def test_request_overtakes_the_expensive_heads_of_another_user(self):
+        flood = [self.connect(head("GET", "/v1/streams", self.eve)) for _ in range(400)]
+        other = self.connect(head("GET", "/v1/streams", self.admin))
+        for connection in *flood, other:
+            self.assertEqual(status_of(connection), 200)
+        # The node finds all requests at once, and the other user's comes last.
+        self.node.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
+        replies = self.enterContext(select.epoll())
+        for connection in *flood, other:
+            replies.register(connection, select.EPOLLIN | select.EPOLLONESHOT)
+            connection.sendall(head("GET", "/livez" if connection is other else "/livez?" + "a&" * 950))
+        self.node.process.send_signal(signal.SIGCONT)
+        # epoll reports sockets in the order in which they became readable.
+        order = [replies.poll(60, 1)[0][0] for _ in range(len(flood) + 1)]
+        self.assertLess(order.index(other.fileno()), len(flood) * 3 // 4)
 
     def test_body_waits_for_memory_of_its_own_account(self):
         large = head("POST", RECORDS, self.eve, Content_Length=60 << 20, Expect="100-continue")
