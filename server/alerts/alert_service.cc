@@ -30,6 +30,7 @@
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/alerts/alert_templates.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/cluster_store.h"
 #include "server/alerts/delivery_planner.h"
@@ -72,6 +73,9 @@ class AlertService::Impl {
     std::promise<Result<void>> outcome = {};
   };
 
+  // Sends one request of a delivery, as SendOptions::send.
+  using Send = std::function<Result<void>(OutboundRequest)>;
+
   // True if this node leads, and there are rules, or states of deleted ones.
   [[nodiscard]] bool should_evaluate() const;
   [[nodiscard]] bool is_admin(const std::string& name) const;
@@ -94,11 +98,17 @@ class AlertService::Impl {
   void post(std::uint64_t generation, Evaluator::Inputs results) EXCLUDES(mutex_);
   void publish(EvaluatorStatus status) EXCLUDES(mutex_);
   [[nodiscard]] EvaluatorStatus published() const EXCLUDES(mutex_);
+  [[nodiscard]] Result<void> send_request(OutboundRequest request,
+                                          const std::function<bool()>& canceled) const;
+  // Runs `work` in the queue of the receiver, and waits for it. Adds its duration to `held`.
+  [[nodiscard]] Result<void> occupy_receiver(const std::string& receiver,
+                                             const std::function<Result<void>()>& work,
+                                             Duration& held);
   [[nodiscard]] Result<void> send_requests(const Delivery& delivery, const CompiledRule& compiled,
-                                           const std::function<bool()>& canceled);
+                                           const Send& send);
   // Calls send_requests(), and counts the outcome.
   [[nodiscard]] Result<void> deliver(const Delivery& delivery, const Result<CompiledRule>& compiled,
-                                     const std::function<bool()>& canceled);
+                                     const Send& send);
   [[nodiscard]] Result<void> check_request(const Call& call) const;
   // Passes the text to the evaluator's thread, which calls run_erasures(), and waits for that.
   [[nodiscard]] Result<void> erase_from_states(const std::string& text, const Call& call)
@@ -139,6 +149,8 @@ class AlertService::Impl {
                        .running_max = ScanQueue::kReadsPerOwnerMax,
                        .recent_max = 4,
                        .name = "alert-scan"}};
+  // A delivery keeps its thread here while it waits for its receiver, so it cannot use scan_pool_.
+  FairPool template_pool_{{.threads_max = 128, .name = "alert-template"}};
   FairPool delivery_pool_{{.threads_max = 16, .name = "alert-notify"}};
   // Back-tests and other requests that read records or contact receivers have their own threads.
   FairPool request_pool_{
@@ -359,25 +371,50 @@ void AlertService::Impl::start_requests(std::shared_ptr<const Delivery> delivery
   const DeliveryResult sent{.rule = delivery->notification.rule().name(),
                             .receiver = delivery->receiver->name(),
                             .number = delivery->notification.number()};
-  const auto finish = [this, generation, sent](const Result<void>& outcome, MonotonicTime began) {
+  const auto finish = [this, generation, sent](const Result<void>& outcome, Duration held) {
     DeliveryResult result = sent;
     if (!outcome) result.error = outcome.error();
-    result.held = now().monotonic - began;
+    result.held = held;
     post(generation, {.now = {}, .deliveries = {std::move(result)}});
   };
-  auto send = [this, generation, finish, delivery = std::move(delivery),
-               compiled = std::move(compiled)]() mutable {
+  // Templates with functions can take seconds for 1,000 alerts. Such a delivery has stepped aside.
+  // It expands them on another thread, and occupies the receiver only for each finished request.
+  const schema::AlertRule& rule = delivery->notification.rule();
+  const bool is_quick =
+      AlertTemplates::are_basic(rule.labels()) && AlertTemplates::are_basic(rule.annotations());
+  const std::string account = is_quick ? sent.receiver : sent.receiver + " " + rule.owner();
+  auto job = [this, generation, finish, is_quick, delivery = std::move(delivery),
+              compiled = std::move(compiled)]() mutable {
     // A former leader must not overtake the notifications of the new one.
     const auto canceled = [this, generation] {
       return stopping_ || generation != generation_ || !store_.check_leader();
     };
     const MonotonicTime began = now().monotonic;
-    if (canceled()) return finish(fail(Errc::kCancelled, "the metadata leader has changed"), began);
+    if (canceled()) return finish(fail(Errc::kCancelled, "the metadata leader has changed"), {});
     if (!compiled) compiled = compile(delivery->notification.rule());
-    finish(deliver(*delivery, *compiled, canceled), began);
+    Duration held{};
+    const Result<void> outcome = deliver(*delivery, *compiled, [&](OutboundRequest request) {
+      const auto send = [&] { return send_request(std::move(request), canceled); };
+      return is_quick ? send() : occupy_receiver(delivery->receiver->name(), send, held);
+    });
+    finish(outcome, is_quick ? now().monotonic - began : held);
   };
-  if (!delivery_pool_.submit(sent.receiver, std::move(send)))
-    finish(fail(Errc::kOverloaded, "cannot start a thread"), now().monotonic);
+  if (!(is_quick ? delivery_pool_ : template_pool_).submit(account, std::move(job)))
+    finish(fail(Errc::kOverloaded, "cannot start a thread"), {});
+}
+
+Result<void> AlertService::Impl::occupy_receiver(const std::string& receiver,
+                                                 const std::function<Result<void>()>& work,
+                                                 Duration& held) {
+  std::packaged_task<Result<void>()> task([&] {
+    const MonotonicTime began = now().monotonic;
+    Result<void> outcome = work();
+    held += now().monotonic - began;
+    return outcome;
+  });
+  std::future<Result<void>> done = task.get_future();
+  if (delivery_pool_.submit(receiver, std::move(task))) return done.get();
+  return fail(Errc::kOverloaded, "cannot start a thread");
 }
 
 Result<net::Grant> AlertService::Impl::notification_memory(const std::string& owner) const {
@@ -400,20 +437,21 @@ Result<CompiledRule> AlertService::Impl::compile(const schema::AlertRule& rule) 
                              .has_cpu_quota = has_cpu_quota});
 }
 
+Result<void> AlertService::Impl::send_request(OutboundRequest request,
+                                              const std::function<bool()>& canceled) const {
+  if (canceled()) return fail(Errc::kCancelled, "the request was canceled");
+  request.canceled = canceled;
+  const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);
+  return response ? check_delivery_status(response->status) : std::unexpected(response.error());
+}
+
 Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
-                                               const CompiledRule& compiled,
-                                               const std::function<bool()>& canceled) {
+                                               const CompiledRule& compiled, const Send& send) {
   TRY_ASSIGN(permitted, permitted_part(delivery, *deps_.node.router.users()));
   // The owner pays for expanding its templates. The delivery does not wait for the owner's quota,
-  // because the notifications of other owners wait for the same receiver.
+  // because Alertmanager resolves the alerts that are not repeated in time.
   const std::string& name = delivery.notification.rule().owner();
   const ClusterRecords::Owner owner(records_, name, nullptr);
-  const auto send = [&](OutboundRequest request) -> Result<void> {
-    if (canceled()) return fail(Errc::kCancelled, "the request was canceled");
-    request.canceled = canceled;
-    const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);
-    return response ? check_delivery_status(response->status) : std::unexpected(response.error());
-  };
   TRY_ASSIGN(memory, notification_memory(name));
   return send_notification(permitted, compiled,
                            {.public_url = deps_.public_url,
@@ -424,10 +462,9 @@ Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
 }
 
 Result<void> AlertService::Impl::deliver(const Delivery& delivery,
-                                         const Result<CompiledRule>& compiled,
-                                         const std::function<bool()>& canceled) {
+                                         const Result<CompiledRule>& compiled, const Send& send) {
   Result<void> outcome =
-      compiled ? send_requests(delivery, *compiled, canceled) : std::unexpected(compiled.error());
+      compiled ? send_requests(delivery, *compiled, send) : std::unexpected(compiled.error());
   ++deliveries_;
   if (!outcome) ++failed_deliveries_;
   return outcome;
@@ -537,7 +574,9 @@ void AlertService::Impl::run_erasures(Evaluator& evaluator) {
 ServiceReply AlertService::Impl::reply_to(const Call& call) {
   const auto check = [&] { return check_request(call); };
   const auto test = [&](const Delivery& delivery) {
-    return deliver(delivery, compile(delivery.notification.rule()), [&check] { return !check(); });
+    return deliver(delivery, compile(delivery.notification.rule()), [&](OutboundRequest request) {
+      return send_request(std::move(request), [&check] { return !check(); });
+    });
   };
   const auto erase = [&](const std::string& text) { return erase_from_states(text, call); };
   const Result<std::string> json = serve_rule_request({.node = deps_.node,
@@ -599,7 +638,8 @@ void AlertService::Impl::stop() {
     thread.swap(thread_);
   }
   if (thread.joinable()) thread.join();
-  for (FairPool* pool : {&request_pool_, &slow_request_pool_, &scan_pool_, &delivery_pool_}) {
+  for (FairPool* pool :
+       {&request_pool_, &slow_request_pool_, &scan_pool_, &template_pool_, &delivery_pool_}) {
     pool->stop();
   }
 }

@@ -42,6 +42,7 @@ class Receiver(http.server.ThreadingHTTPServer):
                 self.send_error(503)
                 return
             self.server.requests.append((self.path, self.headers, body))
+            self.server.may_respond.wait()
             self.send_response((self.server.statuses.get(self.path) or [200]).pop(0))
             self.send_header("Location", "/redirected")
             self.end_headers()
@@ -54,6 +55,8 @@ class Receiver(http.server.ThreadingHTTPServer):
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.requests, self.statuses = [], {}
+        self.may_respond = threading.Event()
+        self.may_respond.set()
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
         case.addClassCleanup(self.server_close)
@@ -401,6 +404,22 @@ class Permissions(AlertsCase):
 
 
 class Quotas(AlertsCase):
+    def test_receiver_serves_another_owner_while_templates_are_expanded(self):
+        self.add_user("chief", "--admin")
+        login, _ = self.add_user("eve", "--read", "hosts")
+        self.append("hosts", *({"msg": "up", "host": f"{number:0100}"} for number in range(600)))
+        self.receiver.may_respond.clear()
+        self.addCleanup(self.receiver.may_respond.set)
+        self.logctl("alerts", "add", "wide", "hosts", "| stats count() by host", "--every", "1s", "--notify",
+                    self.hook("shared"), "--label", "a=" + "{{toUpper $labels.host}}" * 40, login=login)
+        self.wait_until(lambda: self.receiver.bodies("/shared"), "the first of several requests")
+        self.logctl("alerts", "add", "narrow", "hosts", "up", "--every", "1s", "--notify", "shared")
+        self.wait_until(lambda: self.status("narrow")["firing_count"], "the other rule fires")
+        self.receiver.may_respond.set()
+        self.wait_until(lambda: len(self.receiver.alerts("/shared", "wide")) >= 600
+                        and self.receiver.alerts("/shared", "narrow"), "both have notified")
+        self.assertEqual(self.receiver.bodies("/shared")[-1]["groupKey"], "wide")
+
     def test_owners_above_their_cpu_quota_do_not_delay_another_owner(self):
         self.add_user("boss", "--admin")
         self.append("calm", {"msg": "started"})
