@@ -16,6 +16,7 @@ import socket
 import subprocess
 import time
 import unittest
+import urllib.parse
 
 from input_case import InputCase, main, syslog_port
 from http_case import JSON, LOKI_PUSH, PUSH_FORMATS, loki_json, programs, wait_until
@@ -236,6 +237,17 @@ class ServiceNames(RulesCase):
 
     def test_every_part_has_the_guess(self):
         self.assertEqual(self.push("parts", [{"app": "a"}], line="x" * 1_500_000), ["a", "a"])
+
+    def test_guess_does_not_hide_the_pair_of_a_line(self):
+        self.rule("pair", "pair*", 'service_name=pay | mask "4711"')
+        self.rule("pair-hidden", "pair-hidden", "| logfmt | fields -job")
+        for stream in "pair", "pair-hidden":
+            self.push(stream, [{"job": "journal"}], line="service_name=pay card=4711")
+        self.assertEqual(self.logctl("read", "pair", "service_name=pay", "-o", "raw").stdout, "service_name=pay card=***\n")
+        self.assertNotIn("journal", str(self.records("pair-hidden")[0]))
+        query = urllib.parse.quote('{service_name="journal"} | logfmt | service_name_extracted="pay"')
+        reply = self.call(f"/loki/api/v1/query_range?start={10**18}&end={10**18 + 1}&query={query}", key=self.admin)
+        self.assertEqual([each["stream"]["stream"] for each in json.loads(reply.body)["data"]["result"]], ["pair"])
 
     def test_rules_see_the_guess_and_it_reveals_nothing(self):
         for number, (query, names) in enumerate({

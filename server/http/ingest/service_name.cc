@@ -14,6 +14,7 @@
 #include "net/ingest/record_builder.h"
 #include "storage/format/record_batch.h"
 #include "storage/parse/mask.h"
+#include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 
 namespace lignum::server::http {
@@ -21,6 +22,8 @@ namespace lignum::server::http {
 namespace {
 
 constexpr std::string_view kServiceNameLabel = "service_name";
+// Another field name that LogQL spells as the same label.
+constexpr std::string_view kServiceNameAlias = "service-name";
 constexpr std::string_view kUnknownService = "unknown_service";
 // Loki refuses longer labels. Every part of a long record repeats the copy.
 constexpr std::size_t kServiceNameBytesMax = 2048;
@@ -35,6 +38,16 @@ std::string_view last_value_of(std::span<const Field> fields, std::string_view n
     if (field.name == name) return field.value;
   }
   return {};
+}
+
+// A stored field hides the logfmt pairs of its name from searches, alerts and ingest rules. A guess
+// must not hide what the line itself says.
+std::string_view guessed_field_name(const Record& record) {
+  const std::string_view line(reinterpret_cast<const char*>(record.value.data()),
+                              record.value.size());
+  const auto is_own = [](const query::LogfmtPair& pair) { return pair.name == kServiceNameLabel; };
+  const bool has_own = line.contains(kServiceNameLabel) && query::any_message_field(line, is_own);
+  return has_own ? kServiceNameAlias : kServiceNameLabel;
 }
 
 }  // namespace
@@ -79,7 +92,7 @@ std::size_t ServiceGuess::bytes_for(const Record& record) const {
 void ServiceGuess::add_to(Record& record) {
   const auto value = value_for(record);
   if (!value) return;
-  Field guess{.name = std::string(kServiceNameLabel), .value = std::string(*value)};
+  Field guess{.name = std::string(guessed_field_name(record)), .value = std::string(*value)};
   const auto is_long = [&record] {
     return ingest::RecordSplitter::stored_bytes(record) > kRecordBytesMax;
   };
@@ -101,9 +114,12 @@ void ServiceGuess::remove_if_hidden(std::string_view guessed, Record& record) co
   };
   const std::string_view source = last_value_of(fields, source_);
   if (!source.empty() && !is_masked(source)) return;
-  const auto copy = std::ranges::find(fields, kServiceNameLabel, &Field::name);
   // A rule may have removed the copy, or set a name of its own.
-  if (copy == fields.end() || (copy->value != guessed && !is_masked(copy->value))) return;
+  const auto copy = std::ranges::find_if(fields, [&](const Field& field) {
+    return (field.name == kServiceNameLabel || field.name == kServiceNameAlias) &&
+           (field.value == guessed || is_masked(field.value));
+  });
+  if (copy == fields.end()) return;
   // It reveals nothing if the source was only renamed, or was masked in the same way.
   if (std::ranges::count(fields, copy->value, &Field::value) == 1) fields.erase(copy);
 }
