@@ -69,3 +69,7 @@ set_tests_properties(
 # Its 400 backups run code that most presets compile without optimization.
 set_tests_properties(TierYear.UploadsAndStateStayProportionalToTheRecords
   PROPERTIES TIMEOUT 1200 COST 60)
+
+# These take about a minute, and up to five times as long under a sanitizer.
+set_tests_properties(compaction http_console http_console_features http_page http_search_limits
+  peers units PROPERTIES TIMEOUT 900)
