@@ -249,6 +249,12 @@ class ServiceNames(RulesCase):
         reply = self.call(f"/loki/api/v1/query_range?start={10**18}&end={10**18 + 1}&query={query}", key=self.admin)
         self.assertEqual([each["stream"]["stream"] for each in json.loads(reply.body)["data"]["result"]], ["pair"])
 
+    def test_guess_does_not_hide_the_member_of_a_line_from_grouping(self):
+        self.push("member", [{"job": "journal"}], line='{"service_name":"pay"}')
+        counted = self.logctl("count", "member", "--by", "service_name").stdout
+        self.assertIn("pay", counted)
+        self.assertNotIn("journal", counted)
+
     def test_rules_see_the_guess_and_it_reveals_nothing(self):
         for number, (query, names) in enumerate({
                 "service_name=shop-7": [], "| fields -service_name": [None], "| fields -app": [None],

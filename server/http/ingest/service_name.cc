@@ -40,13 +40,14 @@ std::string_view last_value_of(std::span<const Field> fields, std::string_view n
   return {};
 }
 
-// A stored field hides the logfmt pairs of its name from searches, alerts and ingest rules. A guess
-// must not hide what the line itself says.
+// A stored field hides the logfmt pairs of its name from searches, alerts and ingest rules, and a
+// JSON member from grouping. A guess must not hide what the line itself says.
 std::string_view guessed_field_name(const Record& record) {
   const std::string_view line(reinterpret_cast<const char*>(record.value.data()),
                               record.value.size());
   const auto is_own = [](const query::LogfmtPair& pair) { return pair.name == kServiceNameLabel; };
-  const bool has_own = line.contains(kServiceNameLabel) && query::any_message_field(line, is_own);
+  if (!line.contains(kServiceNameLabel)) return kServiceNameLabel;
+  const bool has_own = line.contains(R"("service_name")") || query::any_message_field(line, is_own);
   return has_own ? kServiceNameAlias : kServiceNameLabel;
 }
 
