@@ -368,6 +368,10 @@ struct TailOptions {
   // trimmed. `newest` is the append time of the last trimmed record, or only an upper bound if the
   // nodes do not know it. Runs under the same rules as `on_memory`.
   std::function<void(std::string_view stream, WallTime newest, bool is_exact)> on_trimmed = {};
+  // A tail with TailStart::kLast chooses its records before it reads them. If some are deleted in
+  // between, it returns fewer, and calls this once with the append time of the oldest missing one.
+  // Called only from Tail::next(); must not use the tail.
+  std::function<void(WallTime)> on_shortfall = {};
   // The caller needs no cursor, and accepts Counts that cover several shards and streams. A search
   // of many shards then costs one request per Raft group, in which the nodes leave out the shards
   // without a match. cursor() is meaningless.

@@ -231,12 +231,16 @@ Result<std::unique_ptr<Tail>> FakeClient::tail(TailOptions options) {
   const auto vanishes = [&](const auto& entry) {
     return Offset(entry.stored.offset) == vanishing_offset;
   };
-  if (has_vanished) std::erase_if(entries, vanishes);
   if (options.start.kind == TailStart::Kind::kLast && entries.size() > options.start.count) {
     entries.erase(entries.begin(),
                   entries.end() - static_cast<std::ptrdiff_t>(options.start.count));
   }
-  if (std::erase_if(entries, vanishes) > 0) has_vanished = true;
+  const auto missing = std::ranges::find_if(entries, vanishes);
+  if (missing != entries.end() && options.start.kind == TailStart::Kind::kLast &&
+      options.on_shortfall) {
+    options.on_shortfall(missing->stored.append_time);
+  }
+  std::erase_if(entries, vanishes);
   if (options.start.kind == TailStart::Kind::kLatest) entries.clear();
   if (options.start.kind == TailStart::Kind::kCursor) {
     calls.push_back("cursor " + options.start.cursor);

@@ -63,8 +63,6 @@ class FakeClient final : public Client {
   std::vector<std::size_t> tail_buffers;
   // A tail omits the records at this offset, as if they were erased after it chose its start.
   std::optional<Offset> vanishing_offset;
-  // Set by that tail. Later ones choose their start without these records.
-  bool has_vanished = false;
   std::map<std::string, ConsumerGroup, std::less<>> consumers;
   std::vector<std::string> calls;
   // The arguments of the latest create_stream() and seek_consumers() calls.

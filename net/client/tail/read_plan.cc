@@ -224,6 +224,9 @@ Result<std::unique_ptr<Tail>> open_records(Client& client, const ReadPlan& plan,
   tail.until = plan.until;
   tail.skip_gaps = plan.skip_gaps;
   tail.results_only = !plan.keeps_cursor;
+  tail.on_shortfall = [report = source.report](WallTime) {
+    report("incomplete: some of the last records were deleted while they were being read", true);
+  };
   TRY_ASSIGN(filter, plan.filter());
   apply_query(filter, tail);
   if (const auto rows = newest_rows_of(plan);

@@ -86,7 +86,8 @@ struct ReadSource {
   TailOptions tail;
   // The same streams with their IDs, if the plan has a pattern.
   SelectedStreams matched = {};
-  // Told when the streams of a pattern change, also since the cursor was saved.
+  // Told when the streams of a pattern change, also since the cursor was saved, and when some of
+  // the last N records are deleted during the read.
   PatternTail::ReportCallback report = [](std::string_view, bool) {};
   // Charged for records that wait to be reordered. Must outlive the tail.
   net::MemoryMeter* memory = &net::MemoryMeter::unlimited();

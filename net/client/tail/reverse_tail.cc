@@ -1,7 +1,6 @@
 #include "net/client/tail/reverse_tail.h"
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -99,14 +98,10 @@ Result<void> ReverseTail::open_window() {
                 .while_opening = window.while_opening};
     }
     window.start = {.kind = TailStart::Kind::kLast, .count = range_.limit.value_or(1)};
-    if (window.filter) {
-      has_matched_ = std::make_shared<std::atomic<bool>>(false);
-      window.filter = [filter = window.filter, matched = has_matched_](const ReadRecord& record) {
-        const bool matches = filter(record);
-        if (matches) *matched = true;
-        return matches;
-      };
-    }
+    // Even if all chosen records are erased, the windows must continue with the older ones.
+    window.on_shortfall = [this](WallTime time) {
+      newest_ = std::max(newest_.value_or(time), time);
+    };
   }
   window.until = end_;
   TRY_ASSIGN(opened, open_(std::move(window)));
@@ -162,13 +157,6 @@ bool ReverseTail::take(const Gap& gap) {
   return gaps_.emplace(gap.stream_id, gap.shard, gap.to).second;
 }
 
-// TailStart::kLast chooses its records before it reads them. If they are all erased in between, it
-// returns nothing although older ones exist. Without a filter, a second attempt is cheap. With one,
-// it would double the cost of every search that finds nothing, so it requires an earlier match.
-bool ReverseTail::should_repeat_first_tail() {
-  return (!has_matched_ || *has_matched_) && !std::exchange(has_repeated_first_tail_, true);
-}
-
 bool ReverseTail::is_at_start() const {
   return everything_read_ || (end_ && *end_ <= range_.since);
 }
@@ -217,8 +205,6 @@ Result<std::optional<Tail::Item>> ReverseTail::consume(Item item) {
     return item;
   } else if (end_) {
     close_window(false);
-  } else if (!newest_ && should_repeat_first_tail()) {
-    window_.reset();
   } else if (newest_ || range_.from) {
     // Without records, the last window still finds out whether `from` was trimmed.
     end_ = newest_.value_or(WallTime()) + Duration(1);

@@ -3,7 +3,6 @@
 // Reads streams from the newest record to the oldest, for `logctl read` and the HTTP API. It
 // implements Tail, the reader interface in client.h, on top of ordinary forward tails.
 
-#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -77,8 +76,6 @@ class ReverseTail final : public Tail {
   [[nodiscard]] Result<Item> extend_range(std::chrono::milliseconds wait);
   // Processes an item of the window. Returns the item for the caller, if there is one.
   [[nodiscard]] Result<std::optional<Item>> consume(Item item);
-  // Called if the first tail has ended without a record. Returns true at most once.
-  [[nodiscard]] bool should_repeat_first_tail();
   // True if no older records remain.
   [[nodiscard]] bool is_at_start() const;
   // Called when the window has been read completely or has too many records.
@@ -119,10 +116,6 @@ class ReverseTail final : public Tail {
   bool stopped_ = false;
   bool pauses_ = false;
   bool has_paused_ = false;
-  // Whether the filter of the first tail has accepted a record, possibly on another thread. Null if
-  // that tail has no filter.
-  std::shared_ptr<std::atomic<bool>> has_matched_;
-  bool has_repeated_first_tail_ = false;
 };
 
 }  // namespace lignum

@@ -180,13 +180,22 @@ class LastRecordsSearch {
   // window_start().
   [[nodiscard]] std::optional<std::vector<Offset>> on_scanned();
 
- private:
   struct RecordPosition {
     std::size_t shard;
     Offset offset;
     WallTime append_time;
   };
+  // After on_scanned(): the oldest record found that the tail has yet to return, or null.
+  [[nodiscard]] const RecordPosition* expected() const {
+    return ring_.empty() ? nullptr : &ring_.front();
+  }
+  void on_returned(std::size_t shard, Offset offset) {
+    if (!ring_.empty() && ring_.front().shard == shard && ring_.front().offset == offset)
+      ring_.pop_front();
+  }
+  void clear_expected() { ring_.clear(); }
 
+ private:
   // The records in a window of time.
   struct Window {
     Duration span{};

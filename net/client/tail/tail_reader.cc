@@ -262,6 +262,7 @@ void TailReader::request_closed_time(MonotonicTime now) {
 
 Result<std::optional<Tail::Item>> TailReader::next() {
   while (!error_ && phase_ == Phase::kReading) {
+    report_shortfall();
     if (current_) {
       if (auto item = take_record(*current_)) {
         return item;
@@ -289,6 +290,18 @@ Result<std::optional<Tail::Item>> TailReader::next() {
     return std::unexpected(*error_);
   }
   return std::optional<Tail::Item>();
+}
+
+// An erasure or a compaction leaves no gap. Older records cannot take the place of the missing
+// ones, because newer ones may have been returned already.
+void TailReader::report_shortfall() {
+  if (!last_) return;
+  const auto* const expected = last_->expected();
+  if (expected == nullptr) return;
+  const bool is_passed = resume_position(shards_[expected->shard]).offset > expected->offset;
+  if (!is_passed && (current_ || next_step().kind != MergeStep::Kind::kDone)) return;
+  if (options_.tail.on_shortfall) options_.tail.on_shortfall(expected->append_time);
+  last_->clear_expected();
 }
 
 void TailReader::on_blocked(const MergeStep& step) {
@@ -335,6 +348,7 @@ std::optional<Tail::Item> TailReader::take_record(Current& current) {
     return std::nullopt;
   }
   if (*record != nullptr) {
+    if (last_) last_->on_returned(current.shard->index(), (*record)->offset);
     return Tail::Item(to_read_record(current, **record));
   }
   current_.reset();

@@ -239,6 +239,8 @@ class TailReader {
   // For kLast: searches the next window.
   void search_last(MonotonicTime now);
   [[nodiscard]] Result<void> count_batch(TailShard& shard);
+  // Calls TailOptions::on_shortfall if one of the last N records can no longer be returned.
+  void report_shortfall();
 
   [[nodiscard]] bool has_counts() const;
   // True if the tail follows its shards with one long poll each.

@@ -225,8 +225,14 @@ TEST_F(SearchTest, ReverseFindsOlderRecordsIfAllChosenOnesAreErasedMeanwhile) {
   for (const std::string_view value : {"x a", "x b", "x c"}) add(value);
   client_.vanishing_offset = Offset(2);
   EXPECT_EQ(print({"read", "app", "-r", "-n", "1", "--skip-gaps"}), "x b\n");
-  client_.has_vanished = false;
   EXPECT_EQ(print({"read", "app", "-r", "--query", "x"}), "x b\nx a\n");
+}
+
+TEST_F(SearchTest, TailWarnsIfChosenRecordsAreErasedMeanwhile) {
+  for (const std::string_view value : {"a", "b", "c"}) add(value);
+  client_.vanishing_offset = Offset(1);
+  EXPECT_EQ(hint({"tail", "app", "-n", "1"}), "");
+  EXPECT_THAT(hint({"tail", "app", "-n", "2"}), HasSubstr("incomplete: some of the last records"));
 }
 
 TEST_F(SearchTest, SortOfTheNewestRowsAcceptsQueryNearTheSizeLimit) {

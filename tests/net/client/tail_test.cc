@@ -365,6 +365,29 @@ TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
   EXPECT_EQ(gaps_in_last(3), 1U);
 }
 
+TEST_P(TailTest, ShortfallIsReportedOnlyIfOneOfTheLastRecordsVanishes) {
+  constexpr std::size_t kCount = 12;
+  for (const bool follow : {false, true}) {
+    for (std::size_t age = 0; age < 2 * kCount; ++age) {
+      TailFixture world(age);
+      world.fill(30, age);
+      const std::vector<std::string> all = world.expected();
+      const auto erased = to_bytes(all[all.size() - 1 - age]);
+      std::size_t reports = 0;
+      TailOptions options = last(kCount);
+      options.follow = follow;
+      options.filter = [&](const ReadRecord& record) {
+        return !world.tail->settled() || !std::ranges::equal(record.value, erased);
+      };
+      options.on_shortfall = [&reports](WallTime) { ++reports; };
+      world.open(options);
+      world.read(SIZE_MAX, 10 * kSecond);
+      EXPECT_EQ(reports, age < kCount ? 1U : 0U) << age;
+      EXPECT_EQ(world.lines.size(), kCount - reports) << age;
+    }
+  }
+}
+
 TEST_P(TailTest, UnreportedHoleIsProtocolError) {
   TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
