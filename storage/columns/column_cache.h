@@ -38,6 +38,7 @@ struct FileMetadata {
   std::optional<std::vector<RunCounts>> counts GUARDED_BY(mutex);
   // The memory of these two.
   std::size_t loaded_bytes GUARDED_BY(mutex) = 0;
+  std::optional<bool> may_have_lone_surrogates GUARDED_BY(mutex);
 };
 
 // Identifies a batch in a column file.

@@ -9,7 +9,9 @@
 #include <expected>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -17,6 +19,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/entry.h"
+#include "storage/columns/block_header.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/dictionary.h"
@@ -24,6 +27,7 @@
 #include "storage/columns/frame_page.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
+#include "storage/columns/value_splitter.h"
 #include "storage/format/checksums.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
@@ -61,6 +65,43 @@ Result<std::uint32_t> crc_of_range(const storage::File& file, FileRange range) {
     crc = crc32c(bytes.bytes(), crc);
   }
   return crc;
+}
+
+// The ud83d of an escape is a word with a digit, so it is a variable unless the value is listed
+// whole.
+bool may_be_json_with_surrogate(const Template& value) {
+  const std::string_view text = value.text;
+  if (!text.starts_with('{') && !text.starts_with('[')) return false;
+  const auto escapes_variable = [](char a, char b) { return a == '\\' && is_placeholder(b); };
+  return text.contains("\\ud") || text.contains("\\uD") ||
+         std::ranges::adjacent_find(text, escapes_variable) != text.end();
+}
+
+Result<bool> scan_for_lone_surrogates(const ColumnReader& reader) {
+  TRY_ASSIGN(dictionary, reader.dictionary());
+  std::set<std::uint16_t> fields;
+  for (const Shape& shape : dictionary->shapes) {
+    for (const Slot& slot : shape.slots) {
+      // Such a message was never split into members.
+      if (slot.kind == SlotKind::kUnsplitJson) return true;
+      if (slot.kind == SlotKind::kField) fields.insert(slot.column);
+    }
+  }
+  for (const std::uint16_t column : fields) {
+    if (std::ranges::any_of(dictionary->columns[column].templates, may_be_json_with_surrogate))
+      return true;
+  }
+  // The dictionary says nothing about values that are stored verbatim.
+  const auto has_verbatim_field = [&fields](const ChunkLocation& chunk) {
+    return (chunk.variable_kinds & kind_bit(VariableKind::kVerbatim)) != 0 &&
+           fields.contains(chunk.column);
+  };
+  for (std::size_t i = 0; !fields.empty() && i < reader.head().blocks.size(); ++i) {
+    if (!reader.head().blocks[i].has_keys) continue;
+    TRY_ASSIGN(block, reader.open_block(i));
+    if (std::ranges::any_of(block->header().chunks, has_verbatim_field)) return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -141,6 +182,18 @@ Result<std::span<const RunCounts>> ColumnReader::counts() const {
 Result<std::unique_ptr<BlockReader>> ColumnReader::open_block(std::size_t block) const {
   TRY_ASSIGN(shared, dictionary());
   return BlockReader::open(body_, *shared, head().blocks[block].header);
+}
+
+Result<bool> ColumnReader::may_have_lone_surrogates() const {
+  FileMetadata& shared = *metadata_;
+  {
+    const MutexLock lock(shared.mutex);
+    if (shared.may_have_lone_surrogates.has_value()) return *shared.may_have_lone_surrogates;
+  }
+  TRY_ASSIGN(found, scan_for_lone_surrogates(*this));
+  const MutexLock lock(shared.mutex);
+  shared.may_have_lone_surrogates = found;
+  return found;
 }
 
 Result<std::vector<StoredFrame>> ColumnReader::read_frame_page(std::size_t page) const {

@@ -63,6 +63,10 @@ class ColumnReader {
   // `block` is an index into Head::blocks.
   [[nodiscard]] Result<std::unique_ptr<BlockReader>> open_block(std::size_t block) const;
 
+  // False if no message or field is JSON with an unpaired surrogate, such as \ud83d. Only for files
+  // of version 1.0.0. The first call may read the header of every block.
+  [[nodiscard]] Result<bool> may_have_lone_surrogates() const;
+
   // `page` is an index into Head::frame_pages.
   [[nodiscard]] Result<std::vector<StoredFrame>> read_frame_page(std::size_t page) const;
   // Returns the footer of the segment if Head::footer is set. Reads all frame pages.

@@ -14,7 +14,6 @@
 #include "raft/base/payload.h"
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/column_reader.h"
-#include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/columns/part_codec.h"
@@ -223,12 +222,9 @@ bool has_current_keys(const ColumnReader& reader) {
   const std::uint32_t version = reader.head().keys_version;
   if (version != version_with_rules(1)) return version == keys_version();
   // Version 1.0.0 found no members in JSON with an unpaired surrogate, so its filter lacks the
-  // words that only their decoding reveals. It never split such a message. Its other files stay in
-  // use, so that an upgrade does not rewrite every segment.
-  const auto dictionary = reader.dictionary();
-  return dictionary && std::ranges::none_of((*dictionary)->shapes, [](const Shape& shape) {
-           return shape.slots.back().kind == SlotKind::kUnsplitJson;
-         });
+  // words that only their decoding reveals. Its other files stay in use, so that an upgrade does
+  // not rewrite every segment.
+  return !reader.may_have_lone_surrogates().value_or(true);
 }
 
 KeyExtractor key_extractor() {

@@ -27,7 +27,7 @@ namespace lignum::columns {
 // Returns KeyExtractor::version of key_extractor(). Thread-safe.
 [[nodiscard]] std::uint32_t keys_version();
 
-// True if the file's filter has the keys that this build looks up. May read the dictionary, and
+// True if the file's filter has the keys that this build looks up. May read parts of the file, and
 // returns false if that fails. Thread-safe.
 [[nodiscard]] bool has_current_keys(const ColumnReader& reader);
 

@@ -21,6 +21,7 @@
 #include "storage/columns/index_writer.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/columns/search/filter_keys.h"
+#include "storage/columns/value_splitter.h"
 #include "storage/format/compression.h"
 #include "storage/query/query.h"
 #include "tests/storage/columns/search_oracle.h"
@@ -81,6 +82,30 @@ TEST(KeyFilter, TrustsTheFirstRulesUnlessAJsonMessageWasNotSplit) {
   EXPECT_TRUE(is_trusted(first, R"({"text":"failed"})"));
   EXPECT_FALSE(is_trusted(first, cut));
   EXPECT_TRUE(is_trusted(keys_version(), cut));
+}
+
+TEST(KeyFilter, TrustsTheFirstRulesUnlessAFieldMayHaveALoneSurrogate) {
+  // One value is listed whole in the dictionary, and many share a template.
+  for (const int values : {1, 100}) {
+    const auto is_trusted = [values](const std::string& text) {
+      auto extractor = key_extractor();
+      extractor.version = (keys_version() & 0xFFFF0000U) | 1U;
+      IndexWriter writer({.key = {}, .extractor = extractor, .memory_bytes_max = 32 << 20});
+      fixture::SegmentBuilder builder;
+      for (int i = 0; i < values; ++i) {
+        const std::string json = "[" + std::to_string(i) + ",\"" + text + "\"]";
+        const fixture::TestRecord record{.value = "done", .headers = {{.key = "a", .value = json}}};
+        builder.add_batch(fixture::shard_number(0), fixture::build_batch({&record, 1}));
+      }
+      const fixture::PlainSegment segment = builder.seal();
+      for (const Entry& batch : segment.batches) CHECK(writer.add(batch));
+      return has_current_keys(*open_index(Payload(fixture::must(writer.finish()))));
+    };
+    EXPECT_TRUE(is_trusted(R"(failed\n)"));
+    EXPECT_FALSE(is_trusted(R"(\ud83d)"));
+    EXPECT_FALSE(is_trusted(R"(\uDEAD)"));
+    EXPECT_FALSE(is_trusted(std::string(kTemplateBytesMax, ' ') + R"(\ud83d)"));
+  }
 }
 
 TEST(IndexWriter, LeavesOutABlockThatDoesNotCompress) {
