@@ -341,9 +341,9 @@ def check_the_live_chart_counts_late_records(page):
     late = {"level": "error", "msg": "late", "time": time.strftime("%FT%TZ", time.gmtime(time.time() - 120))}
     append(page.node, "backlog", [late])
     page.show("#streams=backlog")
-    page.expect("$('bars').ariaLabel", "Records over time: 1 record")
+    page.expect("$('bars').ariaLabel", "Records over time: about 1 record")
     append(page.node, "backlog", [late] * 50)
-    page.expect("$('bars').ariaLabel", "Records over time: 51 records")
+    page.expect("$('bars').ariaLabel", "Records over time: about 51 records")
 
 
 def check_too_many_fields_are_marked(page):
@@ -357,9 +357,9 @@ def check_too_many_fields_are_marked(page):
 def check_live_chart(page):
     append(page.node, "moving", [{"msg": "first", "host": "a"}])
     page.show("#streams=moving&by=host")
-    page.expect_texts("#legend button", ["a 1"])
+    page.expect_texts("#legend button", ["a ≈ 1"])
     append(page.node, "moving", [{"msg": "next", "host": "a"}, {"msg": "next", "host": "b"}, {"msg": "last"}])
-    page.expect_texts("#legend button", ["a 2", "b 1", "no host 1"])
+    page.expect_texts("#legend button", ["a ≈ 2", "b ≈ 1", "no host ≈ 1"])
 
 
 def check_columns(page):

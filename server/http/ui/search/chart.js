@@ -67,10 +67,19 @@ function seriesOf(totals) {
     .map(one => ({...one, count: totals.get(one.key)}));
 }
 
+// The server's count and the live tail share no position. Records that are appended during the
+// count, or whose time was then in the future, can therefore be missed or counted twice.
+function precision() {
+  if (!chart.isComplete) return {sign: '≥ ', words: 'at least '};
+  if (chart.liveSince === Infinity) return {sign: '', words: ''};
+  const title = 'Live counts are approximate. Select a fixed time range for exact ones.';
+  return {sign: '≈ ', words: 'about ', tip: {title}};
+}
+
 const legendParts = ({color, label, count}) => [
   make('span', {class: 'swatch', style: `background: ${color}`}),
   make('span', {class: 'cut'}, label),
-  make('span', {class: 'count'}, (chart.isComplete ? '' : '≥ ') + formatCount(count)),
+  make('span', {class: 'count', ...precision().tip}, precision().sign + formatCount(count)),
 ];
 
 function showLegend(series) {
@@ -131,10 +140,7 @@ function drawChart() {
   $('chart-unit').textContent = `records per ${duration(step)}`;
   showLegend(series);
   const all = plural(sum(series.map(({count}) => count)), 'record');
-  $('bars').setAttribute(
-    'aria-label',
-    `Records over time: ${chart.isComplete ? '' : 'at least '}${all}`,
-  );
+  $('bars').setAttribute('aria-label', `Records over time: ${precision().words}${all}`);
   $('chart-mark').hidden = !center;
   $('chart-mark').style.left = (center - from) * scale + 'px';
   updateChildren($('axis'), axisLabels(from, to, width));
