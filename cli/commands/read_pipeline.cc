@@ -155,7 +155,10 @@ void PipelineOutput::print_report() {
   if (!report.warnings.empty() && !std::exchange(has_warned_, true)) {
     for (const std::string& warning : report.warnings) session_.terminal.error(warning);
   }
-  if (!report.hints.empty() && !std::exchange(has_hinted_, true)) {
+  const auto note =
+      table_ && records_read() > 0 ? options_.pipeline->note_for(table_->columns()) : std::nullopt;
+  if ((note || !report.hints.empty()) && !std::exchange(has_hinted_, true)) {
+    if (note) session_.terminal.status(*note);
     for (const std::string& hint : report.hints) session_.terminal.status(hint);
   }
 }

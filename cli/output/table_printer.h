@@ -29,6 +29,8 @@ class TablePrinter {
   // Uses only the format, the zone and the escaping of `options`, which must outlive this object.
   TablePrinter(query::Columns columns, const PrintOptions& options);
 
+  // The columns that the format shows.
+  [[nodiscard]] const query::Columns& columns() const { return columns_; }
   // Buffers a table row.
   void add(const ReadRecord& row);
   [[nodiscard]] bool is_empty() const { return bytes_ == 0; }

@@ -104,6 +104,11 @@ class Pipelines(NodeCase):
             self.assertEqual(int(self.logctl("count", "app", row["query"])), row["count"])
             self.assertEqual(int(self.logctl("count", "app", "--query=-" + row["query"])), RECORDS - row["count"])
 
+    def test_query_of_pattern_is_marked_as_approximate_if_it_is_printed(self):
+        for arguments in ["| patterns", "-o", "json"], ["| patterns | fields query"]:
+            self.assertIn("a pattern is approximate", self.run_logctl("read", "app", *arguments).stderr)
+        self.assertNotIn("approximate", self.run_logctl("read", "app", "| patterns").stderr)
+
     def test_range_and_direction_apply_before_stages(self):
         stats = "| stats count(), min(n), max(n)"
         for reverse in ([], ["-r"]):

@@ -493,6 +493,8 @@ std::string summary_line(const PipelineReader& reader, json::array hints) {
     const auto* const stats = std::get_if<query::StatsSpec>(&stage.operation);
     if (stats != nullptr && stats->interval) summary["step_ms"] = to_millis(*stats->interval);
   }
+  const auto note = reader.pipeline().note_for(reader.columns());
+  if (note && reader.records_read() > 0) hints.emplace_back(*note);
   summary["hints"] = std::move(hints);
   return fmt::format("{{\"summary\":{}}}\n", json::serialize(summary));
 }

@@ -100,6 +100,17 @@ int Pipeline::instructions_max() const {
   return largest;
 }
 
+// Patterns can overlap, and a regular expression cannot tell exactly where a logger's header ends.
+std::optional<std::string_view> Pipeline::note_for(const Columns& shown) const {
+  const bool has_patterns = std::ranges::any_of(stages_, [](const StageSpec& stage) {
+    return std::holds_alternative<PatternsSpec>(stage.operation);
+  });
+  if (!has_patterns || std::ranges::find(shown, "query", &Column::name) == shown.end())
+    return std::nullopt;
+  return "the query of a pattern is approximate: it can also select or hide similar messages of "
+         "other patterns";
+}
+
 bool Pipeline::filters_rows() const {
   return std::ranges::any_of(stages_, [](const StageSpec& stage) {
     return std::holds_alternative<WhereSpec>(stage.operation);

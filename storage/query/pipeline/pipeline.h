@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -52,6 +53,10 @@ class Pipeline {
   // Like Query::queried_fields(), for the filter and the leading `where` and `stats` stages. Any
   // other stage may set fields, so the names after it need not occur in the stored records.
   [[nodiscard]] std::vector<QueriedField> queried_fields() const;
+  // Returns the note to show with these columns of the result, if they include the query of a
+  // pattern. It is not a warning of the PipelineReport, because the rows and their counts are
+  // exact.
+  [[nodiscard]] std::optional<std::string_view> note_for(const Columns& shown) const;
   // True if there is a `where` stage.
   [[nodiscard]] bool filters_rows() const;
   // True if no row is returned until all records have been read.

@@ -621,14 +621,15 @@ def check_patterns(page):
     page.expect_texts(cells(2), ["20", "10"])
     page.click("#result-table [data-action=hide]")
     page.expect_texts(cells(5), [left])
-    page.expect_texts("#pattern-terms button", [f"Hidden {took}"])
+    page.expect_texts("#pattern-terms button", [f"Hidden ≈ {took}"])
+    page.expect("texts('#result-notes li').some(text => text.includes('a pattern is approximate'))")
     page.show(page.run("location.hash"))
     page.expect_texts(cells(5), [left])
     page.click("#pattern-terms button")
     page.expect_filter("")
     page.click("#result-table tr:last-child [data-action=show]")
     page.expect_texts("#tabs [aria-selected=true]", ["Records"])
-    page.expect_texts("#pattern-terms button", [f"Only {left}"])
+    page.expect_texts("#pattern-terms button", [f"Only ≈ {left}"])
     page.expect_records(10)
     page.run("history.back()")
     page.expect_texts(cells(5), [took, left])
@@ -776,7 +777,7 @@ def check_access_logs_have_fields(page):
     page.expect_texts("#detail :is([data-field=client_ip], [data-field=status])", ["client_ip 10.0.0.7", "status 502"])
     page.click("#tabs [value=patterns]")
     page.click("#result-table [data-action=show]")
-    page.expect_texts("#pattern-terms button", ["Only GET /cart 502"])
+    page.expect_texts("#pattern-terms button", ["Only ≈ GET /cart 502"])
     page.expect_records(1)
 
 
@@ -830,7 +831,7 @@ def check_a_new_error_is_the_first_pattern(page):
     page.expect("[...document.querySelectorAll('.trend path')].map(bars => bars.getAttribute('d').match(/M/g).length)",
                 [2, 12, 12])
     page.click("#result-table [data-action=hide]")
-    page.expect_texts("#pattern-terms button", ["Hidden pool is empty"])
+    page.expect_texts("#pattern-terms button", ["Hidden ≈ pool is empty"])
 
 
 def check_ranges_are_typed_moved_and_widened(page):

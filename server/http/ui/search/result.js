@@ -47,7 +47,7 @@ function showPatternTerms() {
           'data-key': term,
           onclick: () => removeTerm(term),
         },
-        patternOf(term) !== null && make('b', {}, term.startsWith('-') ? 'Hidden' : 'Only'),
+        patternOf(term) !== null && make('b', {}, term.startsWith('-') ? 'Hidden ≈' : 'Only ≈'),
         make('code', {class: 'cut'}, label(term)),
         icon('close'),
       ),
