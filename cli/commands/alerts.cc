@@ -1,6 +1,8 @@
 // `logctl alerts`, `logctl metrics` and `logctl receivers`. Flags become the JSON documents of
 // docs/alerts.md, which the node validates.
 
+#include "cli/commands/alerts.h"
+
 #include <fmt/format.h>
 
 #include <CLI/App.hpp>
@@ -214,25 +216,6 @@ std::string rule_details(const json::value& rule, bool metric, Zone zone) {
 }
 
 // ---------------------------------------------------------------- commands
-
-// A rule on a misspelled field never fires. The cluster cannot treat that as a failure, because a
-// field such as `exception` may appear only when the rule should fire.
-void print_field_hint(Session& session, const json::value& rule) {
-  const json::value& text = member_in(rule, "query");
-  if (!text.is_string()) return;
-  const auto pipeline = query::Pipeline::parse(std::string(text.get_string()));
-  if (!pipeline || pipeline->queried_fields().empty()) return;
-  std::vector<std::string> names;
-  for (const json::value& name : array_in(rule, "streams")) names.push_back(json_cell(name));
-  // The state of the rule reports missing streams.
-  const auto streams = selected_streams(session.client, names);
-  if (!streams || streams->empty()) return;
-  TailOptions where;
-  for (const auto& [name, id] : *streams) where.streams.push_back(name);
-  session.terminal.flush();
-  const auto hint = search_hint(session.client, where, pipeline->queried_fields());
-  if (hint) session.terminal.status("hint: " + *hint);
-}
 
 Outcome run_rules_list(Session& session, const AlertsOptions& options) {
   const Alerts& request = options.request;
@@ -844,6 +827,25 @@ class AlertsCommand final : public Command {
 };
 
 }  // namespace
+
+// A rule on a misspelled field never fires. The cluster cannot treat that as a failure, because a
+// field such as `exception` may appear only when the rule should fire.
+void print_field_hint(Session& session, const json::value& rule, std::string_view label) {
+  const json::value& text = member_in(rule, "query");
+  if (!text.is_string()) return;
+  const auto pipeline = query::Pipeline::parse(std::string(text.get_string()));
+  if (!pipeline || pipeline->queried_fields().empty()) return;
+  std::vector<std::string> names;
+  for (const json::value& name : array_in(rule, "streams")) names.push_back(json_cell(name));
+  // The state of the rule reports missing streams.
+  const auto streams = selected_streams(session.client, names);
+  if (!streams || streams->empty()) return;
+  TailOptions where;
+  for (const auto& [name, id] : *streams) where.streams.push_back(name);
+  session.terminal.flush();
+  const auto hint = search_hint(session.client, where, pipeline->queried_fields());
+  if (hint) session.terminal.status(fmt::format("{}: {}", label, *hint));
+}
 
 std::unique_ptr<Command> make_alerts_command() { return std::make_unique<AlertsCommand>(); }
 

@@ -25,8 +25,10 @@
 #include "cli/apply/kinds.h"
 #include "cli/apply/plan.h"
 #include "cli/apply/planner.h"
+#include "cli/commands/alerts.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/json_command.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
@@ -124,6 +126,20 @@ Result<Plan> valid_plan(Session& session, const std::vector<Definition>& definit
       fmt::format("found {}; nothing was changed", with_count(plan.problems.size(), "problem")));
 }
 
+// Each hint reads records, so this skips the rules that keep their query and streams.
+void print_rule_hints(Session& session, const Plan& plan) {
+  for (const PlanStep& step : plan.steps) {
+    const std::string_view list = step.kind->list;
+    if (session.interrupted || !step.after || (list != "alerts" && list != "metrics")) continue;
+    const json::value before = step.before.value_or(json::object());
+    const json::value after = *step.after;
+    if (member_in(before, "query") != member_in(after, "query") ||
+        member_in(before, "streams") != member_in(after, "streams")) {
+      print_field_hint(session, after, "hint: " + step.title());
+    }
+  }
+}
+
 Outcome execute_plan(Session& session, const Plan& plan) {
   std::vector<std::string> done;
   for (const PlanStep& step : plan.steps) {
@@ -144,6 +160,8 @@ Outcome execute_plan(Session& session, const Plan& plan) {
                 fmt::format("stopped after {} of {} changes; the same command continues from there",
                             done.size(), std::ranges::count_if(plan.steps, changes_anything)));
   }
+  // The hints come last because they can take seconds, in which a plan could become stale.
+  print_rule_hints(session, plan);
   session.terminal.status(plan_summary(plan, true));
   return ExitCode::kOk;
 }
@@ -170,6 +188,7 @@ Outcome run_apply(Session& session, const ApplyOptions& options,
       fmt::format("{} marked '!' can delete records", with_count(losses, "change"));
   if (losses > 0) summary += "; " + risk;
   if (options.dry_run || options.check) {
+    print_rule_hints(session, plan);
     terminal.status(
         fmt::format("{} (not done: {})", summary, options.check ? "--check" : "--dry-run"));
     return options.check ? ExitCode::kConflict : ExitCode::kOk;

@@ -14,6 +14,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 import urllib.error
@@ -145,6 +146,15 @@ class Rules(AlertsCase):
                       "| stats count() by level, msg, _stream, status | where count>1"):
             done = self.run_logctl("alerts", "set", "typo", "--query", query)
             self.assertEqual((done.returncode, "hint" in done.stderr), (0, False), done.stderr)
+
+    def test_apply_gives_a_hint_for_a_new_rule_with_a_misspelled_field(self):
+        self.append("applied", {"msg": "failed", "status": 500})
+        hint = "alert applied: no record has a field 'stauts'"
+        with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+            print("alerts: [{name: applied, streams: [applied], query: 'stauts>=500'}]", file=file, flush=True)
+            self.assertIn(hint, self.run_logctl("apply", "-f", file.name, "--dry-run").stderr)
+            self.assertIn(hint, self.run_logctl("apply", "-f", file.name).stderr)
+        self.logctl("alerts", "rm", "applied", "--yes")
 
     def test_alert_is_retried_resolved_and_in_history_and_backtest(self):
         self.append("shop-1", {"msg": "started"})

@@ -149,9 +149,10 @@ class Apply(NodeCase):
     def test_run_continues_after_a_kill_at_any_request(self):
         results, remainders = set(), set()
         # The requests of a dry run come first. They change nothing, so most of them are skipped.
-        self.run_until_reply(-1, "apply", "-f", self.files(random_configuration(random.Random(2), "kill")),
-                             "--set", "kill", "--dry-run")
-        for count in itertools.count(self.replies - 2):
+        # Its hints look up the streams of each rule, which a real run does only after its changes.
+        first = random_configuration(random.Random(2), "kill")
+        self.run_until_reply(-1, "apply", "-f", self.files(first), "--set", "kill", "--dry-run")
+        for count in itertools.count(self.replies - 2 - len(first["alerts"]) - len(first["metrics"])):
             name = f"kill{count:03}"
             configuration = random_configuration(random.Random(2), name)
             configuration["receivers"][0]["allow"] = [f"{name}_role"]
@@ -160,7 +161,7 @@ class Apply(NodeCase):
             remainders.add(self.logctl(*words).count("\n"))
             results.add(self.logctl("export", "--set", name).replace(name, "").replace(name.upper(), ""))
             self.apply({"streams": [{"name": name}]}, "--set", name, "--prune", *FORCE)
-            if not killed:
+            if not killed or 0 in remainders:
                 break
         self.assertEqual(len(results), 1)
         self.assertGreater(len(remainders), 10)
