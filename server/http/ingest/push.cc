@@ -93,12 +93,6 @@ Result<bool> apply_rules_to(Record& record, const ServiceGuess& service, ingest:
   return outcome != ingest::RuleRunner::Outcome::kDropped;
 }
 
-// True if a stream would reject its records again on a retry.
-bool is_permanent_rejection(const Error& error) {
-  return error.code() == Errc::kPermissionDenied || error.code() == Errc::kInvalidArgument ||
-         error.code() == Errc::kTooLarge;
-}
-
 // Appends the records of one request to one stream, idempotently.
 //
 // The batches, their IDs and their shard depend only on the records, and a shard deduplicates such

@@ -74,6 +74,11 @@ std::string writer_name() {
   return fmt::format("{:x}-{:x}-{:x}", now.count(), ::getpid(), ++requests);
 }
 
+bool is_permanent_rejection(const Error& error) {
+  return error.code() == Errc::kPermissionDenied || error.code() == Errc::kInvalidArgument ||
+         error.code() == Errc::kTooLarge;
+}
+
 RequestAppender::RequestAppender(net::AdminClient& client, const net::Budget& buffer,
                                  const std::string& account)
     : client_(client), buffer_(buffer), grant_(*buffer.try_acquire({.name = account}, 0)) {}
@@ -110,6 +115,13 @@ Result<std::size_t> RequestAppender::try_add(std::string_view stream,
   return queued;
 }
 
+void RequestAppender::note_error(const Error& error) {
+  if (!outcome_.error ||
+      (is_permanent_rejection(*outcome_.error) && !is_permanent_rejection(error))) {
+    outcome_.error = error;
+  }
+}
+
 void RequestAppender::release(std::size_t bytes) {
   open_bytes_ -= bytes;
   grant_.shrink(grant_.units() - open_bytes_);
@@ -144,7 +156,7 @@ void RequestAppender::add(std::string_view stream, std::span<const BorrowedRecor
     next += queued.value_or(1);
     until = now + kBufferWait;
     const MutexLock lock(mutex_);
-    if (failed && !outcome_.error) outcome_.error = queued.error();
+    if (failed) note_error(queued.error());
   }
 }
 
@@ -172,8 +184,8 @@ void RequestAppender::on_appended(std::span<const std::uint64_t> tags,
                                     .offset = first->offset,
                                     .records = tags.size()});
     }
-  } else if (!outcome_.error) {
-    outcome_.error = first.error();
+  } else {
+    note_error(first.error());
   }
   // Under the lock: the run may be destroyed as soon as the last outcome is seen.
   if (open_bytes_ == 0) changed_.notify_all();

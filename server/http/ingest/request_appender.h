@@ -28,6 +28,9 @@ namespace lignum::server::http {
 // which share an ID; this name is the prefix of such IDs.
 [[nodiscard]] std::string writer_name();
 
+// True if a stream would reject its records again on a retry.
+[[nodiscard]] bool is_permanent_rejection(const Error& error);
+
 // Appends the records of one request, and waits for their outcomes.
 //
 // Used by one thread; the client's thread reports the outcomes.
@@ -44,7 +47,8 @@ class RequestAppender final : public AppendListener {
     std::vector<Position> positions;
     // The number of records that were appended.
     std::uint64_t appended = 0;
-    // The first error, if a record was not appended or its outcome is unknown.
+    // The first error, if a record was not appended or its outcome is unknown. A permanent
+    // rejection gives way to any other error, because senders do not retry after it.
     std::optional<Error> error;
   };
 
@@ -88,6 +92,7 @@ class RequestAppender final : public AppendListener {
   [[nodiscard]] Result<std::size_t> try_add(std::string_view stream,
                                             std::span<const BorrowedRecord> records,
                                             std::span<const std::uint64_t> sizes) EXCLUDES(mutex_);
+  void note_error(const Error& error) REQUIRES(mutex_);
   void release(std::size_t bytes) REQUIRES(mutex_);
 
   net::AdminClient& client_;

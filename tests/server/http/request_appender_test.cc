@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <span>
 #include <thread>
 #include <vector>
 
@@ -54,10 +55,13 @@ TEST(RequestAppenderTest, RefusedRecordIsNotChargedAndDoesNotStopItsGroup) {
   std::vector<BorrowedRecord> records(5, {.value = value});
   records[1].fields = reserved;
   RequestAppender appender(client, buffer, "ada");
+  appender.add("app", std::span(records).subspan(1, 1));
+  EXPECT_EQ(appender.wait().error.value().code(), Errc::kInvalidArgument);
   appender.add("app", records);
   EXPECT_EQ(buffer.usage().held / value.size(), 4U);
   client.cancel();
-  EXPECT_EQ(appender.wait().error.value().code(), Errc::kInvalidArgument);
+  // The other four need a retry, which the earlier rejection must not hide.
+  EXPECT_NE(appender.wait().error.value().code(), Errc::kInvalidArgument);
   EXPECT_EQ(buffer.usage().held, 0U);
 }
 
