@@ -444,6 +444,14 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(series(function + ' by (severity_text) (count_over_time({scope_name="cart"}[1h]))'),
                              {"ERROR": 2, "WARN": 1, "Gelb": 1, "": 1})
 
+    def test_attribute_with_the_same_name_does_not_hide_the_resource(self):
+        for name in "service.name", "container.name":
+            otlp = {"resourceLogs": [{"resource": {"attributes": {name: "outer"}},
+                                      "scopeLogs": [{"logRecords": [{"attributes": {name: "inner"}}]}]}]}
+            self.call("/v1/logs", json.dumps(otlp).encode(), JSON, self.admin)
+        self.assertEqual(self.logql_count(
+            '{service_name="outer"} | service_name_extracted="inner" or container_name_extracted="inner"'), 2)
+
     def test_http2_preface_gets_advice(self):
         advice = "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
         with socket.create_connection(("127.0.0.1", self.node.port()), 60) as connection:
