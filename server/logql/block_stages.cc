@@ -64,6 +64,10 @@ struct Input {
   [[nodiscard]] std::string_view at(std::size_t position) const {
     return values.entries[values.codes[position]];
   }
+  // True if the labels with this base name may depend on the input.
+  [[nodiscard]] bool affects(std::string_view base) const {
+    return base == base_name(name) || (base == "level" && name == kOtherLevel);
+  }
   [[nodiscard]] bool is_null(std::size_t position) const {
     if (kind >= Kind::kPair) return values.codes[position] == query::Vector::kAbsent;
     return type == Slot::Kind::kLiteral && at(position) == "null";
@@ -310,8 +314,11 @@ class BlockStages::Pass {
   [[nodiscard]] bool is_needed(const Input& input) const {
     if (input.kind == Input::Kind::kLine) return next_ < plan_.line_until_;
     if (needs_all_labels()) return true;
-    const auto use = plan_.uses_.find(base_name(input.name));
-    return use != plan_.uses_.end() && use->second >= next_;
+    const auto is_used = [this](std::string_view base) {
+      const auto use = plan_.uses_.find(base);
+      return use != plan_.uses_.end() && use->second >= next_;
+    };
+    return is_used(base_name(input.name)) || (input.affects("level") && is_used("level"));
   }
 
   void add_input(Input input) {
@@ -462,8 +469,8 @@ class BlockStages::Pass {
     std::vector<Input> inputs;
     std::ranges::copy_if(inputs_, std::back_inserter(inputs), [&](const Input& input) {
       if (input.kind == Input::Kind::kLine) return stage.reads_line;
-      const std::string_view name = base_name(input.name);
-      return is_error_label(name) || std::ranges::count(stage.labels, name, base_name) > 0;
+      return is_error_label(base_name(input.name)) ||
+             std::ranges::any_of(stage.labels, std::bind_front(&Input::affects, &input), base_name);
     });
     return inputs;
   }
@@ -591,7 +598,8 @@ class BlockStages::Pass {
   [[nodiscard]] bool is_left_out(const Input& input) const {
     return plan_.output_.without && next_ == plan_.stages_.size() && !is_error_label(input.name) &&
            std::ranges::count(plan_.output_.labels, input.name) > 0 &&
-           only_input(input.name) != nullptr && !is_in_object(input.name);
+           only_input(input.name) != nullptr && !is_in_object(input.name) &&
+           !input.affects("level");
   }
 
   Result<void> finish(query::Selection rows) {

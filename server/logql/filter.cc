@@ -177,9 +177,6 @@ bool names_level(const LabelFilter& filter, const Spellings& level) {
          std::ranges::any_of(alternatives_of(filter), is_spelled_out);
 }
 
-// The field in which a record keeps a `level` that is not the name of one, such as "audit" or "30".
-constexpr std::string_view kOtherLevel = "level_";
-
 // False for level="error" and the like, which the nodes can answer without reading fields.
 bool sees_other_level(const LabelFilter& filter) {
   const auto is_level = [](std::string_view word) {

@@ -130,9 +130,12 @@ void LokiLabels::set(std::string_view name, std::string value) {
   label.origin = LokiLabel::Origin::kParsed;
 }
 
-std::string LokiLabels::extracted_name(std::string name) const {
+std::string LokiLabels::extracted_name(std::string name, std::string_view value) const {
+  const LokiLabel* const stated = name == "level" ? find(kOtherLevel) : nullptr;
+  const bool contradicts = stated != nullptr && stated->origin == LokiLabel::Origin::kRecord &&
+                           !stated->value.empty() && stated->value != value;
   // The level was often found in the same line, and is written differently there.
-  if (is_level_label(name)) return name;
+  if (is_level_label(name) && !contradicts) return name;
   for (const LokiLabel* known = find(name);
        known != nullptr && known->origin != LokiLabel::Origin::kParsed; known = find(name)) {
     if (!query::may_continue(name.size())) break;
@@ -143,7 +146,7 @@ std::string LokiLabels::extracted_name(std::string name) const {
 
 void LokiLabels::set_extracted(std::string_view found, std::string_view value) {
   if (!wants(found)) return;
-  const std::string name = extracted_name(std::string(found));
+  const std::string name = extracted_name(std::string(found), value);
   const LokiLabel* const known = find(name);
   if (known == nullptr || known->origin != LokiLabel::Origin::kParsed)
     set(name, std::string(value));

@@ -28,6 +28,9 @@ inline constexpr std::string_view kErrorDetailsLabel = "__error_details__";
 inline constexpr std::string_view kExtractedSuffix = "_extracted";
 // The label detected_level of a record without a level.
 inline constexpr std::string_view kUnknownLevel = "unknown";
+// The field in which a record keeps a `level` that is not the name of one, such as "audit" or "30",
+// or that its line contradicts. It decides where a parser puts the line's `level`.
+inline constexpr std::string_view kOtherLevel = "level_";
 // Limits the names of the labels from a line's JSON, and those from the objects in its fields. Each
 // repeats the names around it, so one record could otherwise expand to gigabytes.
 inline constexpr std::size_t kMemberNameBytesMax = std::size_t{4} << 20;
@@ -54,7 +57,7 @@ struct LokiLabel {
 [[nodiscard]] std::string label_name(std::string_view field);
 
 // Returns a name without any kExtractedSuffix. Only labels with the same base name can collide, so
-// the others do not affect their names or values.
+// the others, except kOtherLevel, do not affect their names or values.
 [[nodiscard]] inline std::string_view base_name(std::string_view name) {
   while (name.ends_with(kExtractedSuffix)) name.remove_suffix(kExtractedSuffix.size());
   return name;
@@ -90,7 +93,8 @@ class LokiLabels {
 
   // False if setting this label would have no effect.
   [[nodiscard]] bool wants(std::string_view name) const {
-    return uses_ == nullptr || uses_->contains(base_name(name));
+    return uses_ == nullptr || uses_->contains(base_name(name)) ||
+           (name == kOtherLevel && uses_->contains("level"));
   }
   // The size of the line and of all labels that were ever set.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
@@ -110,9 +114,10 @@ class LokiLabels {
   // Adds a label, or replaces the one with this name.
   void set(std::string_view name, std::string value);
   // Returns the name for a label that a parser found in the line. If the stream label or a field of
-  // the record has that name, the result has kExtractedSuffix, except for the level labels. The
-  // fields take precedence because they include the labels that a Loki client sent.
-  [[nodiscard]] std::string extracted_name(std::string name) const;
+  // the record has that name, the result has kExtractedSuffix. The fields take precedence because
+  // they include the labels that a Loki client sent. The level labels get no suffix, unless
+  // kOtherLevel shows that the sender has stated another `level` than `value`.
+  [[nodiscard]] std::string extracted_name(std::string name, std::string_view value) const;
   // Sets a label under its extracted_name(), unless a stage has set it before.
   void set_extracted(std::string_view found, std::string_view value);
   // Sets kErrorLabel and kErrorDetailsLabel.

@@ -348,7 +348,8 @@ std::optional<std::string> unescaped(std::string_view text) {
 
 void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels) {
   if (value) {
-    labels.set(labels.extracted_name(label), *std::move(value));
+    const std::string name = labels.extracted_name(label, *value);
+    labels.set(name, *std::move(value));
   } else if (labels.find(label) == nullptr) {
     labels.set(label, "");
   }

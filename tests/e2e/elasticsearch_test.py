@@ -367,18 +367,31 @@ class Bulk(ElasticsearchCase):
         self.push_line({"app": "severe", "severity": "error"}, "refused")
         self.assertEqual(self.logql_count('{app="severe", severity="error"} | detected_level="error"'), 1)
 
+    def test_label_level_outlasts_a_line_that_contradicts_it(self):
+        for parser, text in ("json", '{"level": "%s"}'), ("logfmt", "a=1 level=%s"):
+            for word in "error", "debug", "odd":
+                self.push_line({"app": "contra-" + parser, "level": "error"}, text % word)
+            selector = f'{{app="contra-{parser}"}}'
+            metric = urllib.parse.quote(f"sum by (level) (count_over_time({selector} | {parser} [1h]))")
+            reply = json.loads(self.call("/loki/api/v1/query?query=" + metric, key=self.admin).body)
+            self.assertEqual([(each["metric"], each["value"][1]) for each in reply["data"]["result"]],
+                             [({"level": "error"}, "3")])
+            self.assertEqual(self.logql_count(f'{selector} | drop level | {parser} | level="debug"'), 1)
+            self.assertEqual(self.logql_count(f'{selector} | level_=""'), 1)
+
     def test_parser_does_not_hide_the_labels_level_and_stream(self):
         for text in '{"level":50}', '{"level":"ERROR"}', '{"level":"debug"}':
             self.push_line({"app": "parsed", "level": "error", "stream": "stderr"}, text)
         self.push_line({"app": "parsed"}, '{"stream":"stdout"}')
-        for condition, lines in {'level="error"': 2, 'level!="error"': 2, 'level="50"': 1, 'level="debug"': 1,
+        for condition, lines in {'level="error"': 3, 'level!="error"': 1, 'level="50"': 1, 'level="debug"': 0,
+                                 'level_extracted="debug"': 1,
                                  'stream="stderr"': 3, 'stream!="stdout"': 3, 'stream="parsed"': 4}.items():
             with self.subTest(condition):
                 query = '{app="parsed"} | json | ' + condition
                 self.assertEqual(self.logql_count(query), lines)
                 metric = urllib.parse.quote(f"sum(count_over_time({query} [1h]))")
                 reply = json.loads(self.call("/loki/api/v1/query?query=" + metric, key=self.admin).body)
-                self.assertEqual(reply["data"]["result"][0]["value"][1], str(lines))
+                self.assertEqual(sum(int(each["value"][1]) for each in reply["data"]["result"]), lines)
 
     def test_plain_line_among_json_lines_stays_one_record(self):
         self.call("/v1/streams/mixed-lines/records", b'{"msg":"a"}\npanic: out of memory\n', JSON, self.admin)
