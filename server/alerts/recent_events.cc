@@ -31,7 +31,8 @@ schema::AlertRecentEvents recent_events_of(const schema::AlertRuleState& state) 
   return recent;
 }
 
-void remember_events(const schema::AlertRuleState* before, schema::AlertLogEntry& entry) {
+void remember_events(const schema::AlertRuleState* before, bool may_grow,
+                     schema::AlertLogEntry& entry) {
   schema::AlertRuleState& state = *entry.mutable_state();
   if (before != nullptr && !has_same_audience(before->rule(), state.rule())) {
     state.clear_recent_events();
@@ -42,11 +43,17 @@ void remember_events(const schema::AlertRuleState* before, schema::AlertLogEntry
   if (entry.events().empty()) return;
   schema::AlertRecentEvents recent = recent_events_of(state);
   recent.mutable_events()->MergeFrom(entry.events());
+  // Without rounding up, each replacement would leave a little less space for the next.
+  const std::size_t rounded =
+      (state.recent_events().size() / kRecentEventBytes + 1) * kRecentEventBytes;
+  const std::size_t allowed = may_grow ? kRecentEventBytesMax : rounded;
+  constexpr std::size_t kOmittedFieldBytes = 11;
   int first = recent.events_size();
-  for (std::size_t bytes = 0; first > 0; --first) {
-    constexpr std::size_t kTagAndLengthBytes = 3;
+  const int oldest = std::max(0, first - static_cast<int>(kHistoryEventsMax));
+  for (std::size_t bytes = kOmittedFieldBytes; first > oldest; --first) {
+    constexpr std::size_t kTagAndLengthBytes = 4;
     bytes += kTagAndLengthBytes + recent.events(first - 1).ByteSizeLong();
-    if (bytes > kRecentEventBytes) break;
+    if (bytes >= allowed) break;
   }
   recent.mutable_events()->DeleteSubrange(0, first);
   recent.set_omitted(recent.omitted() + static_cast<std::uint64_t>(first));

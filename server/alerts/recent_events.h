@@ -11,13 +11,19 @@
 
 namespace lignum::server::alerts {
 
-// For each rule. This is enough for about 150 events with one short label.
+// No request returns more events, so a rule that keeps this many has nothing to lose.
+inline constexpr std::size_t kHistoryEventsMax = 1000;
+// With the largest series and outbox (rule_state.h), a state still fits into a record.
+inline constexpr std::size_t kRecentEventBytesMax = std::size_t{256} << 10;
+// What each rule may keep regardless of its owner's share: about 150 events with one short label.
 inline constexpr std::size_t kRecentEventBytes = std::size_t{8} << 10;
 
 [[nodiscard]] schema::AlertRecentEvents recent_events_of(const schema::AlertRuleState& state);
 
-// Adds the events of `entry` to its state. `before` is the state that it replaces, or null.
-void remember_events(const schema::AlertRuleState* before, schema::AlertLogEntry& entry);
+// Adds the events of `entry` to its state. `before` is the state that it replaces, or null. Unless
+// `may_grow` is set, new events beyond kRecentEventBytes take the place of the oldest.
+void remember_events(const schema::AlertRuleState* before, bool may_grow,
+                     schema::AlertLogEntry& entry);
 
 // `events` are the newest events of a rule that __alerts retains, at most `limit`, newest first.
 // Adds those that only `state` still has, and a last event that says so if older ones are lost.

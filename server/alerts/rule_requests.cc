@@ -57,7 +57,6 @@ constexpr std::size_t kListBytes = std::size_t{2} << 20;
 constexpr std::size_t kListedSeriesMax = 10;
 constexpr std::ptrdiff_t kRulesPerOwnerMax = 250;
 constexpr std::size_t kHistoryEventsDefault = 100;
-constexpr std::size_t kHistoryEventsMax = 1000;
 
 // True if `after` differs from `before` only in being muted, unmuted or paused.
 bool only_silences(const schema::AlertRule& before, schema::AlertRule after) {

@@ -11,6 +11,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/time.h"
 #include "server/access/rate_limits.h"
+#include "server/alerts/recent_events.h"
 #include "server/state/meta/rule_table.h"
 
 namespace lignum::server::alerts {
@@ -48,6 +49,10 @@ std::size_t memory_of_state(const schema::AlertRuleState& state) {
          state.recent_events().size() + series + std::max(outbox, reserved);
 }
 
+std::size_t shared_event_bytes(const schema::AlertRuleState& state) {
+  return std::max(state.recent_events().size(), kRecentEventBytes) - kRecentEventBytes;
+}
+
 }  // namespace
 
 StateBudget::StateBudget(Options options) : options_(std::move(options)) {}
@@ -59,6 +64,8 @@ void StateBudget::add(const schema::AlertRuleState& state) {
   // A state cannot be refused, for example when it is loaded. is_full() bounds the total.
   account->second.overdraw(bytes);
   total_ += bytes;
+  event_bytes_[account->first] += shared_event_bytes(state);
+  total_event_bytes_ += shared_event_bytes(state);
 }
 
 void StateBudget::remove(const schema::AlertRuleState& state) {
@@ -66,7 +73,19 @@ void StateBudget::remove(const schema::AlertRuleState& state) {
   const std::size_t bytes = memory_of_state(state);
   grant.shrink(bytes);
   total_ -= bytes;
-  if (grant.units() == 0) held_.erase(state.rule().owner());
+  event_bytes_.at(state.rule().owner()) -= shared_event_bytes(state);
+  total_event_bytes_ -= shared_event_bytes(state);
+  if (grant.units() > 0) return;
+  held_.erase(state.rule().owner());
+  event_bytes_.erase(state.rule().owner());
+}
+
+bool StateBudget::has_space_for_events(const std::string& owner) const {
+  // The part is small, because series matter more, and every checkpoint repeats the events.
+  const std::size_t limit = std::min(options_.bytes_max, kBytesMax) / 16;
+  const auto account = event_bytes_.find(owner);
+  const std::size_t held = account == event_bytes_.end() ? 0 : account->second;
+  return held + total_event_bytes_ + kRecentEventBytesMax <= limit && !is_full(owner);
 }
 
 bool StateBudget::is_full(const std::string& owner) const {

@@ -46,6 +46,8 @@ class StateBudget {
   void remove(const schema::AlertRuleState& state);
   // True if the states of `owner` take more than remains free, which is the rule of net::Budget.
   [[nodiscard]] bool is_full(const std::string& owner) const;
+  // True if the recent events of `owner` may grow. The same rule divides a part of the limit.
+  [[nodiscard]] bool has_space_for_events(const std::string& owner) const;
 
   void charge_write(const std::string& owner, std::size_t bytes, MonotonicTime now);
   // Returns the time until `owner` is within its rate again.
@@ -58,6 +60,9 @@ class StateBudget {
   // By owner. No grant is empty.
   std::map<std::string, net::Grant> held_;
   std::size_t total_ = 0;
+  // The part of these two that recent events take beyond kRecentEventBytes for each rule.
+  std::map<std::string, std::size_t> event_bytes_;
+  std::size_t total_event_bytes_ = 0;
   // Most rules are evaluated at the full minute. Reading a bucket refills it.
   mutable RateLimits writes_{kMinute};
 };

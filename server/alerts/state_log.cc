@@ -106,7 +106,8 @@ Result<void> StateLog::replay() {
 void StateLog::replace_state(schema::AlertLogEntry entry) {
   const std::string name = entry.state().rule().name();
   const auto old = states_.find(name);
-  remember_events(old == states_.end() ? nullptr : old->second.get(), entry);
+  remember_events(old == states_.end() ? nullptr : old->second.get(),
+                  budget_.has_space_for_events(entry.state().rule().owner()), entry);
   if (old != states_.end()) budget_.remove(*old->second);
   if (entry.state().removed() && entry.state().outbox().empty()) {
     states_.erase(name);

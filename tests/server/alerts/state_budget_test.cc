@@ -109,10 +109,11 @@ TEST_F(StateBudgetTest, HistoryReportsStateThatRetentionHasDeleted) {
 class RecentEventsTest : public StateBudgetTest {
  protected:
   void SetUp() override { ASSERT_TRUE(log.load({})); }
-  void add(const std::string& owner, const std::string& message) {
-    schema::AlertLogEntry entry = log.edit("r");
-    *entry.mutable_state()->mutable_rule() = by_host(owner, "r", false);
-    entry.add_events()->set_message(message);
+  void add(const std::string& owner, const std::string& message, std::size_t count = 1,
+           const std::string& rule = "r") {
+    schema::AlertLogEntry entry = log.edit(rule);
+    *entry.mutable_state()->mutable_rule() = by_host(owner, rule, false);
+    for (std::size_t i = 0; i < count; ++i) entry.add_events()->set_message(message);
     log.stage(entry);
     ASSERT_TRUE(log.commit({}));
   }
@@ -125,7 +126,7 @@ class RecentEventsTest : public StateBudgetTest {
     StateLog next(cluster, "cluster");
     EXPECT_TRUE(next.load({}));
     std::vector<schema::AlertEvent> events;
-    complete_history(*next.states().at("r"), 100, events);
+    complete_history(*next.states().at("r"), kHistoryEventsMax, events);
     std::vector<std::string> messages;
     messages.reserve(events.size());
     for (const schema::AlertEvent& event : events) messages.push_back(event.message());
@@ -137,12 +138,22 @@ class RecentEventsTest : public StateBudgetTest {
 
 TEST_F(RecentEventsTest, OutliveTheirRecords) {
   add("ada", "lost");
-  add("ada", std::string(kRecentEventBytes, 'x'));
+  add("ada", std::string(kRecentEventBytesMax, 'x'));
   add("ada", "displaced");
   displace();
   add("ada", "new");
   EXPECT_FALSE(cluster.log.back().contains("displaced"));
   EXPECT_THAT(history_of_next_leader(), ElementsAre("new", "displaced", HasSubstr("2 earlier")));
+}
+
+TEST_F(RecentEventsTest, OwnerWhoWritesMostLosesOnlyItsOwn) {
+  for (int i = 0; i < 40; ++i) add("eve", std::string(2000, 'e'), 128, "e" + std::to_string(i));
+  const std::string message(200, 'a');
+  add("ada", message, kHistoryEventsMax + 1);
+  add("eve", std::string(2000, 'e'), 128, "e39");
+  EXPECT_LE(log.states().at("e39")->recent_events().size(), kRecentEventBytes);
+  displace();
+  EXPECT_EQ(history_of_next_leader(), std::vector(kHistoryEventsMax, message));
 }
 
 TEST_F(RecentEventsTest, DoNotReachNewOwner) {
