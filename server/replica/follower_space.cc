@@ -110,11 +110,19 @@ void FollowerSpace::tick(bool own_disk_full) {
     if (suspended_ticks_left_ == 0) core_.resume_campaigning();
     return;
   }
+  const bool waits = !advanced && core_.last().index > commit_;
+  const auto nodes = waits ? blocking_nodes(1) : std::vector<std::uint32_t>();
   // A leader whose own disk is full stays. Otherwise leadership could circulate forever, and each
   // election would use up space that is reserved for trims.
-  const bool waits = !advanced && core_.last().index > commit_ && !own_disk_full;
-  const auto nodes = waits ? blocking_nodes(1) : std::vector<std::uint32_t>();
-  blocked_ticks_ = nodes.empty() || !others_can_elect() ? 0 : blocked_ticks_ + 1;
+  const bool stays = !nodes.empty() && (own_disk_full || !others_can_elect());
+  staying_ticks_ = stays ? staying_ticks_ + 1 : 0;
+  if (staying_ticks_ == kBlockedTimeouts * election_ticks_) {
+    env_.report(Severity::kWarn,
+                fmt::format("group {}: entry {} cannot be committed because {}, and trims wait "
+                            "behind it; free disk space there, or start the nodes that are down",
+                            group_.value(), commit_.next().value(), full_nodes_text(nodes)));
+  }
+  blocked_ticks_ = nodes.empty() || stays ? 0 : blocked_ticks_ + 1;
   if (blocked_ticks_ < kBlockedTimeouts * election_ticks_) return;
   env_.report(Severity::kWarn,
               fmt::format("group {}: entry {} cannot be committed because {}; stepping down, so "

@@ -69,6 +69,8 @@ class FollowerSpace {
   Env& env_;
   raft::Core& core_;
   const raft::Ticks election_ticks_;
+  // For how long the leader has been blocked without being able to step down.
+  raft::Ticks staying_ticks_ = 0;
   std::map<ReplicaId, FullFollower> full_;
   // The commit index at the previous tick.
   Index commit_;

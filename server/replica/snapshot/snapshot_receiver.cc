@@ -382,8 +382,12 @@ void SnapshotReceiver::verified() {
 void SnapshotReceiver::give_up(const Error& why) {
   if (why.code() == Errc::kNoSpace) ++unfitting_transfers_;
   if (why.code() == Errc::kNoSpace && room_ == Room::kMade) ++space_failures_;
-  deps_.env.report(Severity::kWarn, fmt::format("group {}: cannot receive a snapshot: {}",
-                                                deps_.group.value(), why.describe()));
+  const std::string_view advice = why.code() == Errc::kNoSpace
+                                      ? "; if this persists, extend the disk, trim streams, or "
+                                        "replace this node with an empty one"
+                                      : "";
+  deps_.env.report(Severity::kWarn, fmt::format("group {}: cannot receive a snapshot: {}{}",
+                                                deps_.group.value(), why.describe(), advice));
   offer_.reset();
   positioned_ = false;
   drop_all();

@@ -186,6 +186,20 @@ TEST_F(FullFollowersTest, LeaderStepsDownIfNoFollowerCanStoreAnAcceptedBatch) {
   expect_names(append_bytes(kLarge), first_);
 }
 
+TEST_F(FullFollowersTest, BlockedLeaderThatMustStaySaysWhatToDo) {
+  cluster.cut_off(second_);
+  cluster.advance(3 * kElection);
+  set_free(first_, 0);
+  (void)append_bytes(kLarge);
+  cluster.advance(10 * kElection);
+  EXPECT_TRUE(std::ranges::any_of(cluster.node(leader_).world.reports, [](const std::string& line) {
+    return line.contains("trims wait behind it; free disk space there");
+  }));
+  set_free(first_, kAmple);
+  cluster.advance(2 * kSecond);
+  expect_trim_commits();
+}
+
 // Other files have taken all space on the followers, except for their reserve files.
 class BorrowingFollowersTest : public FullFollowersTest {
  protected:
