@@ -129,8 +129,9 @@ class UndoneDeletion(secrets_test.Case):
         group = first_shard("tiered")["group"]
         if first_shard("kept")["group"] != group:
             node.logctl("shards", "move", "kept/0", "--to", str(group))
-        for name in "kept", "tiered":
-            node.logctl("append", name, stdin=LINES)
+        # A backup would rewrite their bundle if most of it were deleted.
+        node.logctl("append", "kept", stdin=LINES)
+        node.logctl("append", "tiered", stdin="old\n")
         wait_for(is_offloaded, node.log)
         node.logctl("streams", "set", "grown", "--shards", "2")
         node.logctl("shards", "move", "moved/0", "--to", str(3 - first_shard("moved")["group"]))
