@@ -332,6 +332,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] bool awaits_snapshot() const {
     return receiver_.receiving() || receiver_.installing();
   }
+  // See SnapshotReceiver::lacks_space().
+  [[nodiscard]] bool snapshot_lacks_space() const { return receiver_.lacks_space(); }
   // When a ReadIndex last showed that the group can commit, even if this replica lags.
   [[nodiscard]] std::optional<MonotonicTime> read_index_time() const { return read_index_time_; }
   // For a follower that keeps lacking the space for a snapshot: the time up to which its log knows

@@ -182,6 +182,12 @@ class SimCluster {
     nodes_[i]->world.run();
     return status;
   }
+  bool reports_full_disk(std::size_t i) {
+    wire::Request request;
+    request.mutable_stat();
+    const auto reply = call(i, request);
+    return reply && reply->response.stat().disk_full();
+  }
 
   // Returns the reply, or nullopt after a minute.
   std::optional<ServiceReply> call(std::size_t i, wire::Request request,

@@ -903,6 +903,7 @@ void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::R
 }
 
 bool DataGroup::disk_full() const {
+  if (replica_.snapshot_lacks_space()) return true;
   // A follower never sees the appends that its leader refuses because of this report.
   if (const auto left = replica_.space_left(); left && replica_.other_leader())
     return *left < kBatchBytesMax;

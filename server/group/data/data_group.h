@@ -206,7 +206,7 @@ class DataGroup final : public Group {
   // The applied state, for observers such as the simulator. Call on the reactor.
   [[nodiscard]] const ShardState& state() const { return *state_; }
   // True while appends are refused because the disk is full. On a follower, true while its disk has
-  // no room for a batch of the maximum size.
+  // no room for a batch of the maximum size, or for the snapshot that it needs.
   [[nodiscard]] bool disk_full() const;
 
  private:

@@ -98,6 +98,8 @@ class SnapshotReceiver {
 
   // True while a snapshot that this replica needs is being received.
   [[nodiscard]] bool receiving() const { return offer_.has_value(); }
+  // True from a transfer that fails for lack of space until the replica has caught up.
+  [[nodiscard]] bool lacks_space() const { return unfitting_transfers_ > 0; }
   // True once three transfers have failed for lack of space although Deps::make_room had run. That
   // takes a few minutes, in which the node's other groups have freed what they can.
   [[nodiscard]] bool keeps_lacking_space() const { return space_failures_ >= 3; }

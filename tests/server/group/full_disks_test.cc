@@ -131,19 +131,14 @@ TEST_F(FullFollowersTest, LeaderRefusesAppendsAndCommitsTrimsUntilSpaceIsFreed) 
 }
 
 TEST_F(FullFollowersTest, FollowerReportsItsFullDiskUntilSpaceIsFreed) {
-  const auto is_full = [this](std::size_t node) {
-    wire::Request request;
-    request.mutable_stat();
-    return cluster.call(node, request).value().response.stat().disk_full();
-  };
   set_free(first_, 0);
   set_free(second_, 0);
   expect_names(append_until_refused(kSmall), first_);
-  EXPECT_TRUE(is_full(first_));
-  EXPECT_FALSE(is_full(leader_));
+  EXPECT_TRUE(cluster.reports_full_disk(first_));
+  EXPECT_FALSE(cluster.reports_full_disk(leader_));
   set_free(first_, kAmple);
   cluster.advance(3 * kSecond);
-  EXPECT_FALSE(is_full(first_));
+  EXPECT_FALSE(cluster.reports_full_disk(first_));
 }
 
 TEST_F(FullFollowersTest, OneFullFollowerStopsAppendsOnlyWhileTheOtherIsDown) {

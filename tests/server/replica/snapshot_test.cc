@@ -652,8 +652,10 @@ TEST(SnapshotTest, SecondAttemptTakesTheSpaceForAppends) {
   disk.set_capacity(disk.used_bytes() + storage::SpaceOptions().free_bytes_min * 3 / 2);
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_TRUE(trial.cluster.wait([&] { return trial.follower_reports("cannot receive") > 0; }));
+  EXPECT_TRUE(trial.cluster.reports_full_disk(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   EXPECT_EQ(trial.follower_reports("cannot receive"), 1);
+  EXPECT_FALSE(trial.cluster.reports_full_disk(trial.away));
 }
 
 TEST(SnapshotTest, HungReceiverDoesNotPinTheLeadersLogForever) {
