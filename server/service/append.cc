@@ -1,6 +1,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -11,10 +12,14 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
+#include "net/wire/request_account.h"
+#include "net/wire/resource_budget.h"
+#include "net/wire/session_resources.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
 #include "server/group/data/data_group.h"
 #include "server/group/requests.h"
@@ -105,6 +110,26 @@ Result<void> check_compactable(const net::StreamRoute& stream, Bytes batch,
   }
 }
 
+// If `call` travels on the nodes' own account, charges it to the share of `group` in
+// ServiceContext::batched_appends until `respond` is called. Errors: kOverloaded.
+Result<void> charge_to_group(const ServiceContext& context, const Call& call, GroupId group,
+                             Respond& respond) {
+  if (net::is_client_account(net::account_of(call.request)) ||
+      !is_internal_client(*context.router.users(), call.caller)) {
+    return {};
+  }
+  const net::Budget& pool = context.batched_appends;
+  // On a small node, the largest batch would otherwise be refused for good, with kTooLarge.
+  const std::size_t bytes = std::min(net::SessionResources::kRequestBytes + call.payload.size(),
+                                     pool.options().units / 2);
+  TRY_ASSIGN(grant, pool.try_acquire({.name = fmt::to_string(group.value())}, bytes));
+  respond = [held = std::move(grant), next = std::move(respond)](ServiceReply reply) mutable {
+    held = {};
+    next(std::move(reply));
+  };
+  return {};
+}
+
 }  // namespace
 
 void serve_append(const ServiceContext& context, Call call, Respond respond) {
@@ -117,6 +142,9 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
     return refuse_unknown_shard(router, shard, stream.error(), call.deadline, std::move(respond));
   const net::Section section =
       call.section ? *call.section : router.newest_section(**stream, shard.shard);
+  if (const auto charged = charge_to_group(context, call, section.group, respond); !charged) {
+    return respond(failure(charged.error()));
+  }
   const auto summary = validate_and_timestamp(router, call);
   if (!summary) return respond(failure(summary.error()));
   // The batch was admitted with its compressed size.

@@ -51,6 +51,13 @@ struct ServiceContext {
   std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
   // Serves requests about alert rules, on other threads (server/alerts). Null in simulations.
   std::function<void(Call, Respond)> serve_alerts = nullptr;
+  // Divides among the data groups the half of Budgets::internal_memory that the nodes' own account
+  // can hold. That account carries the batched HTTP appends of all users, so a slow group would
+  // otherwise delay the writers of all other groups.
+  net::Budget batched_appends = net::Budget({.name = "batched append",
+                                             .units = budgets.internal_memory.options().units / 2,
+                                             .bytes = true,
+                                             .setting = "limits.memory"});
 };
 
 // Serves one request. `respond` is called exactly once.

@@ -70,6 +70,38 @@ TEST_F(RequestAccounting, ForwardedRecordsAreChargedWhenTheyArrive) {
   }
 }
 
+TEST_F(RequestAccounting, BatchesThatWaitForOneGroupLeaveMemoryForOtherGroups) {
+  net::Budgets budgets = net::unlimited_budgets();
+  budgets.internal_memory = net::Budget({.name = "internal memory", .units = 1'000'000});
+  const ServiceContext small{.router = context->router, .budgets = budgets};
+  const std::uint64_t slow = create("slow");
+  std::uint64_t other = slow;
+  while (group_of(other, 0) == group_of(slow, 0)) other = create("app" + std::to_string(other));
+  std::vector<Errc> codes;
+  const auto send = [&](std::uint64_t stream, std::size_t bytes, const char* account = "") {
+    const std::vector<std::byte> value(bytes);
+    BatchBuilder builder;
+    ASSERT_TRUE(builder.add({.timestamp = 1, .value = Bytes(value)}));
+    Call call{.request = testing::append_request(stream, 0),
+              .payload = Payload(builder.build(std::nullopt, Codec::kNone).value()),
+              .caller = Caller::node()};
+    call.request.set_account(account);
+    dispatch(small, std::move(call),
+             [&](const ServiceReply& reply) { codes.push_back(testing::code_of(reply)); });
+  };
+  // No group makes progress until the world runs.
+  for (int i = 0; i < 3; ++i) send(slow, 100'000);
+  EXPECT_EQ(std::exchange(codes, {}), std::vector{Errc::kOverloaded});
+  send(other, 100'000);
+  send(slow, 100'000, "eve");
+  node->world.run();
+  EXPECT_EQ(std::exchange(codes, {}), std::vector<Errc>(4));
+  // The shares were returned, and a batch may be larger than all of them.
+  send(slow, 600'000);
+  node->world.run();
+  EXPECT_EQ(codes, std::vector<Errc>(1));
+}
+
 TEST_F(RequestAccounting, PatternOfAnInternalSearchIsChargedToItsUser) {
   Call call{.request = testing::read_request(1, 0, 0), .payload = {}, .caller = Caller::node()};
   call.request.set_account("eve");
