@@ -5,11 +5,13 @@
 """
 
 import collections
+import contextlib
 import http.client
 import itertools
 import json
 import os
 import pathlib
+import select
 import shutil
 import signal
 import socket
@@ -301,6 +303,56 @@ class SlowRules(RulesCase):
             words = [record["msg"].split()[0] for record in self.wait_for_records("in-slow", 101)]
         self.assertNotEqual(words[-1], "other")
         self.assertEqual([int(word) for word in words if word != "other"], list(range(100)))
+
+
+class ParserSlots(RulesCase):
+    @classmethod
+    def flags(cls):
+        # The requests must not wait for memory instead.
+        return [*super().flags(), "--limits-memory", "16GiB"]
+
+    def begin(self, path, body, headers, method="POST"):
+        connection = http.client.HTTPConnection("127.0.0.1", self.node.port(), 60)
+        self.addCleanup(connection.close)
+        connection.request(method, path, body, headers)
+        return connection.sock
+
+    def wait_for_busy_workers(self, expected):
+        """Waits until `expected` HTTP workers have each used another 0.3 s of CPU time."""
+        def times():
+            found = collections.Counter()
+            for path in pathlib.Path(f"/proc/{self.node.process.pid}/task").glob("*/stat"):
+                with contextlib.suppress(OSError):
+                    name, _, rest = path.read_text().rpartition(")")
+                    if "http" in name:
+                        found[path] = int(rest.split()[11]) / os.sysconf("SC_CLK_TCK")
+            return found
+        before = times()
+        wait_until(lambda: sum(used >= 0.3 for used in (times() - before).values()) >= expected, "the rules to run")
+
+    def test_slow_writes_of_an_account_make_its_other_bodies_wait(self):
+        pools = json.loads(self.logctl("stat", "-o", "json").stdout)["pools"]
+        slots = next(pool["capacity"] for pool in pools if pool["name"] == "searches") // 2
+        if slots > 64:
+            self.skipTest("with so many cores, the account may run out of workers before slots")
+        self.rule("slow", "slow", '| mask "a.*b|a"')
+        self.logctl("streams", "create", "slow", "--shards", "1")
+        lines = ["a" * 16000] * 200
+        for name, *request in (("records", "/v1/streams/slow/records", "\n".join(lines), {}),
+                               ("timed push", LOKI_PUSH, loki_json(timed("slow", lines)), JSON),
+                               ("untimed push", LOKI_PUSH, loki_json([("slow", 0, line) for line in lines]), JSON)):
+            with self.subTest(name):
+                for _ in range(slots):
+                    self.begin(*request)
+                self.wait_for_busy_workers(slots)
+                waiting = [self.begin("/v1/logs", b"not gzip", JSON | {"Content-Encoding": "gzip"}),
+                           self.begin("/es/_index_template/x", b"{}", JSON, "PUT")]
+                self.wait_for_busy_workers(slots)
+                self.assertEqual(select.select(waiting, [], [], 0)[0], [])
+            # A shutdown would wait for the rules.
+            self.node.process.kill()
+            self.node.process.wait()
+            self.node.restart()
 
 
 class Retries(RulesCase):
