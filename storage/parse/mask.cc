@@ -84,6 +84,45 @@ bool may_rescan(const std::string& pattern) {
   return false;
 }
 
+// Returns the common separators that no part of the pattern can match; in doubt, none.
+std::string unmatched_separators(const std::string& pattern, const re2::RE2::Options& options) {
+  std::string separators = " \t\n,;\"";
+  std::string classes = "(?s)a";
+  for (const std::string& token : pattern_tokens(pattern)) {
+    const bool is_escape = token.starts_with('\\');
+    // These escapes have more than two characters.
+    if (is_escape && token.find_first_of("01234567xpPQ") == 1) return {};
+    if (is_escape || token.starts_with('[') || token == ".") {
+      classes += "|" + token;
+    } else if (token.size() == 1) {
+      std::erase(separators, token.front());
+    }
+  }
+  const re2::RE2 any(classes, options);
+  std::erase_if(separators, [&any](char separator) {
+    return !any.ok() || re2::RE2::FullMatch(std::string(1, separator), any);
+  });
+  return separators;
+}
+
+// Counts the bytes that successive searches in a text have read in the worst case.
+class RescanMeter {
+ public:
+  explicit RescanMeter(std::string_view text) : text_(text) {}
+
+  // Adds a search that started at `from` and found a match at `begin`. False beyond the limit.
+  bool add_search(std::size_t from, std::size_t begin, std::string_view stops) {
+    if (stop_ <= begin) stop_ = std::min(text_.find_first_of(stops, begin), text_.size());
+    scanned_ += stop_ - from;
+    return scanned_ <= Mask::kRescansMax * text_.size();
+  }
+
+ private:
+  std::string_view text_;
+  std::size_t stop_ = 0;
+  std::size_t scanned_ = 0;
+};
+
 bool repeats_capturing_group(const std::string& pattern) {
   // For each open group: true if it captures or contains a group that does.
   std::vector<bool> captures = {false};
@@ -278,6 +317,7 @@ Result<std::shared_ptr<const Mask>> Mask::compile(std::span<const std::string> p
     if (!compiled.utf8) {
       return fail(Errc::kInvalidArgument, fmt::format("'{}' is too large", pattern));
     }
+    if (may_rescan(pattern)) compiled.stops = unmatched_separators(pattern, options);
     mask->patterns_.push_back(std::move(compiled));
   }
   return mask;
@@ -289,8 +329,8 @@ Mask Mask::with_check(Check check) const {
   return copy;
 }
 
-void Mask::add_matches(const re2::RE2& pattern, std::string_view text,
-                       std::vector<Range>& ranges) const {
+void Mask::add_matches(const re2::RE2& pattern, const std::optional<std::string>& stops,
+                       std::string_view text, std::vector<Range>& ranges) const {
   // A member is searched in three forms, and its vector of ranges grows by doubling.
   constexpr std::size_t kCopies = 6;
   const auto may_search = [&](std::size_t from) {
@@ -306,20 +346,13 @@ void Mask::add_matches(const re2::RE2& pattern, std::string_view text,
   const auto offset = [&](const re2::StringPiece& group) {
     return static_cast<std::size_t>(group.data() - text.data());
   };
-  std::size_t matches = 0;
-  // The bytes that the searches so far have read in the worst case.
-  std::size_t scanned = 0;
-  bool is_limited = check_ != nullptr;
+  RescanMeter rescans(text);
   for (std::size_t from = 0; from < text.size() && may_search(from);) {
     if (!pattern.Match(subject, from, text.size(), re2::RE2::UNANCHORED, groups.data(), count)) {
       return;
     }
     const std::size_t begin = offset(groups[0]);
-    ++matches;
-    scanned += text.size() - from;
-    const bool is_costly =
-        matches > kRescansMax || (matches > kRescansMin && scanned > kRescannedBytesMax);
-    if (is_costly && std::exchange(is_limited, false) && may_rescan(pattern.pattern())) {
+    if (check_ && stops && !rescans.add_search(from, begin, *stops)) {
       ranges.push_back({.begin = begin,
                         .end = text.size(),
                         .match_begin = begin,
@@ -347,8 +380,9 @@ std::vector<Mask::Range> Mask::find(std::string_view text) const {
   std::vector<Range> ranges;
   const bool has_other_bytes = !is_utf8(text);
   for (const Pattern& pattern : patterns_) {
-    add_matches(*pattern.utf8, text, ranges);
-    if (has_other_bytes && pattern.latin1) add_matches(*pattern.latin1, text, ranges);
+    add_matches(*pattern.utf8, pattern.stops, text, ranges);
+    if (has_other_bytes && pattern.latin1)
+      add_matches(*pattern.latin1, pattern.stops, text, ranges);
   }
   return ranges;
 }

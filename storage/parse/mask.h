@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -36,13 +37,11 @@ class Mask {
   // result is not completely masked and must be discarded.
   using Check =
       std::function<bool(const re2::RE2& pattern, std::size_t text_bytes, std::size_t memory)>;
-  static constexpr std::size_t kRescansMax = 1000;
-  // A long text reaches the limit after fewer matches, because each can cost more.
-  static constexpr std::size_t kRescansMin = 100;
-  static constexpr std::size_t kRescannedBytesMax = std::size_t{16} << 20;
+  // So many passes over a text cost about as much as any pattern that matches at each of its bytes.
+  static constexpr std::size_t kRescansMax = 100;
   // Returns a copy for patterns or texts that are not trusted. A pattern such as a.*b|a reads the
-  // rest of the text again for each match. After kRescansMax matches of a pattern that may do so,
-  // the copy masks all that remains, and appends a note. It is as thread-safe as `check`.
+  // rest of the text again for each match. Once it may have read the text kRescansMax times, the
+  // copy masks all that remains, and appends a note. It is as thread-safe as `check`.
   [[nodiscard]] Mask with_check(Check check) const;
 
   [[nodiscard]] std::string text(std::string_view text) const;
@@ -75,6 +74,8 @@ class Mask {
     std::shared_ptr<const re2::RE2> utf8;
     // Matches bytes that are not UTF-8, at which \S and . would otherwise stop. May be null.
     std::shared_ptr<const re2::RE2> latin1;
+    // Set if the pattern may read a text repeatedly: bytes beyond which no attempt continues.
+    std::optional<std::string> stops;
   };
   // How a member is written in its object.
   struct MemberSyntax {
@@ -82,8 +83,8 @@ class Mask {
     std::string_view quote = "\"";
   };
 
-  void add_matches(const re2::RE2& pattern, std::string_view text,
-                   std::vector<Range>& ranges) const;
+  void add_matches(const re2::RE2& pattern, const std::optional<std::string>& stops,
+                   std::string_view text, std::vector<Range>& ranges) const;
   [[nodiscard]] std::string member(std::string_view name, std::string_view value,
                                    MemberSyntax syntax) const;
   [[nodiscard]] static std::string replace(std::string_view text, std::vector<Range> ranges);

@@ -293,7 +293,7 @@ class Users(RulesCase):
 
 class SlowRules(RulesCase):
     def test_syslog_sender_overtakes_the_crafted_messages_of_another(self):
-        self.rule("slow", "in-slow", '| mask "a.*b|a"')
+        self.rule("slow", "in-slow", '| mask "a()" ' * 6)
         self.logctl("streams", "create", "in-slow", "--shards", "1")
         address = "127.0.0.1", syslog_port(self.node, "tcp")
         with socket.create_connection(address) as flood, socket.create_connection(address, 60, ("127.0.0.2", 0)) as other:

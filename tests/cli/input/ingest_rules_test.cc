@@ -219,24 +219,26 @@ TEST(IngestRules, LimitsOnlyTheMasksThatMayTakeQuadraticTime) {
     line += "a ";
     masked += "*** ";
   }
+  const std::string rest(20'000, 'z');
   const auto rule = [](const char* pattern) {
     return std::vector{fmt::format("| mask '{}'", pattern)};
   };
   const std::string cut = masked + "[too many matches; the rest is masked]";
-  for (const char* pattern : {"a.*b|a", "a(?:.+b)?", "a(?:.{2,}b){0,1}", "(?:(?:a.*)b|a)",
-                              "a(?:(?:..)*b|)", "(a.*|c)b|a"}) {
-    EXPECT_TRUE(after_rules(rule(pattern), line + "z") == cut + ";") << pattern;
-    EXPECT_TRUE(after_rules(rule(pattern), line.substr(2) + "z") == masked.substr(4) + "z;")
+  for (const char* pattern :
+       {"a.*b|a", "a(?:.+b)?", "a(?:.{2,}b){0,1}", "(?:(?:a.*)b|a)", "a(?:(?:..)*b|)", "(a.*|c)b|a",
+        "a[^b]*b|a", R"(a(?:\w| )*b|a)", R"(a(?:\w|\040)*b|a)"}) {
+    EXPECT_TRUE(after_rules(rule(pattern), line + rest) == cut + ";") << pattern;
+    EXPECT_TRUE(after_rules(rule(pattern), line.substr(2) + rest) == masked.substr(4) + rest + ";")
         << pattern;
   }
-  for (const char* pattern :
-       {"a", R"(b=(\S+)|a\S*)", R"((?i)((?:a|b)\S*))", "a+(?:bc){0,3}", R"(a|[*]|\+)"}) {
-    EXPECT_TRUE(after_rules(rule(pattern), line + "z") == masked + "z;") << pattern;
+  for (const char* pattern : {"a", R"(b=(\S+)|a\S*)", R"((?i)((?:a|b)\S*))", "a+(?:bc){0,3}",
+                              R"(a|[*]|\+)", R"(a\w*(?:\.\w+)*)", R"(a\S*b|a)"}) {
+    EXPECT_TRUE(after_rules(rule(pattern), line + rest) == masked + rest + ";") << pattern;
   }
-  EXPECT_TRUE(after_rules(rule("a.*b|a"), "", {{"f", line}}) == "; f=" + cut);
+  EXPECT_TRUE(after_rules(rule("a.*b|a"), "", {{"f", line + rest}}) == "; f=" + cut);
+  EXPECT_THAT(after_rules(rule(R"(a\S*b|a)"), "a " + std::string(900, 'a')), HasSubstr("too many"));
   const std::string pad(200'000, ' ');
-  EXPECT_EQ(after_fragments(rule("a.*b|a"), {line + pad, "z"}),
-            cut.substr(4 * (storage::Mask::kRescansMax - storage::Mask::kRescansMin)) + "|next");
+  EXPECT_EQ(after_fragments(rule("a.*b|a"), {line + pad, "z"}), cut + "|next");
 }
 
 TEST(IngestRules, NegatedFilterDropsNoLineInFragments) {
