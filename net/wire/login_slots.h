@@ -20,6 +20,8 @@ namespace lignum::net {
 inline constexpr Duration kLoginDeadline = 5 * kSecond;
 // The largest message or body that a connection may send before it has authenticated.
 inline constexpr std::size_t kUnauthenticatedBytesMax = std::size_t{16} << 10;
+// The most HTTP connections that are accepted but not served yet: the kernel's default backlog.
+inline constexpr std::size_t kHttpBacklogMax = 4096;
 
 // A handle: copies refer to the same slots. Safe from any thread.
 class LoginSlots {

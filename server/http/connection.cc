@@ -67,9 +67,10 @@ void TaskQueue::close() {
   io_ = nullptr;
 }
 
-Connection::Connection(tcp::socket socket, const net::Budgets& budgets,
+Connection::Connection(tcp::socket socket, std::string origin, const net::Budgets& budgets,
                        net::FairCpuScheduler& scheduler, std::shared_ptr<TaskQueue> tasks)
-    : budgets_(budgets),
+    : origin_(std::move(origin)),
+      budgets_(budgets),
       scheduler_(scheduler),
       tasks_(std::move(tasks)),
       socket_(std::move(socket)),
@@ -152,14 +153,20 @@ void Connection::start_tls(std::unique_ptr<net::TlsEngine> engine) {
 
 asio::awaitable<bool> Connection::receive(std::size_t bytes_max, Clock::time_point deadline) {
   while (true) {
+    // A handshake is costly, and ends no read with kOk.
+    if (tls_ && (account_.empty() || first_reads_left_ == kFirstReads)) {
+      const bool may_read = co_await resume_after(Status::kOk, deadline);
+      if (!may_read) co_return false;
+    }
     const Status status = transport_.read(input_, bytes_max).status;
     const bool open = co_await resume_after(status, deadline);
+    if (status == Status::kOk && first_reads_left_ > 0) --first_reads_left_;
     if (!open || status == Status::kOk) co_return open;
   }
 }
 
 asio::awaitable<bool> Connection::send(std::string_view bytes, Clock::time_point deadline) {
-  free_reads_ = 0;
+  first_reads_left_ = 0;
   while (!bytes.empty()) {
     const Transport::Transfer sent = transport_.write(bytes, false);
     bytes.remove_prefix(sent.bytes);
@@ -183,12 +190,7 @@ asio::awaitable<bool> Connection::resume_after(Status status, Clock::time_point 
   if (status == Status::kClosed) co_return false;
   deadline = std::min(deadline, login_deadline_);
   if (status == Status::kOk) {
-    if (free_reads_ > 0 && account_.empty()) {
-      --free_reads_;
-      co_await asio::post(socket_.get_executor(), asio::use_awaitable);
-    } else {
-      co_await take_turn();
-    }
+    co_await take_turn();
     co_return !evicted_ && Clock::now() < deadline;
   }
   socket_ready_ = false;
@@ -204,15 +206,21 @@ asio::awaitable<bool> Connection::resume_after(Status status, Clock::time_point 
 }
 
 asio::awaitable<bool> Connection::yield(Clock::time_point deadline) {
-  free_reads_ = 0;
+  first_reads_left_ = 0;
   return resume_after(Status::kOk, deadline);
+}
+
+std::string Connection::slice() const {
+  if (first_reads_left_ == kFirstReads) return origin_;
+  if (!account_.empty()) return account_;
+  return first_reads_left_ > 0 ? origin_ : origin_ + " anonymous";
 }
 
 asio::awaitable<void> Connection::take_turn() {
   const auto enqueue = [this](auto resume) {
     // The turn may change the account, or destroy the connection.
-    scheduler_.wait(account_, [&scheduler = scheduler_, account = account_,
-                               resume = std::move(resume)]() mutable {
+    scheduler_.wait(slice(), [&scheduler = scheduler_, account = slice(),
+                              resume = std::move(resume)]() mutable {
       const Clock::time_point began = Clock::now();
       resume();
       scheduler.charge(account, std::chrono::ceil<Duration>(Clock::now() - began));

@@ -53,8 +53,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   using Clock = std::chrono::steady_clock;
 
   // `budgets` outlives the connection, and `scheduler` all calls. Call charge_to() or
-  // clear_account() before anything else.
-  Connection(boost::asio::ip::tcp::socket socket, const net::Budgets& budgets,
+  // clear_account() before anything else. `origin` names the client's network, and no account.
+  Connection(boost::asio::ip::tcp::socket socket, std::string origin, const net::Budgets& budgets,
              net::FairCpuScheduler& scheduler, std::shared_ptr<TaskQueue> tasks);
 
   // Charges the connection to a user or address, and lifts the login deadline. Never waits.
@@ -101,15 +101,21 @@ class Connection : public std::enable_shared_from_this<Connection> {
   [[nodiscard]] net::TlsEngine* tls() const { return tls_.get(); }
 
  private:
+  // These suffice for a head of 8 KiB.
+  static constexpr int kFirstReads = 4;
+
   [[nodiscard]] std::size_t footprint() const;
   // Waits until a transfer that ended with `status` can be repeated. After a successful one it
   // only yields, so that a fast client cannot monopolize the thread.
   [[nodiscard]] boost::asio::awaitable<bool> resume_after(Transport::Status status,
                                                           Clock::time_point deadline);
-  // Resumes in the time slice of the connection's account, which pays for all that the coroutine
-  // does until it is suspended again. All connections without an account share one slice.
+  // The name of the time slice: the account, or else one of two for the origin. A new client behind
+  // a proxy must be able to name its user without waiting for the connections that have named none.
+  [[nodiscard]] std::string slice() const;
+  // Resumes in slice(), which pays for all that the coroutine does until it is suspended again.
   [[nodiscard]] boost::asio::awaitable<void> take_turn();
 
+  const std::string origin_;
   const net::Budgets& budgets_;
   net::FairCpuScheduler& scheduler_;
   const std::shared_ptr<TaskQueue> tasks_;
@@ -125,9 +131,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   boost::asio::ip::tcp::socket socket_;
   boost::asio::steady_timer timer_;
   bool socket_ready_ = false;
-  // A new client must be able to name its user without waiting behind all connections that have no
-  // account. So its first reads, which suffice for a head of 8 KiB, need no turn.
-  int free_reads_ = 4;
+  // The connection is new until it has had these reads of plaintext, or sends or yields.
+  int first_reads_left_ = kFirstReads;
   std::unique_ptr<net::TlsEngine> tls_;
   Transport transport_;
   std::string input_;

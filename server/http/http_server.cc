@@ -24,9 +24,11 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <exception>
 #include <expected>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -139,6 +141,20 @@ Caller caller_of(const tcp::socket& socket) {
           .protocol = "http",
           .local = peer.address().is_loopback() ||
                    peer.address() == socket.local_endpoint(error).address()};
+}
+
+// Names the client's IPv4 address, or its IPv6 network, in which one host can use any address. The
+// name is not that of an account. Empty if the client has left.
+std::string origin_of(const tcp::socket& socket) {
+  boost::system::error_code error;
+  asio::ip::address address = socket.remote_endpoint(error).address();
+  if (error) return {};
+  if (address.is_v6() && !address.to_v6().is_v4_mapped()) {
+    auto bytes = address.to_v6().to_bytes();
+    std::fill(bytes.begin() + 8, bytes.end(), 0);
+    address = asio::ip::address_v6(bytes);
+  }
+  return " from " + address.to_string();
 }
 
 // Returns the IP address to which the client has connected.
@@ -335,7 +351,7 @@ class HttpSession {
     }
   }
 
-  // Even the first read of a new connection, which needs no turn, can hold a thousand parameters.
+  // Even the first read of a new connection can hold a thousand parameters.
   asio::awaitable<Result<void>> yield_if_url_is_costly() {
     constexpr std::ptrdiff_t kUsualPartsMax = 64;
     const std::string_view url = view_of(parser_->get().target());
@@ -618,7 +634,16 @@ class HttpServer::Impl {
   [[nodiscard]] std::size_t connections() const { return server_.connections; }
 
  private:
-  // Every connection is accepted: the login slots and the connection pool bound their number.
+  static constexpr std::size_t kServedAtOnceMax = 16;
+
+  // A burst of all the connections that one user may have should fit into the backlogs. Resources
+  // reserves the descriptors.
+  [[nodiscard]] std::size_t waiting_max() const {
+    const std::size_t share = server_.budgets.connections.options().units / 2;
+    return std::min(std::max(share, server_.budgets.logins.options().slots), net::kHttpBacklogMax);
+  }
+
+  // Every connection is accepted, because the kernel's backlog is one queue for all clients.
   asio::awaitable<void> accept() {
     while (true) {
       auto [error, socket] = co_await acceptor_.async_accept(kAwait);
@@ -628,23 +653,51 @@ class HttpServer::Impl {
         co_await pause.async_wait(kAwait);
         continue;
       }
-      // Each wait lets all connections run once. A new client must not need thousands of these
-      // rounds to get through the backlog.
-      constexpr int kAcceptedAtOnceMax = 16;
-      for (int accepted = 1; !error; ++accepted) {
-        serve(std::move(socket));
-        if (accepted == kAcceptedAtOnceMax) break;
+      // Each wait lets all time slices run once. A new client must not need hundreds of these
+      // rounds to get through the kernel's backlog.
+      const std::size_t accepted_max = std::max(kServedAtOnceMax, waiting_max() / 32);
+      for (std::size_t accepted = 1; !error; ++accepted) {
+        enqueue(std::move(socket));
+        if (accepted == accepted_max) break;
         socket = acceptor_.accept(error);
       }
     }
   }
 
-  void serve(tcp::socket socket) {
+  // Adds a connection to the backlog of its origin. If too many wait, the longest loses its newest.
+  void enqueue(tcp::socket socket) {
+    const std::string origin = origin_of(socket);
+    if (origin.empty()) return;
+    const auto [backlog, is_new] = backlogs_.try_emplace(origin);
+    backlog->second.push_back(std::move(socket));
+    if (is_new) serve_backlog(origin);
+    if (++waiting_ <= waiting_max()) return;
+    const auto length = [](const auto& each) { return each.second.size(); };
+    std::ranges::max_element(backlogs_, {}, length)->second.pop_back();
+    --waiting_;
+  }
+
+  // Waits behind the origin's new connections. If they started faster than their time slice lets
+  // them finish, they would evict each other from the login slots, and those of other origins too.
+  void serve_backlog(const std::string& origin) {
+    scheduler_.wait(origin, [this, origin] {
+      std::deque<tcp::socket>& backlog = backlogs_.at(origin);
+      for (std::size_t served = 0; served < kServedAtOnceMax && !backlog.empty(); ++served) {
+        serve(std::move(backlog.front()), origin);
+        backlog.pop_front();
+        --waiting_;
+      }
+      if (!backlog.empty()) return serve_backlog(origin);
+      backlogs_.erase(origin);
+    });
+  }
+
+  void serve(tcp::socket socket, const std::string& origin) {
     Caller caller = caller_of(socket);
     std::string reached_at = reached_address(socket);
     if (caller.address.empty()) return;
-    auto connection =
-        std::make_shared<Connection>(std::move(socket), server_.budgets, scheduler_, server_.tasks);
+    auto connection = std::make_shared<Connection>(std::move(socket), origin, server_.budgets,
+                                                   scheduler_, server_.tasks);
     auto session = std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller),
                                                  std::move(reached_at));
     asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
@@ -657,6 +710,10 @@ class HttpServer::Impl {
   // Destroyed before io_, to which it then hands the sessions that wait for a turn.
   net::FairCpuScheduler scheduler_{
       [this](net::FairCpuScheduler::Task round) { server_.tasks->post(std::move(round)); }};
+  // Accepted connections that have no session yet, by origin, and their number. Each entry has one
+  // turn of serve_backlog() waiting.
+  std::map<std::string, std::deque<tcp::socket>> backlogs_;
+  std::size_t waiting_ = 0;
   tcp::acceptor acceptor_{io_};
   std::thread thread_;
 };

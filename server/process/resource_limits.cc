@@ -197,8 +197,10 @@ net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files, std::size
   const std::size_t sockets = connections_within(files, SIZE_MAX / 2);
   const std::size_t slots =
       std::clamp<std::size_t>(sockets / 4, 1, net::LoginSlots::Options().slots);
+  // HttpServer's backlog is as long as the slots or half of the pool, which this covers.
+  const std::size_t backlog = std::min((sockets - slots) / 3, net::kHttpBacklogMax);
   // One user gets half of the pool.
-  const std::size_t connections = std::min(2 * connections_max, sockets - slots);
+  const std::size_t connections = std::min(2 * connections_max, sockets - slots - backlog);
   return {
       .memory = net::Budget(
           {.name = "memory", .units = plan.callers, .bytes = true, .setting = "limits.memory"}),

@@ -38,9 +38,11 @@ def status_of(connection):
 
 
 class IsolationCase(HttpCase):
-    def connect(self, data=b"", tls=False, receive_buffer=None):
+    def connect(self, data=b"", tls=False, receive_buffer=None, source=None):
         connection = socket.socket()
         connection.settimeout(60)
+        if source:
+            connection.bind((source, 0))
         if receive_buffer:
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
         connection.connect(("127.0.0.1", self.node.port()))
@@ -159,6 +161,38 @@ class WithUsers(IsolationCase):
         self.assertEqual(status_of(self.connect(head("GET", follow, self.eve))), 429)
         self.assertEqual(self.call(RECORDS + "?limit=1", key=self.eve).status, 200)
         self.assertEqual(self.call(follow + "&last=1&limit=1", key=self.admin).status, 200)
+
+
+class NewConnections(IsolationCase):
+    @classmethod
+    def flags(cls):
+        # The node's backlog then holds 1,024 connections.
+        return ["--limits-connections-per-user", "100"]
+
+    def flood(self, count):
+        """Returns the connections that start a handshake, after checking that another address overtakes them."""
+        output = ssl.MemoryBIO()
+        self.assertRaises(ssl.SSLWantReadError, TLS.wrap_bio(ssl.MemoryBIO(), output).do_handshake)
+        hello = output.read()
+        # The node finds all connections in the kernel's backlog, and the other address's comes last.
+        self.node.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
+        flood = [self.connect(hello) for _ in range(count)]
+        other = self.connect(hello, source="127.0.0.2")
+        replies = self.enterContext(select.epoll())
+        for connection in *flood, other:
+            replies.register(connection, select.EPOLLIN | select.EPOLLONESHOT)
+        self.node.process.send_signal(signal.SIGCONT)
+        order = [replies.poll(60, 1)[0][0] for _ in range(len(flood) + 1)]
+        self.assertLess(order.index(other.fileno()), len(flood) - 32)
+        self.assertEqual(other.recv(1), b"\x16")
+        return flood
+
+    def test_burst_is_answered_without_delaying_another_address(self):
+        self.assertEqual({connection.recv(1) for connection in self.flood(800)}, {b"\x16"})
+
+    def test_full_backlog_spares_another_address(self):
+        self.flood(min(2500, FILES // 2))
 
 
 class LittleMemory(IsolationCase):
