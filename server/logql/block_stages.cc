@@ -53,6 +53,8 @@ struct Input {
   Kind kind = Kind::kLine;
   // The name of the label, before any collision is resolved.
   std::string name = {};
+  // For kField: the original name, which can decide a collision. It points into the layout.
+  std::string_view field = {};
   std::size_t slot = 0;
   Slot::Kind type = Slot::Kind::kField;
   // For kCapture: the values of all rows that have reached its stage.
@@ -332,7 +334,10 @@ class BlockStages::Pass {
     add_input({.kind = Input::Kind::kLevel, .name = "detected_level"});
     for (std::size_t i = 0; i < layout.slots.size() && layout.slots[i].kind < Slot::Kind::kString;
          ++i) {
-      add_input({.kind = Input::Kind::kField, .name = label_name(layout.slots[i].name), .slot = i});
+      add_input({.kind = Input::Kind::kField,
+                 .name = label_name(layout.slots[i].name),
+                 .field = layout.slots[i].name,
+                 .slot = i});
     }
     if (!plan_.output_.fields) return;
     for (const std::string& field : *plan_.output_.fields) {
@@ -496,8 +501,9 @@ class BlockStages::Pass {
         record.stream = value;
       } else if (input.kind == Input::Kind::kLevel && is_present) {
         record.level = static_cast<Level>(code);
-      } else if (input.kind == Input::Kind::kField ||
-                 (input.kind == Input::Kind::kNamedField && is_present)) {
+      } else if (input.kind == Input::Kind::kField) {
+        fields_.push_back({.name = input.field, .value = value});
+      } else if (input.kind == Input::Kind::kNamedField && is_present) {
         fields_.push_back({.name = input.name, .value = value});
       }
     }

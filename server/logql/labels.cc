@@ -13,6 +13,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
+#include "storage/query/indexed_attributes.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/member_labels.h"
@@ -47,7 +48,11 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
     const std::size_t next = labels_.size();
     add(last == repeated.end() ? name : labels_[last->second].name, field.value,
         LokiLabel::Origin::kRecord);
-    if (labels_.size() > next && labels_.back().name.size() > name.size()) repeated[name] = next;
+    if (labels_.size() == next || labels_.back().name.size() == name.size()) continue;
+    repeated[name] = next;
+    if (query::is_indexed_attribute(field.name))
+      labels_[static_cast<std::size_t>(find(name) - labels_.data())].value.swap(
+          labels_.back().value);
   }
   if (members == Members::kAdd) add_members(record.fields);
 }

@@ -12,9 +12,9 @@ namespace lignum::query {
 // Refers only to the record's message, unlike `msg`, which also refers to fields and JSON members
 // named msg.
 inline constexpr std::string_view kLineName = "_line";
-// _label.NAME is the first field of the record whose label_name() is NAME. Without one, it is
-// the first member of a field with that label (member_labels.h). It never stands for a part of the
-// message.
+// _label.NAME is the first field of the record whose label_name() is NAME, except as in
+// indexed_attributes.h. Without one, it is the first member of a field with that label
+// (member_labels.h). It never stands for a part of the message.
 inline constexpr std::string_view kLabelPrefix = "_label.";
 
 // Returns the name of a field as Loki writes it: k8s.pod.name is k8s_pod_name. Each character other

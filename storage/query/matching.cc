@@ -28,6 +28,7 @@
 #include "storage/format/record_fields.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
+#include "storage/query/indexed_attributes.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
@@ -77,10 +78,14 @@ std::string text_of(const json::value& value) {
 // `name` begins with kLabelPrefix.
 bool label_holds(const ReadRecord& record, std::string_view name, const ValueMatcher& matcher) {
   name.remove_prefix(kLabelPrefix.size());
-  const auto field = std::ranges::find_if(record.fields, [name](const FieldView& each) {
-    return each.name.size() + 1 >= name.size() && label_name(each.name) == name;
-  });
-  if (field != record.fields.end()) return matcher(field->value);
+  const FieldView* field = nullptr;
+  for (const FieldView& each : record.fields) {
+    const bool may_take = field == nullptr
+                              ? each.name.size() + 1 >= name.size()
+                              : each.name.size() == name.size() && is_indexed_attribute(each.name);
+    if (may_take && label_name(each.name) == name) field = &each;
+  }
+  if (field != nullptr) return matcher(field->value);
   bool holds = false;
   for (const FieldView& each : record.fields) {
     if (!each.value.starts_with('{')) continue;

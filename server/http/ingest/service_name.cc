@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -31,10 +32,9 @@ bool is_service_name(const Field& field) {
   return field.name.starts_with("service") && query::label_name(field.name) == kServiceNameLabel;
 }
 
-// The decoders rename a record's own field, or move it back, if it would hide the source of a
-// guess.
-std::string_view first_value_of(std::span<const Field> fields, std::string_view name) {
-  for (const Field& field : fields) {
+// The labels of a stream, and the attributes of a resource, follow the record's own fields.
+std::string_view last_value_of(std::span<const Field> fields, std::string_view name) {
+  for (const Field& field : std::views::reverse(fields)) {
     if (field.name == name) return field.value;
   }
   return {};
@@ -57,7 +57,7 @@ ServiceGuess ServiceGuess::from_labels(std::span<const Field> labels) {
   for (const char* const name :
        {"service", "app", "application", "app_name", "name", "app_kubernetes_io_name", "container",
         "container_name", "k8s_container_name", "component", "workload", "job", "k8s_job_name"}) {
-    if (!first_value_of(labels, name).empty()) return ServiceGuess(name);
+    if (!last_value_of(labels, name).empty()) return ServiceGuess(name);
   }
   return ServiceGuess("");
 }
@@ -81,7 +81,7 @@ std::optional<std::string_view> ServiceGuess::value_for(const Record& record) co
   };
   if (source_ == nullptr || std::ranges::any_of(record.fields, names_service)) return std::nullopt;
   if (*source_ == '\0') return kUnknownService;
-  const std::string_view value = first_value_of(record.fields, source_);
+  const std::string_view value = last_value_of(record.fields, source_);
   return value.empty() || value.size() > kServiceNameBytesMax ? kUnknownService : value;
 }
 
@@ -113,7 +113,7 @@ void ServiceGuess::remove_if_hidden(std::string_view guessed, Record& record) co
   const auto is_masked = [](std::string_view value) {
     return value.contains(storage::Mask::kReplacement);
   };
-  const std::string_view source = first_value_of(fields, source_);
+  const std::string_view source = last_value_of(fields, source_);
   if (!source.empty() && !is_masked(source)) return;
   // A rule may have removed the copy, or set a name of its own.
   const auto copy = std::ranges::find_if(fields, [&](const Field& field) {

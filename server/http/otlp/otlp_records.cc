@@ -1,7 +1,6 @@
 #include "server/http/otlp/otlp_records.h"
 
 #include <algorithm>
-#include <array>
 #include <cstdint>
 #include <iterator>
 #include <optional>
@@ -42,24 +41,6 @@ std::optional<Level> take_level(std::vector<Field>& fields) {
   return level;
 }
 
-// True for the attributes of a resource that Loki makes stream labels by default
-// (its setting default_resource_attributes_as_index_labels).
-bool is_indexed_by_loki(std::string_view name) {
-  static constexpr auto kNames = std::to_array<std::string_view>(
-      {"cloud.availability_zone", "cloud.region", "container.name", "deployment.environment",
-       "deployment.environment.name", "k8s.cluster.name", "k8s.container.name", "k8s.cronjob.name",
-       "k8s.daemonset.name", "k8s.deployment.name", "k8s.job.name", "k8s.namespace.name",
-       "k8s.pod.name", "k8s.replicaset.name", "k8s.statefulset.name", "service.instance.id",
-       "service.name", "service.namespace"});
-  return std::ranges::count(kNames, name) > 0;
-}
-
-// `source` is the attribute of the resource that has the same label as `field`.
-bool gives_way_to(const Field& source, const Field& field) {
-  if (source.name != field.name) return true;
-  return !source.value.empty() && source.value != field.value && is_indexed_by_loki(field.name);
-}
-
 }  // namespace
 
 void OtlpRecords::begin_resource(std::vector<Field> attributes) {
@@ -67,7 +48,7 @@ void OtlpRecords::begin_resource(std::vector<Field> attributes) {
   service_ = ServiceGuess::from_resource(resource_);
   resource_names_.clear();
   for (const Field& field : resource_)
-    resource_names_.emplace(query::label_name(field.name), &field);
+    resource_names_.emplace(query::label_name(field.name), field.name);
   scope_.clear();
   if (chosen_stream_) {
     stream_ = *chosen_stream_;
@@ -130,12 +111,11 @@ void OtlpRecords::add(OtlpLogRecord log) {
   add_if_known("span_id", log.span_id);
   add_if_known("event_name", log.event_name);
   records_.add_fields(scope_, record.fields);
-  // The first field gets the label in LogQL. An attribute service_name therefore goes behind the
-  // resource's service.name, or {service_name="shop"} would miss this line of the shop. With
-  // the same spelling, the more specific value stays first unless Loki selects by the other.
+  // The first field gets the label in LogQL. An attribute host_name therefore goes behind the
+  // resource's host.name, or {host_name="web"} would miss this line of that host.
   const auto hides_label = [this](const Field& field) {
     const auto found = resource_names_.find(query::label_name(field.name));
-    return found != resource_names_.end() && gives_way_to(*found->second, field);
+    return found != resource_names_.end() && found->second != field.name;
   };
   std::vector<Field> moved;
   std::ranges::copy_if(record.fields, std::back_inserter(moved), hides_label);

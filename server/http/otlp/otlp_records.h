@@ -68,8 +68,8 @@ class OtlpRecords {
   std::string stream_;
   ServiceGuess service_;
   std::vector<Field> resource_;
-  // The elements of resource_, by the spelling of their names in LogQL.
-  std::map<std::string, const Field*> resource_names_;
+  // The names in resource_, by their spelling in LogQL. The views point into it.
+  std::map<std::string, std::string_view> resource_names_;
   std::vector<Field> scope_;
   // True if any timestamp has a fractional second.
   bool has_fine_times_ = false;

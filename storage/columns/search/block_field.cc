@@ -20,6 +20,7 @@
 #include "storage/format/record_fields.h"
 #include "storage/parse/line_format.h"
 #include "storage/query/exec/row_block.h"
+#include "storage/query/indexed_attributes.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
@@ -46,10 +47,15 @@ bool may_have_pairs(std::string_view name, const Shape& shape) {
 
 std::vector<FieldSource> label_sources(std::string_view name, const Shape& shape) {
   const std::string_view label = name.substr(query::kLabelPrefix.size());
+  const Slot* found = nullptr;
   for (const Slot& slot : shape.slots) {
-    if (is_field(slot.kind) && query::label_name(field_name_of(slot)) == label)
-      return {{.slot = &slot}};
+    if (!is_field(slot.kind)) continue;
+    const std::string_view field = field_name_of(slot);
+    if ((found == nullptr || query::is_indexed_attribute(field)) &&
+        query::label_name(field) == label)
+      found = &slot;
   }
+  if (found != nullptr) return {{.slot = found}};
   std::vector<FieldSource> sources;
   for (const Slot& slot : shape.slots) {
     if (!is_field(slot.kind)) continue;

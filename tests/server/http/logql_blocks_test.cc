@@ -172,9 +172,10 @@ class RandomLogql {
 // `second_shard` is 0. Only small streams share a block.
 class StoredLines {
  public:
-  explicit StoredLines(std::span<const fixture::TestRecord> records, std::uint32_t second_shard = 4)
+  explicit StoredLines(std::span<const fixture::TestRecord> records, std::uint32_t second_shard = 4,
+                       std::string_view filter = "")
       : search(must(fixture::open_bytes(file_of(records, second_shard))),
-               must(query::Query::parse(""))) {
+               must(query::Query::parse(filter))) {
     for (const columns::Run& run : search.reader().head().runs) {
       runs.push_back({.run = &run, .stream = run.shard.stream == StreamId(1) ? "app" : "web"});
     }
@@ -345,6 +346,28 @@ TEST(LogqlBlocks, LinesWithTheSameObjectShareOnlyItsMembers) {
       "sum without (k8s, stream, detected_level) (sum_over_time({} | logfmt | unwrap n [10s]))"));
   EXPECT_EQ(by_blocks(metric, *found.block, found.rows),
             "k8s_pod=a 12@10000 \nk8s_pod=a x=y 1@10000 \nk8s_pod=b 4@10000 \n");
+}
+
+TEST(LogqlBlocks, AttributeOfTheResourceTakesTheLabel) {
+  std::vector<fixture::TestRecord> records;
+  for (const char* own : {"service.name", "service_name"}) {
+    records.push_back(
+        {.time = 5000,
+         .value = "{}",
+         .headers = {{.key = own, .value = "own"}, {.key = "service.name", .value = "shop"}}});
+  }
+  StoredLines file(records, 0, "_label.service_name=shop");
+  const auto [columns, rows] = must(file.search.select(file.runs));
+  ASSERT_EQ(rows.size(), 2U);
+  query::Arena arena;
+  query::RecordRows whole(arena);
+  for (const query::Row row : rows) CHECK(whole.copy(must(columns->record(row))));
+  for (const char* stages : {"", "| json | service_name_extracted=`own`"}) {
+    const LokiQuery metric = must(
+        read_logql(fmt::format("sum by (service_name) (count_over_time({{}} {} [10s]))", stages)));
+    EXPECT_EQ(by_lines(metric, whole), "service_name=shop 2@10000 \n");
+    EXPECT_EQ(by_blocks(metric, *columns, rows), "service_name=shop 2@10000 \n");
+  }
 }
 
 TEST(LogqlBlocks, UniformBlockNeedsNoTimesOrShapes) {
