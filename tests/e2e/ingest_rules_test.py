@@ -257,6 +257,10 @@ class ServiceNames(RulesCase):
         self.assertIn("pay", counted)
         self.assertNotIn("journal", counted)
 
+    def test_line_that_only_mentions_the_name_keeps_the_guess(self):
+        for number, line in enumerate(('missing "service_name"', '{"peer":{"service_name":"pay"}}')):
+            self.assertEqual(self.push(f"mention{number}", [{"job": "journal"}], line=line), ["journal"])
+
     def test_rules_see_the_guess_and_it_reveals_nothing(self):
         for number, (query, names) in enumerate({
                 "service_name=shop-7": [], "| fields -service_name": [None], "| fields -app": [None],

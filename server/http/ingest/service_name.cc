@@ -16,6 +16,8 @@
 #include "storage/parse/mask.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/member_labels.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
@@ -47,7 +49,11 @@ std::string_view guessed_field_name(const Record& record) {
                               record.value.size());
   const auto is_own = [](const query::LogfmtPair& pair) { return pair.name == kServiceNameLabel; };
   if (!line.contains(kServiceNameLabel)) return kServiceNameLabel;
-  const bool has_own = line.contains(R"("service_name")") || query::any_message_field(line, is_own);
+  const auto is_member = [](std::string_view suffix, std::string_view /*value*/) {
+    return suffix.substr(1) == kServiceNameLabel;
+  };
+  const bool has_own =
+      query::any_member_label(strip(line), is_member) || query::any_message_field(line, is_own);
   return has_own ? kServiceNameAlias : kServiceNameLabel;
 }
 
