@@ -13,6 +13,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
+#include "storage/parse/level_parser.h"
 #include "storage/query/indexed_attributes.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
@@ -141,6 +142,9 @@ std::string LokiLabels::extracted_name(std::string name, std::string_view value)
                            !stated->value.empty() && stated->value != value;
   // The level was often found in the same line, and is written differently there.
   if (is_level_label(name) && !contradicts) return name;
+  // The sender's level is not a known one, so only kOtherLevel has it.
+  if (contradicts && find(name) == nullptr && !storage::level_from_word(stated->value))
+    name += kExtractedSuffix;
   for (const LokiLabel* known = find(name);
        known != nullptr && known->origin != LokiLabel::Origin::kParsed; known = find(name)) {
     if (!query::may_continue(name.size())) break;

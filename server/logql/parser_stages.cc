@@ -350,7 +350,7 @@ void set_wanted(const std::string& label, std::optional<std::string> value, Loki
   if (value) {
     const std::string name = labels.extracted_name(label, *value);
     labels.set(name, *std::move(value));
-  } else if (labels.find(label) == nullptr) {
+  } else if (labels.find(label) == nullptr && labels.extracted_name(label, "") == label) {
     labels.set(label, "");
   }
 }

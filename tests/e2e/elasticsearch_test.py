@@ -379,6 +379,13 @@ class Bulk(ElasticsearchCase):
             self.assertEqual(self.logql_count(f'{selector} | drop level | {parser} | level="debug"'), 1)
             self.assertEqual(self.logql_count(f'{selector} | level_=""'), 1)
 
+    def test_unknown_level_outlasts_a_parser(self):
+        for text in "level=audit", "level=odd", "a=1":
+            self.push_line({"app": "audited", "level": "audit"}, text)
+        for parser in "logfmt", "logfmt level", 'pattern "level=<level>"':
+            self.assertEqual(self.logql_count(f'{{app="audited"}} | {parser} | level="audit"'), 3)
+            self.assertEqual(self.logql_count(f'{{app="audited"}} | {parser} | level_extracted="odd"'), 1)
+
     def test_parser_does_not_hide_the_labels_level_and_stream(self):
         for text in '{"level":50}', '{"level":"ERROR"}', '{"level":"debug"}':
             self.push_line({"app": "parsed", "level": "error", "stream": "stderr"}, text)
