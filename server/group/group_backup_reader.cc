@@ -235,7 +235,9 @@ void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBat
 
 bool GroupBackupReader::is_retained(const EntryHeader& batch) const {
   const Shard* const shard = shards_ == nullptr ? nullptr : shards_->find(batch.shard);
-  return shard != nullptr && batch.base_offset + batch.record_count > shard->stored_from();
+  const Offset end = batch.base_offset + batch.record_count;
+  // An applied batch beyond the shard's end was deleted before the shard was opened again.
+  return shard != nullptr && end > shard->stored_from() && end <= shard->next;
 }
 
 void GroupBackupReader::finish(const GroupBatchesRequest& request,
@@ -266,6 +268,11 @@ void GroupBackupReader::finish(const GroupBatchesRequest& request,
         header.base_offset >= shards_->find(header.shard)->local_start)
       found.batches.push_back(std::move(item.entry));
   }
+  const auto ambiguous = std::ranges::find_if(found.batches, [this](const Entry& batch) {
+    return replica_.log().reuses_offsets(batch.header.shard);
+  });
+  if (ambiguous != found.batches.end())
+    return reply(refuse(dropped_shard_error(ambiguous->header.shard)));
   if (!items->empty() && reached < to) found.next_after = last;
   reply(std::move(found));
 }

@@ -570,6 +570,10 @@ class Log {
   // Unlike the planning of a read from disk, it does not visit every segment.
   [[nodiscard]] virtual std::optional<std::vector<Entry>> read_cached(
       ShardKey shard, const ShardReadOptions& options) = 0;
+  // True if a batch of the shard begins below the end of an earlier one, because the shard was
+  // dropped and opened again. Reads and lookups by offset may then find either batch. Stays true
+  // until the log is opened again or restored.
+  [[nodiscard]] virtual bool reuses_offsets(ShardKey /*shard*/) const { return false; }
 };
 
 // How long a log must be idle before a sync marker is written.

@@ -7,8 +7,10 @@
 #include <deque>
 #include <expected>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <span>
 #include <utility>
@@ -285,6 +287,12 @@ std::unique_ptr<ReadPlan> read_sealed_segment(SegmentPtr segment, ShardKey shard
 }
 
 void TailCache::add(const Entry& entry) {
+  // The batches of a reopened shard's earlier life can still be here after they have left the disk.
+  const auto cached = shards_.find(entry.header.shard);
+  if (cached != shards_.end()) {
+    const EntryHeader& last = cached->second.back().header;
+    if (entry.header.base_offset < last.base_offset + last.record_count) clear();
+  }
   shards_[entry.header.shard].push_back(entry);
   order_.push_back(entry.header.shard);
   bytes_ += kCachedEntryBytes + entry.payload.size();
@@ -473,6 +481,31 @@ std::vector<ShardKey> LogContents::shards() const {
   }
   for (const auto& [shard, batches] : active_index.shards()) found.insert(shard);
   return {found.begin(), found.end()};
+}
+
+std::set<ShardKey> LogContents::shards_reusing_offsets() const {
+  std::set<ShardKey> found;
+  std::map<ShardKey, Offset> ends;
+  for (const SegmentPtr& segment : segments) {
+    for (const auto& [shard, summary] : segment->shards()) {
+      const Offset before = std::exchange(ends[shard], summary.end);
+      if (summary.first < before || !summary.ascends) found.insert(shard);
+    }
+  }
+  for (const auto& [shard, batches] : active_index.shards()) {
+    if (batches.front().base < ends[shard] || !offsets_ascend(batches)) found.insert(shard);
+  }
+  return found;
+}
+
+Offset LogContents::end_of(ShardKey shard) const {
+  if (const auto* const batches = active_index.find(shard))
+    return batches->back().base + batches->back().count;
+  for (const SegmentPtr& segment : std::views::reverse(segments)) {
+    const auto found = segment->shards().find(shard);
+    if (found != segment->shards().end()) return found->second.end;
+  }
+  return {};
 }
 
 std::vector<LogPosition> LogContents::boundaries(std::size_t count_max) const {

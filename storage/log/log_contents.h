@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <vector>
 
@@ -92,6 +93,10 @@ struct LogContents {
   [[nodiscard]] Index index_at(WallTime time, FooterSet& loaded) const;
   // Every shard that has entries in the log.
   [[nodiscard]] std::vector<ShardKey> shards() const;
+  // The shards whose offsets go backward somewhere in the log. Reads no file.
+  [[nodiscard]] std::set<ShardKey> shards_reusing_offsets() const;
+  // The offset after the shard's newest batch, or 0 if there is none.
+  [[nodiscard]] Offset end_of(ShardKey shard) const;
   // For copying the log to another replica: the ends of sealed segments, newest first; the first of
   // `known` that this log shares; and the entries and holes in (after, to].
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const;

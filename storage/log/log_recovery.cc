@@ -104,6 +104,7 @@ Result<SegmentedLog::Opened> LogRecovery::run() {
   // fit the directory, the unlisted files may be the only copy of some records.
   TRY(open_segments(manifest));
   TRY(sync_file_names(manifest));
+  log_->reusing_offsets_ = log_->contents_.shards_reusing_offsets();
   return SegmentedLog::Opened{.log = std::move(log_), .report = std::move(report_)};
 }
 

@@ -278,6 +278,7 @@ void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
   activate(restore.active, std::move(restore.files));
   contents_.active_index = {};
   contents_.cache.clear();
+  reusing_offsets_ = contents_.shards_reusing_offsets();
   truncation_ = restore.truncation;
   contents_.position = restore.stage->position();
   contents_.durable = contents_.position.id.index;

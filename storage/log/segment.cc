@@ -106,6 +106,12 @@ Segment::Segment(SegmentOwner owner, const SegmentRecord& record, std::string pa
       record_(record),
       file_(std::make_shared<columns::ColumnFile>(std::move(reader))) {}
 
+bool offsets_ascend(std::span<const ShardEntry> batches) {
+  return std::ranges::adjacent_find(batches, [](const ShardEntry& batch, const ShardEntry& next) {
+           return next.base < batch.base + batch.count;
+         }) == batches.end();
+}
+
 std::uint32_t Segment::interpolate(const Sample& low, const Sample& high, Offset offset) {
   if (offset <= low.end) return low.after;
   if (offset >= high.end) return high.before;
@@ -124,7 +130,8 @@ ShardSummary Segment::summarize(std::span<const ShardEntry> batches) {
                        .end = batches.back().base + batches.back().count,
                        .first_time = batches.front().append_time,
                        .last_time = batches.back().append_time,
-                       .first_sample = static_cast<std::uint32_t>(samples_.size())};
+                       .first_sample = static_cast<std::uint32_t>(samples_.size()),
+                       .ascends = offsets_ascend(batches)};
   Sample low{.end = summary.first};
   std::size_t unsampled = 0;
   for (std::size_t i = 0; i < batches.size(); ++i) {

@@ -62,7 +62,12 @@ struct ShardSummary {
   std::uint32_t first_sample = 0;
   std::uint32_t sample_count = 0;
   std::uint32_t error = 0;
+  // See offsets_ascend().
+  bool ascends = true;
 };
+
+// True unless a batch begins below the end of the previous one (Log::reuses_offsets()).
+[[nodiscard]] bool offsets_ascend(std::span<const ShardEntry> batches);
 
 // A size that is known only approximately. The true value is between `least` and `most`.
 struct ByteEstimate {

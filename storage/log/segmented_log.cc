@@ -274,6 +274,10 @@ void SegmentedLog::append_one(const Entry& entry) {
   const std::uint64_t position = writer_->end();
   encode_entry(envelope(FrameKind::kEntry), entry, writer_->space(frame));
   writer_->advance(frame);
+  if (entry.header.kind == EntryKind::kBatch &&
+      entry.header.base_offset < contents_.end_of(entry.header.shard)) {
+    reusing_offsets_.insert(entry.header.shard);
+  }
   contents_.active_index.add(entry.header, static_cast<std::uint32_t>(position),
                              static_cast<std::uint32_t>(frame));
   if (entry.header.kind == EntryKind::kBatch) {

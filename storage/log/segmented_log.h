@@ -49,6 +49,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -151,6 +152,9 @@ class SegmentedLog final : public Log {
   // leader accepted it. A BatchCollector selects the batches that a search returns. boundaries()
   // are the ends of sealed segments, and read_retained() reads what the cleaner has left.
   [[nodiscard]] Index first_index() const override { return contents_.first_index(); }
+  [[nodiscard]] bool reuses_offsets(ShardKey shard) const override {
+    return reusing_offsets_.contains(shard);
+  }
   [[nodiscard]] LogId last() const override { return contents_.position.id; }
   [[nodiscard]] Hash128 last_chain() const override { return contents_.position.chain; }
   [[nodiscard]] WallTime last_append_time() const override {
@@ -329,6 +333,8 @@ class SegmentedLog final : public Log {
   std::size_t flushes_in_flight_ = 0;
   // Moving average of recent flush sizes.
   std::size_t flush_bytes_ = 0;
+  // The shards for which reuses_offsets() is true.
+  std::set<ShardKey> reusing_offsets_;
 };
 
 }  // namespace lignum::storage

@@ -405,6 +405,8 @@ std::optional<Offset> DataGroup::known_start(const AdmissionRequest& request) co
 }
 
 void DataGroup::admit(AppendRequest request, Reply<AppendOutcome> reply) {
+  if (history().is_ambiguous(request.shard))
+    return reply(refuse(dropped_shard_error(request.shard)));
   const AdmissionVerdict verdict = admission_.decide(admission_request(request));
   if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
     return propose_batch(std::move(request), std::move(reply), admitted->base_offset);
@@ -564,6 +566,8 @@ void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome
                              storage::FooterSet footers) {
   const Shard* shard = state_->find(request.shard);
   if (shard == nullptr) return reply(refuse(state_->not_open(request.shard)));
+  if (history().is_ambiguous(request.shard))
+    return reply(refuse(dropped_shard_error(request.shard)));
   const bool offloaded = ShardHistory::finds_offloaded(*shard, request);
   if (!offloaded && !finds_compacted(*shard, request)) {
     OffsetsOutcome found = offsets_now(*shard, request, footers);
@@ -614,7 +618,7 @@ void DataGroup::when_confirmed(MonotonicTime deadline, Reply<Done> reply) {
 
 std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key) const {
   const Shard* shard = state_->find(key);
-  if (state_->was_dropped(key) || mover_.stays_closed(key))
+  if (state_->was_dropped(key) || mover_.stays_closed(key) || history().is_ambiguous(key))
     return refuse(Errc::kNotFound, dropped_shard_error(key).message());
   if (shard == nullptr) return refuse(state_->not_open(key));
   ShardStatusOutcome status{.bounds = bounds_of(*shard),

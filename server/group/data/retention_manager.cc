@@ -359,7 +359,7 @@ void RetentionManager::trim_confirmed(const Due& due) {
 
 Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, const Now& now,
                                           storage::FooterSet& footers) {
-  if (shard.retention_bytes < 0 || !replica_.admitting()) {
+  if (shard.retention_bytes < 0 || !replica_.admitting() || history_.is_ambiguous(key)) {
     sizes_.forget(key);
     return shard.start;
   }

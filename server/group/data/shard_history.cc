@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "net/routing/shard_moves.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -15,12 +16,20 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/log/footer_set.h"
+#include "storage/log/log.h"
 
 namespace lignum::server {
+
+bool ShardHistory::is_ambiguous(ShardKey key) const {
+  const storage::Log& log = log_();
+  return log.reuses_offsets(key) || log.reuses_offsets(net::compacted_log_of(key));
+}
 
 std::optional<Offset> ShardHistory::find_time(ShardKey key, WallTime time,
                                               storage::FooterSet& footers) {
   const Shard* const shard = state_.find(key);
+  // The age of the deleted records must not expire the new ones.
+  if (shard != nullptr && is_ambiguous(key)) return shard->start;
   if (shard == nullptr || state_.tier().ranges(key, shard->start).empty())
     return log_().find_time(key, time, footers);
   // The survivor of a lost quorum may have freed records without learning that they were offloaded.

@@ -51,6 +51,10 @@ class ShardHistory {
   [[nodiscard]] std::optional<Offset> find_local(const Shard& shard, const OffsetsRequest& request,
                                                  storage::FooterSet& footers) const;
 
+  // True if this replica must not serve the shard, because its log has both deleted and new records
+  // at the same offsets (docs/design/0010-ids-after-a-rollback.md).
+  [[nodiscard]] bool is_ambiguous(ShardKey key) const;
+
   // Called when a shard has been dropped.
   void forget(ShardKey key) { lookups_.erase(key); }
   [[nodiscard]] const ShardState& state() const { return state_; }

@@ -268,6 +268,8 @@ void ShardReader::hold(ParkedRead read, MonotonicTime collect_until) {
 
 void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
                            storage::FooterSet footers) {
+  if (history_.is_ambiguous(request.shard))
+    return reply(refuse(dropped_shard_error(request.shard)));
   const auto bounds = bounds_of_(request.shard);
   if (!bounds) return reply(refuse(history_.state().not_open(request.shard)));
   if (request.from < bounds->start) {
@@ -649,7 +651,7 @@ storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
     storage::SearchedShard shard = parts[index].shard;
     // The shard may have changed while the job was waiting.
     const auto bounds = bounds_of_(shard.key);
-    if (!bounds || shard.from < bounds->start) continue;
+    if (!bounds || shard.from < bounds->start || history_.is_ambiguous(shard.key)) continue;
     const bool is_local = shard.from >= bounds->local_start;
     shard.below = std::min(shard.below, is_local ? bounds->next : bounds->local_start);
     shard.erased = bounds->erased;

@@ -30,6 +30,7 @@
 #include "server/group/host/quorum_recovery_report.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
@@ -306,6 +307,108 @@ TEST(LostQuorum, UndoneDeletionClosesOnlyTheShardsThatWereDropped) {
   EXPECT_TRUE(append(1).has_append());
   EXPECT_EQ(clients.call(2, read_request(stream, 1, 0)).response.read().next_offset(), 1U);
   EXPECT_TRUE(clients.call(2, remove).response.has_delete_stream());
+}
+
+// Two of five nodes survive, and their metadata has missed a deletion at feature level 1. The one
+// that has purged the three old records leads, opens the shard again, and appends five.
+class ReopenedShard : public ::testing::Test {
+ protected:
+  static constexpr std::size_t kPurged = 3;
+  static constexpr std::size_t kUnpurged = 4;
+
+  void SetUp() override {
+    for (std::size_t i = 0; i < cluster.size(); ++i)
+      cluster.cell(i).feature_level = kFirstFeatureLevel;
+    cluster.cell(kPurged).purge_interval = kSecond;
+    ASSERT_NO_FATAL_FAILURE(trial.serve());
+    other = cluster.make_stream(create_request("other"), kData).value_or(0);
+    cluster.advance(kSecond);
+    cluster.on_deliver([](const net::PeerMessage& message) {
+      return message.group == kData || std::max(message.from().node, message.to().node) < NodeId(4);
+    });
+    cluster.advance(5 * kSecond);
+    ASSERT_TRUE(remove());
+    for (int i = 0; i < 10; ++i) {
+      cluster.advance(3 * kSecond);
+      ASSERT_TRUE(append_to_other());
+    }
+    ASSERT_NO_FATAL_FAILURE(recover());
+    ASSERT_TRUE(trial.append(5));
+    ASSERT_TRUE(trial.same_applied());
+  }
+  void recover() {
+    // The longer log wins the election.
+    cluster.kill(kUnpurged);
+    cluster.advance(5 * kSecond);
+    ASSERT_TRUE(append_to_other());
+    cluster.advance(kSecond);
+    trial.kill_all();
+    cluster.on_deliver([](const net::PeerMessage& /*message*/) { return true; });
+    const SurvivorsByGroup facts = trial.facts_of({kPurged, kUnpurged});
+    ASSERT_TRUE(trial.recover_on(kPurged, facts) && trial.recover_on(kUnpurged, facts));
+    ASSERT_TRUE(cluster.start(kPurged) && cluster.start(kUnpurged));
+    cluster.advance(15 * kSecond);
+  }
+  wire::Response call(std::size_t node, const wire::Request& request) {
+    const auto reply = cluster.call(node, request);
+    return reply ? reply->response : wire::Response();
+  }
+  bool remove() {
+    wire::Request request;
+    request.mutable_delete_stream()->set_name("app");
+    return call(cluster.leader(kMetaGroup).value_or(kPurged), request).has_delete_stream();
+  }
+  bool append_to_other() {
+    const auto reply = cluster.call(cluster.leader(kData).value_or(kPurged),
+                                    append_request(other, 0), make_batch(1, std::nullopt));
+    return reply && reply->response.has_append();
+  }
+  wire::Response back_up(std::size_t node) {
+    wire::Request request;
+    request.mutable_read_group()->set_group(kData.value());
+    request.mutable_read_group()->mutable_batches()->set_until_us(
+        call(node, read_request(other, 0, 0)).read().closed_time_us());
+    return call(node, request);
+  }
+  static void expect_refused(const wire::Response& response) {
+    EXPECT_THAT(response.failure().message(), HasSubstr("delete it again"))
+        << "read up to " << response.read().next_offset();
+  }
+
+  LostQuorum trial{5};
+  SimCluster& cluster = trial.cluster;
+  std::uint64_t other = 0;
+};
+
+TEST_F(ReopenedShard, IsRefusedOnlyByTheReplicaThatHasItsOldRecords) {
+  wire::Request read = read_request(trial.stream, 0, 0);
+  read.mutable_read()->set_bytes_max(1);
+  EXPECT_EQ(call(kPurged, read).read().next_offset(), 5);
+  expect_refused(call(kUnpurged, read));
+  cluster.kill(kUnpurged);
+  ASSERT_TRUE(cluster.start(kUnpurged));
+  cluster.advance(5 * kSecond);
+  expect_refused(call(kUnpurged, read));
+  EXPECT_TRUE(append_to_other());
+  EXPECT_TRUE(call(kUnpurged, read_request(other, 0, 0)).has_read());
+}
+
+TEST_F(ReopenedShard, GetsNoAppendsFromALeaderThatHasItsOldRecords) {
+  trial.kill_all();
+  ASSERT_TRUE(trial.recover_on(kUnpurged, trial.facts_of({kUnpurged})));
+  ASSERT_TRUE(cluster.start(kUnpurged));
+  cluster.advance(15 * kSecond);
+  EXPECT_FALSE(trial.append(1));
+  EXPECT_TRUE(append_to_other());
+  EXPECT_TRUE(remove());
+}
+
+TEST_F(ReopenedShard, IsNotBackedUpWithItsOldRecords) {
+  EXPECT_TRUE(back_up(kPurged).has_read_group());
+  expect_refused(back_up(kUnpurged));
+  ASSERT_TRUE(remove());
+  cluster.advance(5 * kSecond);
+  EXPECT_TRUE(back_up(kUnpurged).has_read_group());
 }
 
 TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {

@@ -120,6 +120,36 @@ TEST(LogRestore, TransfersRetainedEntriesAtAnyChunkSize) {
   }
 }
 
+void expect_only_shard_0_reuses_offsets(LogFixture& world) {
+  for (int opened = 0; opened < 2; ++opened) {
+    EXPECT_TRUE(world.log().reuses_offsets(shard_key(0)));
+    EXPECT_FALSE(world.log().reuses_offsets(shard_key(1)));
+    ASSERT_TRUE(world.open());
+  }
+}
+
+TEST(LogRestore, ReusedOffsetsAreKnownAfterAnAppendARestartAndARestore) {
+  for (const bool in_next_segment : {false, true}) {
+    Restored logs;
+    logs.make_target();
+    LogFixture& source = logs.source;
+    ASSERT_TRUE(source.append_to(shard_key(1), 100) && source.truncate(1) && source.flush());
+    ASSERT_TRUE(source.append_to(shard_key(1), 100) && source.append_to(shard_key(0), 100));
+    EXPECT_FALSE(source.log().reuses_offsets(shard_key(0)));
+    if (in_next_segment) source.log().request_roll();
+    source.model.next.erase(shard_key(0));
+    ASSERT_TRUE(source.append_to(shard_key(0), 100) && source.flush());
+    EXPECT_THAT(
+        source.log().read_cached(shard_key(0), {.from = Offset(), .below = Offset(UINT64_MAX)}),
+        ::testing::Optional(::testing::SizeIs(1)));
+    expect_only_shard_0_reuses_offsets(source);
+    Restored::fill(source, 60);
+    expect_only_shard_0_reuses_offsets(source);
+    ASSERT_TRUE(logs.restore(9000));
+    expect_only_shard_0_reuses_offsets(logs.target);
+  }
+}
+
 TEST(LogRestore, FindsCommonPositionWithReceiver) {
   Restored logs;
   logs.make_target();
