@@ -11,6 +11,7 @@ import itertools
 import json
 import os
 import pathlib
+import random
 import select
 import shutil
 import signal
@@ -339,9 +340,11 @@ class ParserSlots(RulesCase):
         slots = next(pool["capacity"] for pool in pools if pool["name"] == "searches") // 2
         if slots > 64:
             self.skipTest("with so many cores, the account may run out of workers before slots")
-        self.rule("slow", "slow", '| mask "a.*b|a"')
+        # On random text, this pattern has too many states for RE2's fast engine.
+        self.rule("slow", "slow", '| mask "a[ab]{200}c"' * 4)
         self.logctl("streams", "create", "slow", "--shards", "1")
-        lines = ["a" * 16000] * 200
+        letters = random.Random(1)
+        lines = ["".join(letters.choices("ab", k=16000)) for _ in range(200)]
         for name, *request in (("records", "/v1/streams/slow/records", "\n".join(lines), {}),
                                ("timed push", LOKI_PUSH, loki_json(timed("slow", lines)), JSON),
                                ("untimed push", LOKI_PUSH, loki_json([("slow", 0, line) for line in lines]), JSON)):
