@@ -472,6 +472,10 @@ TEST_F(Segmented, TruncatedBatchesReturnNeitherFromTheCacheNorAfterAPowerCut) {
   for (int i = 0; i < 4; ++i) ASSERT_TRUE(world_.append_to(shard_key(0), 300));
   ASSERT_TRUE(world_.truncate(2));
   flush();
+  // The next append would clear a stale cache, because its offsets go backward.
+  const auto cached =
+      world_.log().read_cached(shard_key(0), {.from = Offset(), .below = Offset(UINT64_MAX)});
+  EXPECT_LE(cached ? cached->size() : 0U, 2U);
   ASSERT_TRUE(world_.append_to(shard_key(0), 300));
   flush();
   EXPECT_EQ(difference(world_.log(), world_.model), "");
