@@ -36,8 +36,9 @@ constexpr Duration kConsumerPollMax = 150 * kMillisecond;
 constexpr Duration kConsumerSeekMax = kSecond;
 // How long the clients continue after the faults if the cluster may not recover.
 constexpr Duration kKafkaLinger = 5 * kSecond;
-// Shorter than the time that a run waits for open requests.
-constexpr Duration kKafkaSettleMax = 40 * kSecond;
+// Shorter than the time that a run waits for open requests. A consumer of a tier with tiny
+// bundles reads only about 65 records per second from a partition.
+constexpr Duration kKafkaSettleMax = 55 * kSecond;
 
 std::string describe_stored(const schema::ConsumerMembers& group,
                             const schema::ConsumerMember& member) {
