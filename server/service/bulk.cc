@@ -222,6 +222,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (footers.incomplete()) return;
     // As in add_next_time().
     footers = {};
+    if (group.may_be_early(request, outcome)) return;
     encode_offsets(
         outcome, context_.router.now().wall,
         request_.has_scan() ? *result.mutable_scan_offsets() : *result.mutable_offsets());

@@ -576,6 +576,7 @@ void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome
                                   std::bind_front(&DataGroup::find_offsets, this, request),
                                   request.account);
     }
+    if (may_be_early(request, found)) return reply(std::unexpected(not_admitting()));
     return reply(std::move(found));
   }
   OffsetsRequest rest = request;

@@ -143,6 +143,14 @@ class DataGroup final : public Group {
   // record. The result is valid only if `footers` stays complete.
   [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request,
                                            storage::FooterSet& footers) const;
+  // True if `found`, from offsets_now(), must not be served. A follower can free records before it
+  // applies their trim or offload, and its lookup by time then answers too early. The client may
+  // read from that offset on a replica that still has the records, and would get older ones.
+  [[nodiscard]] bool may_be_early(const OffsetsRequest& request,
+                                  const OffsetsOutcome& found) const {
+    return request.at && found.offset && found.offset_time < request.at && !replica_.admitting() &&
+           replica_.may_lack_trimmed_records();
+  }
   [[nodiscard]] const FooterLoader& footer_loader() const { return footer_loader_; }
   [[nodiscard]] const ShardHistory& history() const { return reader_.history(); }
   [[nodiscard]] TierReader& tier_reader() { return reader_.tier(); }

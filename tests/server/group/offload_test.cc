@@ -228,6 +228,30 @@ TEST_F(OffloadTest, RetentionKeepsPublishedRecordsThatTheLogLacks) {
   EXPECT_EQ(shard().local_start, Offset(101));
 }
 
+TEST_F(OffloadTest, FollowerThatLacksRecordsLeavesTheirLookupToTheLeader) {
+  serve(3);
+  append(10);
+  const WallTime among_freed = shard().last_append + kSecond;
+  append(90);
+  const std::size_t follower = (leader() + 1) % 3;
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_TRUE(cluster->node(follower).host().router().on_group(GroupId(1), [&](DataGroup& group) {
+      group.replica().log().set_shard_start(key, Offset(90), group.replica().applied().index);
+      group.replica().checkpoint();
+    }));
+    append(1);
+  }
+  const auto find = [this](std::size_t node, WallTime time) {
+    wire::Request request;
+    request.mutable_offsets()->set_stream(key.stream.value());
+    request.mutable_offsets()->set_at_us(to_micros(time));
+    return code_of(clients->call(node, request));
+  };
+  EXPECT_EQ(find(follower, among_freed), Errc::kNotLeader);
+  EXPECT_EQ(find(leader(), among_freed), Errc{});
+  EXPECT_EQ(find(follower, shard().last_append), Errc{});
+}
+
 TEST_F(OffloadTest, SizeLimitCountsOffloadedRecordsAndIsNotUndercut) {
   serve();
   set({.local_retention_ms = 0});
