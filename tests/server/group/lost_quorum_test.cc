@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -18,6 +19,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -25,12 +27,15 @@
 #include "raft/output.h"
 #include "raft/quorum_loss_recovery.h"
 #include "server/base/env.h"
+#include "server/group/data/data_group.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/offline_quorum_recovery.h"
 #include "server/group/host/quorum_recovery_report.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
+#include "storage/format/compression.h"
 #include "storage/format/feature_level.h"
+#include "storage/format/record_batch_builder.h"
 #include "storage/io/file.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
@@ -45,6 +50,7 @@ namespace {
 using testing::append_request;
 using testing::Cell;
 using testing::create_request;
+using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using testing::kData;
 using testing::make_batch;
@@ -322,6 +328,7 @@ class ReopenedShard : public ::testing::Test {
     cluster.cell(kPurged).purge_interval = kSecond;
     ASSERT_NO_FATAL_FAILURE(trial.serve());
     other = cluster.make_stream(create_request("other"), kData).value_or(0);
+    ASSERT_NO_FATAL_FAILURE(before_deletion());
     cluster.advance(kSecond);
     cluster.on_deliver([](const net::PeerMessage& message) {
       return message.group == kData || std::max(message.from().node, message.to().node) < NodeId(4);
@@ -333,9 +340,11 @@ class ReopenedShard : public ::testing::Test {
       ASSERT_TRUE(append_to_other());
     }
     ASSERT_NO_FATAL_FAILURE(recover());
-    ASSERT_TRUE(trial.append(5));
+    ASSERT_TRUE(append_new_records());
     ASSERT_TRUE(trial.same_applied());
   }
+  virtual void before_deletion() {}
+  virtual bool append_new_records() { return trial.append(5); }
   void recover() {
     // The longer log wins the election.
     cluster.kill(kUnpurged);
@@ -349,6 +358,12 @@ class ReopenedShard : public ::testing::Test {
     ASSERT_TRUE(cluster.start(kPurged) && cluster.start(kUnpurged));
     cluster.advance(15 * kSecond);
   }
+  void let_unpurged_lead() {
+    trial.kill_all();
+    ASSERT_TRUE(trial.recover_on(kUnpurged, trial.facts_of({kUnpurged})));
+    ASSERT_TRUE(cluster.start(kUnpurged));
+    cluster.advance(15 * kSecond);
+  }
   wire::Response call(std::size_t node, const wire::Request& request) {
     const auto reply = cluster.call(node, request);
     return reply ? reply->response : wire::Response();
@@ -358,10 +373,33 @@ class ReopenedShard : public ::testing::Test {
     request.mutable_delete_stream()->set_name("app");
     return call(cluster.leader(kMetaGroup).value_or(kPurged), request).has_delete_stream();
   }
-  bool append_to_other() {
+  bool change(const std::string& name, const wire::ChangeStreamRequest& settings) {
+    wire::Request request;
+    *request.mutable_change_stream() = settings;
+    request.mutable_change_stream()->set_name(name);
+    testing::InternalClients clients(cluster);
+    const ServiceReply reply = clients.call(cluster.leader(kMetaGroup).value_or(kPurged), request);
+    // The nodes outlive `clients`.
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      if (cluster.up(i)) cluster.node(i).host().router().set_internal_client(nullptr);
+    }
+    EXPECT_EQ(reply.response.failure().message(), "");
+    return reply.response.has_change_stream();
+  }
+  bool append_to(std::uint64_t stream, std::uint32_t shard, std::vector<std::byte> batch) {
     const auto reply = cluster.call(cluster.leader(kData).value_or(kPurged),
-                                    append_request(other, 0), make_batch(1, std::nullopt));
+                                    append_request(stream, shard), std::move(batch));
     return reply && reply->response.has_append();
+  }
+  bool append_to_other() { return append_to(other, 0, make_batch(1, std::nullopt)); }
+  // Looks at the state of kUnpurged, because that node refuses to tell.
+  std::uint64_t start_of(std::uint64_t stream, std::uint32_t shard) {
+    const ShardKey key{.stream = StreamId(stream), .shard = ShardNumber(shard)};
+    Offset start;
+    EXPECT_TRUE(cluster.node(kUnpurged).host().router().on_group(
+        kData, [&](DataGroup& data) { start = data.state().shards().at(key).start; }));
+    cluster.run();
+    return start.value();
   }
   wire::Response back_up(std::size_t node) {
     wire::Request request;
@@ -394,10 +432,7 @@ TEST_F(ReopenedShard, IsRefusedOnlyByTheReplicaThatHasItsOldRecords) {
 }
 
 TEST_F(ReopenedShard, GetsNoAppendsFromALeaderThatHasItsOldRecords) {
-  trial.kill_all();
-  ASSERT_TRUE(trial.recover_on(kUnpurged, trial.facts_of({kUnpurged})));
-  ASSERT_TRUE(cluster.start(kUnpurged));
-  cluster.advance(15 * kSecond);
+  ASSERT_NO_FATAL_FAILURE(let_unpurged_lead());
   EXPECT_FALSE(trial.append(1));
   EXPECT_TRUE(append_to_other());
   EXPECT_TRUE(remove());
@@ -409,6 +444,123 @@ TEST_F(ReopenedShard, IsNotBackedUpWithItsOldRecords) {
   ASSERT_TRUE(remove());
   cluster.advance(5 * kSecond);
   EXPECT_TRUE(back_up(kUnpurged).has_read_group());
+}
+
+TEST_F(ReopenedShard, IsNotSearchedWithItsOldRecords) {
+  wire::Request request;
+  wire::BulkRequest& bulk = *request.mutable_bulk();
+  bulk.set_group(kData.value());
+  bulk.set_bytes_max(1 << 20);
+  bulk.mutable_read()->set_bytes_max(1 << 20);
+  bulk.mutable_read()->set_query("record");
+  for (const std::uint64_t stream : {trial.stream, other}) bulk.add_shards()->set_stream(stream);
+  const auto outcomes = [&](std::size_t node) {
+    const wire::Response response = call(node, request);
+    std::vector<wire::BulkResult::OutcomeCase> found;
+    for (const auto& result : response.bulk().results()) found.push_back(result.outcome_case());
+    return found;
+  };
+  EXPECT_THAT(outcomes(kPurged), ElementsAre(wire::BulkResult::kRead, wire::BulkResult::kRead));
+  EXPECT_THAT(outcomes(kUnpurged),
+              ElementsAre(wire::BulkResult::OUTCOME_NOT_SET, wire::BulkResult::kRead));
+  // The client asks for a declined shard separately.
+  wire::Request alone = read_request(trial.stream, 0, 0);
+  alone.mutable_read()->set_query("record");
+  expect_refused(call(kUnpurged, alone));
+}
+
+TEST_F(ReopenedShard, IsNotLookedUpAmongItsOldRecords) {
+  wire::Request request;
+  request.mutable_offsets()->set_stream(trial.stream);
+  request.mutable_offsets()->set_at_us(1);
+  EXPECT_TRUE(call(kPurged, request).offsets().has_offset());
+  expect_refused(call(kUnpurged, request));
+}
+
+TEST_F(ReopenedShard, IsNotDescribedAsHealthy) {
+  wire::Request request;
+  request.mutable_describe_stream()->set_name("app");
+  EXPECT_THAT(call(kPurged, request).SerializeAsString(), Not(HasSubstr("delete it again")));
+  ASSERT_NO_FATAL_FAILURE(let_unpurged_lead());
+  EXPECT_THAT(call(kUnpurged, request).SerializeAsString(), HasSubstr("delete it again"));
+}
+
+TEST_F(ReopenedShard, IsNotTrimmedByAge) {
+  ASSERT_NO_FATAL_FAILURE(let_unpurged_lead());
+  wire::ChangeStreamRequest settings;
+  settings.set_retention_ms(1000);
+  ASSERT_TRUE(change("app", settings) && change("other", settings));
+  cluster.advance(2 * kMinute);
+  EXPECT_GT(start_of(other, 0), 0U);
+  EXPECT_EQ(start_of(trial.stream, 0), 0U);
+}
+
+// Its size includes deleted records, for which the stream's other shards must not lose theirs.
+TEST_F(ReopenedShard, DoesNotCountTowardTheSizeLimit) {
+  for (const std::uint64_t stream : {trial.stream, other}) {
+    ASSERT_TRUE(append_to(stream, 1, make_batch(1, std::nullopt)));
+    for (int i = 0; i < 10; ++i) ASSERT_TRUE(append_to(stream, 0, make_batch(100, std::nullopt)));
+  }
+  ASSERT_NO_FATAL_FAILURE(let_unpurged_lead());
+  wire::ChangeStreamRequest settings;
+  settings.set_retention_bytes(4096);
+  ASSERT_TRUE(change("app", settings) && change("other", settings));
+  cluster.advance(2 * kMinute);
+  EXPECT_EQ(start_of(other, 1), 1U);
+  EXPECT_EQ(start_of(trial.stream, 1), 0U);
+  EXPECT_EQ(start_of(trial.stream, 0), 0U);
+}
+
+// Until the first append, the log cannot tell that the shard was opened again.
+class ReopenedEmptyShard : public ReopenedShard {
+ protected:
+  bool append_new_records() override { return true; }
+};
+
+TEST_F(ReopenedEmptyShard, IsBackedUpWithoutItsOldRecords) {
+  ASSERT_TRUE(call(kUnpurged, read_request(trial.stream, 0, 0)).has_read());
+  const int batches_of_other = call(kUnpurged, read_request(other, 0, 0)).read().batches_size();
+  ASSERT_GT(batches_of_other, 0);
+  EXPECT_EQ(back_up(kUnpurged).read_group().batches_size(), batches_of_other);
+}
+
+// Here kUnpurged has old records only in the shard's compacted log.
+class ReopenedCompactedShard : public ReopenedShard {
+ protected:
+  ReopenedCompactedShard() { cluster.cell(kUnpurged).purge_interval = kSecond; }
+  void before_deletion() override {
+    wire::ChangeStreamRequest settings;
+    net::encode_config(
+        net::ConfigChanges{{"cleanup.policy", "compact"}, {"max.compaction.lag.ms", "30000"}},
+        *settings.mutable_config());
+    ASSERT_TRUE(change("app", settings) && append_keyed("old"));
+    // These records keep the cleaner from freeing the segment that has the compacted log.
+    for (int i = 0; i < 60; ++i) {
+      ASSERT_TRUE(append_to(other, 0, make_batch(10, std::nullopt)));
+      cluster.advance(kSecond);
+    }
+    ASSERT_EQ(call(kUnpurged, read_request(trial.stream, 0, 0)).read().compacted_below(), 4);
+    cluster.kill(kUnpurged);
+    cluster.cell(kUnpurged).purge_interval.reset();
+    ASSERT_TRUE(cluster.start(kUnpurged));
+    cluster.advance(5 * kSecond);
+  }
+  bool append_new_records() override { return append_keyed("new"); }
+  bool append_keyed(const std::string& key) {
+    const Bytes bytes = std::as_bytes(std::span(key));
+    BatchBuilder builder;
+    return builder.add({.key = bytes, .value = bytes, .headers = {}}) &&
+           append_to(trial.stream, 0, builder.build(std::nullopt, Codec::kNone).value());
+  }
+};
+
+TEST_F(ReopenedCompactedShard, IsRefusedOnceItIsCompactedAgain) {
+  const wire::Request read = read_request(trial.stream, 0, 0);
+  EXPECT_EQ(call(kUnpurged, read).read().next_offset(), 1);
+  cluster.advance(kMinute);
+  EXPECT_EQ(call(kPurged, read).read().compacted_below(), 1);
+  expect_refused(call(kUnpurged, read));
+  expect_refused(back_up(kUnpurged));
 }
 
 TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {
