@@ -6,6 +6,7 @@
 
 import http.client
 import json
+import os
 import resource
 import select
 import signal
@@ -50,6 +51,12 @@ class IsolationCase(HttpCase):
         self.addCleanup(connection.close)
         connection.sendall(data)
         return connection
+
+    def suspend_node(self):
+        self.node.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
+        # The other threads run on until the one that receives the signal is scheduled.
+        os.waitid(os.P_PID, self.node.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def pool(self, name):
         pools = json.loads(self.logctl("stat", "-o", "json").stdout)["pools"]
@@ -100,8 +107,7 @@ class WithUsers(IsolationCase):
         for connection in *flood, other:
             self.assertEqual(status_of(connection), 200)
         # The node finds all requests at once, and the other user's comes last.
-        self.node.process.send_signal(signal.SIGSTOP)
-        self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
+        self.suspend_node()
         replies = self.enterContext(select.epoll())
         for connection in *flood, other:
             replies.register(connection, select.EPOLLIN | select.EPOLLONESHOT)
@@ -175,8 +181,7 @@ class NewConnections(IsolationCase):
         self.assertRaises(ssl.SSLWantReadError, TLS.wrap_bio(ssl.MemoryBIO(), output).do_handshake)
         hello = output.read()
         # The node finds all connections in the kernel's backlog, and the other address's comes last.
-        self.node.process.send_signal(signal.SIGSTOP)
-        self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
+        self.suspend_node()
         flood = [self.connect(hello) for _ in range(count)]
         other = self.connect(hello, source="127.0.0.2")
         replies = self.enterContext(select.epoll())
