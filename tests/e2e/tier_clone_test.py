@@ -134,8 +134,11 @@ class DifferingRetention(secrets_test.Case):
         self.nodes = self.start_three("--backup-url", self.store, "--backup-interval", "1s", "--backup-retention", "1s")
         self.nodes[0].logctl("streams", "create", "app")
         self.set_third("365d")
-        wait_for(lambda: any("last set to 365d" in node.log() for node in self.nodes))
+        year_us = str(365 * 86400 * 10**6)
+        wait_for(lambda: any(path.read_text() == year_us for path in self.store.glob("*/retention/3")))
+        # Only a leader with a shorter retention warns, and the third node may have won an election.
         self.nodes[2].stop()
+        wait_for(lambda: any("last set to 365d" in node.log() for node in self.nodes))
         self.kept = self.backups()
         wait_for(lambda: len(self.backups() - self.kept) >= 3 or self.kept - self.backups())
         self.assertLess(self.kept, self.backups())
