@@ -258,6 +258,19 @@ class ServiceNames(RulesCase):
         self.assertIn("pay", counted)
         self.assertNotIn("journal", counted)
 
+    def test_own_name_of_a_line_does_not_hide_the_guess_from_rules(self):
+        lines = ["service_name=db card=4711", '{"service_name":"db","card":"4711"}']
+        for stream, query, expected in (
+                ("both-mask", 'service_name=shop | mask "4711"', [line.replace("4711", "***") for line in lines]),
+                ("both-other", 'service_name=web | mask "4711"', lines), ("both-guess", "(-service_name=shop)", lines),
+                ("both-own", "(-service_name=db)", lines), ("both-neither", "(-service_name=web)", []),
+                ("both-drop", "service_name=db", [])):
+            with self.subTest(query):
+                self.rule(stream, stream, query)
+                for line in lines:
+                    self.push(stream, [{"app": "shop"}], line=line)
+                self.assertCountEqual(self.logctl("read", stream, "-o", "raw").stdout.splitlines(), expected)
+
     def test_line_that_only_mentions_the_name_keeps_the_guess(self):
         for number, line in enumerate(('missing "service_name"', '{"peer":{"service_name":"pay"}}')):
             self.assertEqual(self.push(f"mention{number}", [{"job": "journal"}], line=line), ["journal"])

@@ -12,6 +12,7 @@
 
 #include "net/client/client.h"
 #include "net/ingest/record_builder.h"
+#include "net/ingest/service_fields.h"
 #include "storage/format/record_batch.h"
 #include "storage/parse/mask.h"
 #include "storage/query/logfmt.h"
@@ -23,9 +24,9 @@ namespace lignum::server::http {
 
 namespace {
 
-constexpr std::string_view kServiceNameLabel = "service_name";
-// Another field name that LogQL spells as the same label.
-constexpr std::string_view kServiceNameAlias = "service-name";
+using ingest::kServiceNameAlias;
+using ingest::kServiceNameLabel;
+
 constexpr std::string_view kUnknownService = "unknown_service";
 // Loki refuses longer labels. Every part of a long record repeats the copy.
 constexpr std::size_t kServiceNameBytesMax = 2048;
