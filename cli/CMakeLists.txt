@@ -29,6 +29,7 @@ lignum_library(lignum_cli FRONT_END
     agent/journal_follower.cc
     agent/log_file.cc
     agent/namespace_supervisor.cc
+    agent/rotation_rules.cc
     agent/sent_record_recovery.cc
     agent/kubernetes_namespace.cc
     append/append_report.cc

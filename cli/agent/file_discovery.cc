@@ -1,5 +1,6 @@
 #include "cli/agent/file_discovery.h"
 
+#include <fmt/format.h>
 #include <fnmatch.h>
 #include <glob.h>
 
@@ -9,6 +10,7 @@
 #include <chrono>
 #include <cstddef>
 #include <filesystem>
+#include <iterator>
 #include <optional>
 #include <ranges>
 #include <string>
@@ -168,6 +170,35 @@ bool is_compressed(std::string_view path) {
   static constexpr std::array<std::string_view, 9> kEndings = {
       ".gz", ".xz", ".bz2", ".zst", ".lz4", ".Z", ".zip", ".lzma", ".br"};
   return std::ranges::any_of(kEndings, [&](auto ending) { return path.ends_with(ending); });
+}
+
+MatchingFiles find_matching_files(const std::vector<std::string>& patterns,
+                                  const std::vector<std::string>& excluded, bool once) {
+  MatchingFiles all;
+  std::error_code error;
+  for (const std::string& pattern : patterns) {
+    std::vector<std::string> found = find_files(pattern);
+    // The name may contain glob characters.
+    if (found.empty() && stat_path(pattern)) found.push_back(pattern);
+    if (found.empty()) {
+      all.problems.push_back(
+          once ? fmt::format("there is no file '{}'", pattern)
+               : fmt::format("no file '{}' yet; it is read once it exists", pattern));
+    } else if (std::ranges::all_of(found, is_compressed)) {
+      all.problems.push_back(
+          fmt::format("'{}' is compressed and was skipped; decompress it first", pattern));
+    } else if (fs::is_directory(pattern, error)) {
+      all.problems.push_back(
+          fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern));
+    }
+    std::ranges::move(found, std::back_inserter(all.paths));
+  }
+  std::erase_if(all.paths, [&](const std::string& path) {
+    return is_compressed(path) || std::ranges::any_of(excluded, [&](const std::string& pattern) {
+             return is_excluded(path, pattern);
+           });
+  });
+  return all;
 }
 
 bool is_rotated_name(const fs::path& path, const fs::path& other) {

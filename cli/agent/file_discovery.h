@@ -32,6 +32,17 @@ namespace lignum::cli {
 // True for names such as app.log.gz.
 [[nodiscard]] bool is_compressed(std::string_view path);
 
+struct MatchingFiles {
+  std::vector<std::string> paths;
+  // A message for each pattern that matches nothing, or nothing that can be read.
+  std::vector<std::string> problems;
+};
+// Returns the uncompressed files that match `patterns` but not `excluded`. `once` says that no scan
+// will follow, which changes the wording of the problems.
+[[nodiscard]] MatchingFiles find_matching_files(const std::vector<std::string>& patterns,
+                                                const std::vector<std::string>& excluded,
+                                                bool once);
+
 // Returns true if `other` may be a rotated name of `path` in the same directory: app.log.1,
 // app.log-20261123, app.log.old, app.1.log or app-2026-11-23.log for app.log. A short number after
 // a hyphen, as in app-1.log, denotes a different log.

@@ -11,7 +11,6 @@
 #include <cstdlib>
 #include <deque>
 #include <filesystem>
-#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -28,6 +27,7 @@
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"
+#include "cli/agent/rotation_rules.h"
 
 namespace lignum::cli {
 
@@ -65,62 +65,7 @@ std::string random_name() {
   return fmt::format("{:06x}{:06x}", random() & 0xFFFFFFU, random() & 0xFFFFFFU);
 }
 
-// Returns the time at which a copy was complete.
-std::int64_t finished_ns(const FileStat& file_stat) {
-  return std::max(file_stat.birth_ns, file_stat.written_ns);
-}
-
-// Returns the key by which rotated files are ordered, the oldest first.
-std::pair<std::int64_t, std::int64_t> rotation_order(const FileStat& file_stat) {
-  return {finished_ns(file_stat), file_stat.birth_ns};
-}
-
-// Returns true if `file` has left `path`, and the content of `other` was there after it.
-bool is_succeeded_by(const std::string& path, const LogFile& file, const FileStat& other) {
-  const auto at_path = stat_path(path);
-  const FileStat own = file.file_stat();
-  if (at_path && at_path->id == own.id) return false;
-  return other.birth_ns >= own.birth_ns && rotation_order(other) > rotation_order(own);
-}
-
-// Returns the trace of the first KiB only.
-FileTrace head_of(const FileTrace& trace) {
-  if (trace.end <= FileTrace::kPartBytes || !trace.head) return trace;
-  return {.end = FileTrace::kPartBytes,
-          .head = trace.head,
-          .tail = static_cast<std::uint32_t>(*trace.head)};
-}
-
 }  // namespace
-
-MatchingFiles find_matching_files(const FileSet::Options& options) {
-  MatchingFiles all;
-  std::error_code error;
-  for (const std::string& pattern : options.patterns) {
-    std::vector<std::string> found = find_files(pattern);
-    // The name may contain glob characters.
-    if (found.empty() && stat_path(pattern)) found.push_back(pattern);
-    if (found.empty()) {
-      all.problems.push_back(
-          options.once ? fmt::format("there is no file '{}'", pattern)
-                       : fmt::format("no file '{}' yet; it is read once it exists", pattern));
-    } else if (std::ranges::all_of(found, is_compressed)) {
-      all.problems.push_back(
-          fmt::format("'{}' is compressed and was skipped; decompress it first", pattern));
-    } else if (fs::is_directory(pattern, error)) {
-      all.problems.push_back(
-          fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern));
-    }
-    std::ranges::move(found, std::back_inserter(all.paths));
-  }
-  std::erase_if(all.paths, [&](const std::string& path) {
-    return is_compressed(path) ||
-           std::ranges::any_of(options.excluded, [&](const std::string& pattern) {
-             return is_excluded(path, pattern);
-           });
-  });
-  return all;
-}
 
 FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell)
     : options_(std::move(options)),
@@ -187,7 +132,7 @@ bool FileSet::look(std::int64_t now_ns) {
 
 std::vector<std::string> FileSet::find_all() {
   if (options_.list_files) return options_.list_files();
-  MatchingFiles found = find_matching_files(options_);
+  MatchingFiles found = find_matching_files(options_.patterns, options_.excluded, options_.once);
   for (const std::string& problem : found.problems) tell_unread(problem);
   return std::move(found.paths);
 }

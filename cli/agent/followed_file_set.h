@@ -289,12 +289,4 @@ class FileSet {
   bool has_matches_ = false;
 };
 
-struct MatchingFiles {
-  std::vector<std::string> paths;
-  // A message for each pattern that matches nothing, or nothing that can be read.
-  std::vector<std::string> problems;
-};
-// Returns the uncompressed files that match `options.patterns` but not `options.excluded`.
-[[nodiscard]] MatchingFiles find_matching_files(const FileSet::Options& options);
-
 }  // namespace lignum::cli

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "cli/agent/agent.h"
+#include "cli/agent/file_discovery.h"
 #include "cli/agent/follow_options.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file_set.h"
@@ -169,7 +170,7 @@ Outcome NamespaceSupervisor::run() {
 }
 
 void NamespaceSupervisor::scan() {
-  MatchingFiles found = find_matching_files(files_);
+  MatchingFiles found = find_matching_files(files_.patterns, files_.excluded, files_.once);
   for (const std::string& problem : found.problems) tell_once(problem);
   if (follow_.once && !found.problems.empty() && !failure_) failure_ = ExitCode::kLocal;
   std::map<std::string, std::vector<std::string>> paths;
