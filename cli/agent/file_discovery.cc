@@ -201,6 +201,26 @@ MatchingFiles find_matching_files(const std::vector<std::string>& patterns,
   return all;
 }
 
+std::optional<std::string> skip_reason(const std::string& path, FileContent content) {
+  switch (content) {
+    case FileContent::kText:
+      break;
+    case FileContent::kUtf16:
+      return fmt::format(
+          "'{0}' is UTF-16 and was skipped; append it with: iconv -f UTF-16 -t UTF-8 "
+          "'{0}' | logctl append STREAM",
+          path);
+    case FileContent::kJournal:
+      return fmt::format(
+          "'{}' is a systemd journal and was skipped; read its directory with: "
+          "--journal-dir '{}'",
+          path, fs::path(path).parent_path().native());
+    case FileContent::kCompressed:
+      return fmt::format("'{}' is compressed and was skipped; decompress it first", path);
+  }
+  return std::nullopt;
+}
+
 bool is_rotated_name(const fs::path& path, const fs::path& other) {
   if (other.parent_path() != path.parent_path()) return false;
   const std::string name = path.filename();

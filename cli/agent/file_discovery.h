@@ -43,6 +43,9 @@ struct MatchingFiles {
                                                 const std::vector<std::string>& excluded,
                                                 bool once);
 
+// Returns the message for a file that is skipped because of its content, or nullopt for text.
+[[nodiscard]] std::optional<std::string> skip_reason(const std::string& path, FileContent content);
+
 // Returns true if `other` may be a rotated name of `path` in the same directory: app.log.1,
 // app.log-20261123, app.log.old, app.1.log or app-2026-11-23.log for app.log. A short number after
 // a hyphen, as in app-1.log, denotes a different log.

@@ -212,8 +212,10 @@ FollowedFile::FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile fi
 
 bool FollowedFile::begins() {
   if (tracked_.trace.end > 0) return false;
-  const bool was_written = file_.file_stat().changed_ns + kClockLagNs >= tracked_.seen_ns;
+  const FileStat file_stat = file_.file_stat();
+  const bool was_written = file_stat.changed_ns + kClockLagNs >= tracked_.seen_ns;
   tracked_.trace = file_.present_trace(0);
+  if (tracked_.trace.end > 0) tracked_.written_ns = file_stat.written_ns;
   content_ = file_.content();
   return was_written || tracked_.trace.end > 0;
 }
@@ -409,8 +411,12 @@ void FollowedFile::skip_to(const FilePosition& sent) {
 }
 
 void FollowedFile::continue_in(LogFile copy) {
-  tracked_.id = copy.file_stat().id;
-  tracked_.is_archive = false;
+  const FileStat file_stat = copy.file_stat();
+  tracked_.id = file_stat.id;
+  tracked_.is_archive = copy.is_decompressed();
+  // The copy lacks what was written just before the truncation, but was not truncated itself.
+  const bool is_shorter = file_stat.bytes < tracked_.trace.end && copy.holds(tracked_.prefix);
+  if (tracked_.is_archive || is_shorter) tracked_.trace = copy.trace(file_stat.bytes);
   file_ = std::move(copy);
   // It may include bytes that were read after the truncation.
   prefix_ = PrefixHash();

@@ -192,7 +192,7 @@ class FollowedFile {
   // Advances the start to `sent`, the position that an earlier run reached, if that is further.
   // Must precede the first read().
   void skip_to(const FilePosition& sent);
-  // Continues in a copy of the file that was made before it was truncated.
+  // Continues in a copy of the file that was made before it was truncated. It may be an archive.
   void continue_in(LogFile copy);
   // Returns the position of the next read.
   [[nodiscard]] std::uint64_t read_to() const { return cutter_.end(); }

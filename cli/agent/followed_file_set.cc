@@ -157,10 +157,12 @@ void FileSet::visit(const std::string& path) {
     return;
   }
   if (closed != closed_.end()) {
-    TrackedFile tracked = std::move(closed->second);
+    const bool was_gone = is_gone(file_stat->id);
+    const TrackedFile tracked = std::move(closed->second);
     closed_.erase(closed);
-    reopen(std::move(tracked));
+    reopen(tracked);
     if (open_.contains(file_stat->id)) return;
+    if (!was_gone && is_gone(tracked.id)) add_archives(tracked.path, {tracked});
   }
   auto file = open(path);
   // The file was just renamed; the next scan finds both files.
@@ -194,26 +196,26 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
   Progress progress;
   for (std::size_t i = 0; i < at.files.size(); ++i) {
     FollowedFile& file = *at.files[i];
+    const Sighting last = sighting_of(file.tracked());
     if (file.begins()) {
       tell_if_foreign(file);
-      const Missed missed = add_missed_around(at, i, file.tracked().seen_ns);
+      const Missed missed = add_missed_around(at, i, last);
       if (missed.before + missed.after > 0 || file.tracked().trace.end > 0) {
         return {.busy = true, .added = true};
       }
     }
     // Only a listed file is closed before its end, so any other would rest forever.
     const bool rests = crowded_ && file.is_listed && file.age(now) > kTurn;
-    const bool was_empty = file.tracked().trace.end == 0;
-    const std::int64_t seen_ns = file.tracked().seen_ns;
     const auto got = file.read(rests ? std::span<char>() : buffer, now, records);
     tell_if_other_text(file);
     if (got == FollowedFile::Progress::kReplaced) {
       restart(at, i, records);
       return {.busy = true, .added = true};
     }
-    if (was_empty && file.tracked().trace.end > 0) {
+    if (last.was_empty &&
+        (file.tracked().trace.end > 0 || file.tracked().written_ns != last.written_ns)) {
       // The content has arrived since begins(), and may have replaced other content.
-      add_missed_around(at, i, seen_ns);
+      add_missed_around(at, i, last);
       return {.busy = true, .added = true};
     }
     progress.busy = progress.busy || got == FollowedFile::Progress::kRead;
@@ -523,9 +525,16 @@ void FileSet::arrive(const std::string& path, LogFile file) {
   at.last = file_stat.id;
   TrackedFile tracked = track(path, file, skips ? file_stat.bytes : 0);
   const CurrentFile current{.file = file, .trace = tracked.trace, .is_new = true};
-  std::size_t index = at.files.size();
-  if (seen) index += add_missed(path, index, *seen, &current).before;
-  add_new(index, std::move(tracked), std::move(file));
+  const std::size_t index = at.files.size();
+  const std::size_t missed = seen ? add_missed(path, index, seen->seen_ns, &current).before : 0;
+  add_new(index + missed, std::move(tracked), std::move(file));
+  if (!seen) return;
+  // Older files are compressed first, so a plain file has no compressed successors.
+  const auto open = open_.find(seen->id);
+  const bool is_deleted =
+      open != open_.end() ? open->second->file().file_stat().names == 0 : is_gone(seen->id);
+  if (is_deleted || seen->is_archive || seen->id == file_stat.id)
+    add_missed_archives(path, index, sighting_of(*seen));
 }
 
 bool FileSet::continues_last(PathFiles& at, LogFile& file) {
@@ -565,7 +574,10 @@ void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecor
   const TrackedFile old = file.tracked();
   open_.erase(old.id);
   truncated_.insert(old.id);
-  if (auto copy = find_copy(old, file.read_to(), nullptr)) {
+  auto copy = find_copy(old, file.read_to(), nullptr);
+  if (!copy) copy = find_archived_copy(old, file.read_to());
+  if (copy) {
+    tell_lost(old, copy->file.file_stat().bytes);
     file.continue_in(std::move(copy->file));
     open_.emplace(file.tracked().id, &file);
     ++index;
@@ -583,8 +595,9 @@ void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecor
   }
   TrackedFile tracked = track(old.path, *again, 0);
   const CurrentFile current{.file = *again, .trace = tracked.trace};
-  index += add_missed(old.path, index, old.seen_ns, &current).before;
-  add_new(index, std::move(tracked), *std::move(again));
+  const Missed missed = add_missed(old.path, index, old.seen_ns, &current);
+  add_new(index + missed.before, std::move(tracked), *std::move(again));
+  add_missed_archives(old.path, index, sighting_of(old));
 }
 
 std::vector<DirectoryWatcher::Found> FileSet::find_missed(const std::string& path,
@@ -640,11 +653,13 @@ FileSet::Missed FileSet::add_missed(const std::string& path, std::size_t index,
   return {.before = before, .after = missed.size() - before};
 }
 
-FileSet::Missed FileSet::add_missed_around(PathFiles& at, std::size_t index,
-                                           std::int64_t since_ns) {
+FileSet::Missed FileSet::add_missed_around(PathFiles& at, std::size_t index, const Sighting& last) {
   const FollowedFile& file = *at.files[index];
   const CurrentFile current{.file = file.file(), .trace = file.tracked().trace};
-  return add_missed(file.tracked().path, index, since_ns, &current);
+  Missed missed = add_missed(file.tracked().path, index, last.seen_ns, &current);
+  if (at.last == file.tracked().id && file.file().file_stat().written_ns != last.written_ns)
+    missed.before += add_missed_archives(file.tracked().path, index, last);
+  return missed;
 }
 
 bool FileSet::is_copy(const std::string& path, const LogFile& other) {
@@ -699,7 +714,8 @@ void FileSet::add_archives(const std::string& path, std::vector<TrackedFile> ear
   for (const TrackedFile& tracked : earlier) since_ns = std::min(since_ns, tracked.written_ns);
 
   std::vector<DirectoryWatcher::Found> missed;
-  for (DirectoryWatcher::Found& archive : find_archives(path, since_ns)) {
+  const auto is_recent = [&](const FileStat& archive) { return archive.written_ns >= since_ns; };
+  for (DirectoryWatcher::Found& archive : find_archives(path, is_recent)) {
     const std::int64_t written_ns = archive.file_stat.written_ns;
     const auto known = std::ranges::find_if(earlier, [&](const TrackedFile& tracked) {
       return written_ns >= tracked.written_ns && archive.file.holds(tracked.trace) &&
@@ -708,12 +724,11 @@ void FileSet::add_archives(const std::string& path, std::vector<TrackedFile> ear
     if (known != earlier.end()) {
       // Some programs give an archive the time of its compression, so an old one can look new.
       if (known->id == last.id) missed.clear();
-      if (PathFiles& at = paths_[known->path]; at.last == known->id) at.last = archive.file_stat.id;
-      closed_.erase(known->id);
-      add_archive(*known, std::move(archive.file));
+      resume_in_archive(*known, std::move(archive.file));
       std::erase_if(earlier, [id = known->id](const TrackedFile& other) { return other.id == id; });
     } else if (may_have_successors &&
-               written_ns > std::max(last.written_ns, last.seen_ns - kClockLagNs)) {
+               written_ns > std::max(last.written_ns, last.seen_ns - kClockLagNs) &&
+               !knows_content(path, archive.file)) {
       missed.push_back(std::move(archive));
     }
   }
@@ -723,17 +738,70 @@ void FileSet::add_archives(const std::string& path, std::vector<TrackedFile> ear
     tracked.seen_ns = last.seen_ns;
     add_archive(std::move(tracked), std::move(archive.file));
   }
+  // An archive can also be older, or shorter, than what the agent has seen.
+  for (const TrackedFile& tracked : earlier) {
+    if (auto copy = find_archived_copy(tracked, tracked.position))
+      resume_in_archive(tracked, std::move(copy->file));
+  }
 }
 
-std::vector<DirectoryWatcher::Found> FileSet::find_archives(const std::string& path,
-                                                            std::int64_t since_ns) {
-  const auto is_wanted = [&](const FileStat& file_stat) {
+std::optional<DirectoryWatcher::Found> FileSet::find_archived_copy(const TrackedFile& tracked,
+                                                                   std::uint64_t position) {
+  if (tracked.trace.end == 0 || tracked.is_archive) return std::nullopt;
+  const auto is_wanted = [&](const FileStat& other) { return may_be_archive_of(tracked, other); };
+  std::optional<DirectoryWatcher::Found> copy;
+  for (DirectoryWatcher::Found& archive : find_archives(tracked.path, is_wanted)) {
+    if (!is_archive_of(tracked, position, archive.file) ||
+        knows_content(tracked.path, archive.file))
+      continue;
+    copy = std::move(archive);
+    // Later archives hold later content, even if it begins with the same lines.
+    if (copy->file_stat.written_ns >= tracked.written_ns) break;
+  }
+  return copy;
+}
+
+std::size_t FileSet::add_missed_archives(const std::string& path, std::size_t index,
+                                         const Sighting& last) {
+  const auto is_wanted = [&](const FileStat& other) { return is_archive_after(last, other); };
+  std::size_t added = 0;
+  for (DirectoryWatcher::Found& archive : find_archives(path, is_wanted)) {
+    // restart() finds the archive of a file that was truncated. Any other file still has its lines.
+    const auto is_saved = [&](const auto& file) {
+      const LogFile& plain = file->file();
+      const bool is_original = file->tracked().id == paths_[path].last &&
+                               plain.file_stat().written_ns <= finished_ns(archive.file_stat);
+      return (is_original && plain.begins_with(archive.file)) || file->is_copied_to(archive.file);
+    };
+    if (knows_content(path, archive.file) || std::ranges::any_of(paths_[path].files, is_saved))
+      continue;
+    TrackedFile tracked = track(path, archive.file, 0);
+    tracked.seen_ns = last.seen_ns;
+    tracked.is_archive = true;
+    if (tracked.trace.end > 0)
+      add_new(index + added++, std::move(tracked), std::move(archive.file));
+  }
+  return added;
+}
+
+bool FileSet::knows_content(const std::string& path, const LogFile& archive) const {
+  const auto is_open = [&](const auto& open) {
+    return is_compressed_to(path, open.second->tracked(), &open.second->file(), archive);
+  };
+  const auto is_closed = [&](const auto& closed) {
+    return !is_gone(closed.first) && is_compressed_to(path, closed.second, nullptr, archive);
+  };
+  return std::ranges::any_of(open_, is_open) || std::ranges::any_of(closed_, is_closed);
+}
+
+std::vector<DirectoryWatcher::Found> FileSet::find_archives(
+    const std::string& path, const DirectoryWatcher::IsWanted& is_wanted) {
+  const auto is_new = [&](const FileStat& file_stat) {
     const FileId& id = file_stat.id;
-    return file_stat.written_ns >= since_ns && !open_.contains(id) &&
-           (!closed_.contains(id) || is_gone(id));
+    return is_wanted(file_stat) && !open_.contains(id) && (!closed_.contains(id) || is_gone(id));
   };
   std::vector<DirectoryWatcher::Found> archives;
-  for (auto& found : open_rotated(path, is_wanted, DirectoryWatcher::Form::kCompressed)) {
+  for (auto& found : open_rotated(path, is_new, DirectoryWatcher::Form::kCompressed)) {
     if (found.file.decompress()) {
       archives.push_back(std::move(found));
     } else {
@@ -747,6 +815,13 @@ std::vector<DirectoryWatcher::Found> FileSet::find_archives(const std::string& p
     return std::pair(archive.file_stat.written_ns, archive.file_stat.birth_ns);
   });
   return archives;
+}
+
+void FileSet::resume_in_archive(const TrackedFile& known, LogFile archive) {
+  tell_lost(known, archive.file_stat().bytes);
+  if (PathFiles& at = paths_[known.path]; at.last == known.id) at.last = archive.file_stat().id;
+  closed_.erase(known.id);
+  add_archive(known, std::move(archive));
 }
 
 void FileSet::add_archive(TrackedFile tracked, LogFile file) {
@@ -844,24 +919,7 @@ void FileSet::tell_if_rotated_away(const TrackedFile& tracked) {
 }
 
 void FileSet::tell_if_foreign(const FollowedFile& file) {
-  const std::string& path = file.tracked().path;
-  switch (file.content()) {
-    case FileContent::kText:
-      return;
-    case FileContent::kUtf16:
-      return tell_unread(
-          fmt::format("'{0}' is UTF-16 and was skipped; append it with: iconv -f UTF-16 -t UTF-8 "
-                      "'{0}' | logctl append STREAM",
-                      path));
-    case FileContent::kJournal:
-      return tell_unread(
-          fmt::format("'{}' is a systemd journal and was skipped; read its directory with: "
-                      "--journal-dir '{}'",
-                      path, fs::path(path).parent_path().native()));
-    case FileContent::kCompressed:
-      return tell_unread(
-          fmt::format("'{}' is compressed and was skipped; decompress it first", path));
-  }
+  if (const auto reason = skip_reason(file.tracked().path, file.content())) tell_unread(*reason);
 }
 
 void FileSet::tell_if_other_text(const FollowedFile& file) {
@@ -882,10 +940,10 @@ bool FileSet::knows(const LogFile& file) const {
          (file_stat.written_ns == tracked.written_ns || file.holds(tracked.prefix));
 }
 
-std::optional<std::int64_t> FileSet::last_seen(const PathFiles& at) const {
-  std::optional<std::int64_t> last;
+std::optional<TrackedFile> FileSet::last_seen(const PathFiles& at) const {
+  std::optional<TrackedFile> last;
   const auto take = [&](const TrackedFile& tracked) {
-    last = std::max(last.value_or(tracked.seen_ns), tracked.seen_ns);
+    if (!last || tracked.seen_ns > last->seen_ns) last = tracked;
   };
   for (const auto& file : at.files) take(file->tracked());
   if (const auto closed = at.last ? closed_.find(*at.last) : closed_.end();

@@ -27,6 +27,7 @@
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"
+#include "cli/agent/rotation_rules.h"
 #include "cli/input/multiline.h"
 #include "net/ingest/record_parser.h"
 
@@ -41,7 +42,7 @@ namespace lignum::cli {
 //     replaced by a longer copy        (rsync, editors) reading continues in the copy
 //     rotated repeatedly between scans the intermediate files are found by their names, app.log.N,
 //                                      and because they are newer than the last scan
-//     compressed between two runs      the rest is read from the archive, app.log.N.gz, that has
+//     compressed before it is open     the rest is read from the archive, app.log.N.gz, that has
 //                                      the same trace; later archives are read in full
 //
 // If there are more files than descriptors, idle files are closed and the others are read in turn.
@@ -207,8 +208,9 @@ class FileSet {
   // Returns the files that add_missed() adds, the oldest first.
   std::vector<DirectoryWatcher::Found> find_missed(const std::string& path, std::int64_t since_ns,
                                                    const CurrentFile* current);
-  // Calls add_missed() for the file at `index`, which was empty at `since_ns`.
-  Missed add_missed_around(PathFiles& at, std::size_t index, std::int64_t since_ns);
+  // Calls add_missed() for the file at `index`, which was empty at `last`, and adds missed archives
+  // too.
+  Missed add_missed_around(PathFiles& at, std::size_t index, const Sighting& last);
   // Returns true if `other`, found at `path`, is a copy of a file that was or is about to be
   // truncated; restart() then finds it. A short file named like app.1.log may also be another
   // service's log with the same lines, so it counts as a copy only while a truncation is still
@@ -218,12 +220,23 @@ class FileSet {
   // Like reopen(), for a file with TrackedFile::is_archive.
   void reopen_archive(TrackedFile tracked);
   // Adds the archives that hold lines which the last run has not sent. `earlier` is that run's
-  // state of the files of `path` and of its rotated names. Must directly follow load().
+  // state of the files of `path` and of its rotated names. Must directly follow their reopen().
   void add_archives(const std::string& path, std::vector<TrackedFile> earlier);
-  // Returns the unknown archives of `path` that were written since `since_ns`, decompressed, the
+  // Returns the unknown and wanted archives of `path`, decompressed, the
   // oldest first. Reports those that cannot be read.
-  [[nodiscard]] std::vector<DirectoryWatcher::Found> find_archives(const std::string& path,
-                                                                   std::int64_t since_ns);
+  [[nodiscard]] std::vector<DirectoryWatcher::Found> find_archives(
+      const std::string& path, const DirectoryWatcher::IsWanted& is_wanted);
+  // Like find_copy(), for a copy that has been compressed. Call it second: a compressor deletes the
+  // plain copy only once the archive is complete, so one of the two searches succeeds.
+  [[nodiscard]] std::optional<DirectoryWatcher::Found> find_archived_copy(
+      const TrackedFile& tracked, std::uint64_t position);
+  // Inserts at `index` the archives of content that came and went after `last`, and returns their
+  // number. Call it after add_missed(), for the same reason.
+  std::size_t add_missed_archives(const std::string& path, std::size_t index, const Sighting& last);
+  // True if `archive` is the compressed form of a rotated file of `path` that is followed, or was.
+  [[nodiscard]] bool knows_content(const std::string& path, const LogFile& archive) const;
+  // Replaces the closed file `known`, which is gone, with its archive.
+  void resume_in_archive(const TrackedFile& known, LogFile archive);
   // Continues `tracked` in the archive `file`, before the plain files of its path.
   void add_archive(TrackedFile tracked, LogFile file);
   // True if reopen() has found neither this file's content nor a copy of it.
@@ -239,8 +252,8 @@ class FileSet {
   void add(std::size_t index, TrackedFile tracked, LogFile file);
   // True for a file that is followed, or was.
   [[nodiscard]] bool knows(const LogFile& file) const;
-  // The last time at which a file was seen at this path.
-  [[nodiscard]] std::optional<std::int64_t> last_seen(const PathFiles& at) const;
+  // The file that was seen last at this path.
+  [[nodiscard]] std::optional<TrackedFile> last_seen(const PathFiles& at) const;
   [[nodiscard]] bool has_capacity() const { return open_.size() < options_.open_max; }
   // Opens a file, or reports the error.
   [[nodiscard]] std::optional<LogFile> open(const std::string& path);

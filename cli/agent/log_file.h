@@ -117,6 +117,7 @@ class LogFile {
   // Makes all other functions refer to the uncompressed content and its size. Reads the whole file.
   // Returns false, and changes nothing, unless it is an intact gzip file.
   [[nodiscard]] bool decompress();
+  [[nodiscard]] bool is_decompressed() const { return gzip_ != nullptr; }
 
   [[nodiscard]] FileStat file_stat() const;
   // Reads from the byte `position` into `buffer`. Returns the number of bytes read, 0 at the end.

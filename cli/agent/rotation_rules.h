@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "cli/agent/follow_state.h"
 #include "cli/agent/log_file.h"
 
 namespace lignum::cli {
@@ -23,5 +24,29 @@ namespace lignum::cli {
 
 // Returns the trace of the first KiB only.
 [[nodiscard]] FileTrace head_of(const FileTrace& trace);
+
+// Returns true if the times of `archive` allow that it has the content of `tracked`.
+[[nodiscard]] bool may_be_archive_of(const TrackedFile& tracked, const FileStat& archive);
+
+// Returns true if the decompressed `archive` has the content of `tracked`, at least up to the byte
+// `position`.
+[[nodiscard]] bool is_archive_of(const TrackedFile& tracked, std::uint64_t position,
+                                 const LogFile& archive);
+
+// Returns true if `tracked` is a rotated file of `path`, and the decompressed `archive` has exactly
+// its content. `file` is the tracked file, or null if that is closed.
+[[nodiscard]] bool is_compressed_to(const std::string& path, const TrackedFile& tracked,
+                                    const LogFile* file, const LogFile& archive);
+
+// When a file was last seen with its known content, and its modification time then.
+struct Sighting {
+  std::int64_t seen_ns = 0;
+  std::int64_t written_ns = 0;
+  bool was_empty = false;
+};
+[[nodiscard]] Sighting sighting_of(const TrackedFile& tracked);
+
+// Returns true if the times of `archive` show that it has lines from after `last`.
+[[nodiscard]] bool is_archive_after(const Sighting& last, const FileStat& archive);
 
 }  // namespace lignum::cli

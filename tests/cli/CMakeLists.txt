@@ -15,7 +15,8 @@ lignum_test(cli_tests
     output/text_test.cc
   LIBRARIES lignum_cli CLI11::CLI11 LABELS unit)
 
-lignum_test(rotation_race_test SOURCES agent/rotation_race_test.cc LIBRARIES lignum_cli LABELS unit)
+lignum_test(rotation_race_test SOURCES agent/rotation_race_test.cc
+  LIBRARIES lignum_cli ZLIB::ZLIB LABELS unit)
 target_link_options(rotation_race_test PRIVATE LINKER:--wrap=statx,--wrap=pread)
 
 lignum_test(cli_command_tests

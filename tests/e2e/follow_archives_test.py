@@ -1,9 +1,12 @@
-"""Tests that `logctl follow` reads the files that were rotated and compressed while it was stopped."""
+"""Tests that `logctl follow` reads the files that were rotated and compressed before it saw them."""
 
 import gzip
 import json
+import os
 import pathlib
 import shutil
+import signal
+import subprocess
 import tempfile
 
 from node_case import NodeCase, main
@@ -122,6 +125,35 @@ class Renamed(NodeCase):
         self.follow()
         self.compress(plain.rename(self.root / "app.log.9"))
         self.write()
+        self.follow()
+
+    def test_archive_that_is_older_than_the_last_line_seen(self):
+        """logrotate gives it the time that the log had before the prerotate script."""
+        self.write()
+        noted = self.log.stat().st_mtime_ns
+        self.write()
+        self.follow()
+        self.write()
+        os.utime(self.compress(self.rotate()), ns=(noted, noted))
+        self.follow()
+
+    def test_rotations_between_two_scans_of_a_running_agent(self):
+        self.follow()
+        agent = self.enterContext(subprocess.Popen(
+            [self.programs / "logctl", "--token-file", self.directory / "data/token", "--endpoints",
+             self.node.endpoint, "follow", self.log, self.root.name, "--state-file", self.state]))
+        self.addCleanup(agent.kill)
+        for rotations in 0, 1, 3:
+            agent.send_signal(signal.SIGSTOP)
+            for _ in range(rotations):
+                self.write()
+                self.compress(self.rotate())
+            self.write()
+            agent.send_signal(signal.SIGCONT)
+            self.wait_until(lambda: self.lines[-1] in self.logctl("read", self.root.name, "-o", "raw"),
+                            "the last line is stored")
+        agent.terminate()
+        agent.wait()
         self.follow()
 
     def test_corrupt_archive_is_reported(self):

@@ -12,6 +12,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/types.h>
+#include <zlib.h>
 
 #include <algorithm>
 #include <chrono>
@@ -84,6 +85,15 @@ class SimulatedDirectory {
     times_of(to).changed = coarse_now();
     touch();
   }
+  // Fills the existing file `to`, and gives it the modification time of `from`, as gzip does.
+  void compress(const std::string& from, const std::string& to) {
+    std::string text;
+    std::getline(std::ifstream(from), text, '\0');
+    gzFile archive = gzopen(to.c_str(), "w");
+    gzputs(archive, text.c_str());
+    CHECK(gzclose(archive) == Z_OK);
+    times_of(to).written = times_of(from).written;
+  }
   void remove(const std::string& path) {
     times_of(path).changed = coarse_now();
     fs::remove(path);
@@ -134,7 +144,7 @@ class SimulatedDirectory {
   fs::file_time_type changed_at_ = fs::file_time_type::clock::now() - std::chrono::days(365);
 };
 
-enum class Rotation : std::uint8_t { kRename, kCopyTruncate };
+enum class Rotation : std::uint8_t { kRename, kCopyTruncate, kCopyTruncateCompress };
 
 // A service that writes app.log, an agent that follows it, and the lines that the agent owes.
 class Simulation {
@@ -147,6 +157,7 @@ class Simulation {
   }
 
   SimulatedDirectory directory;
+  bool is_cluster_down = false;
 
   // The plan_ functions queue steps of the service, each of which is one system call.
 
@@ -170,13 +181,21 @@ class Simulation {
       steps_.emplace_back([this] { directory.append(log_, ""); });
       return;
     }
-    steps_.emplace_back([this] { directory.append(rotated(1), ""); });
+    steps_.emplace_back([this] { directory.append(log_ + ".1", ""); });
     steps_.emplace_back([this] {
       std::string text;
       std::getline(std::ifstream(log_), text, '\0');
-      directory.append(rotated(1), text);
+      directory.append(log_ + ".1", text);
     });
     steps_.emplace_back([this] { directory.truncate(log_); });
+    if (rotation_ != Rotation::kCopyTruncateCompress) return;
+    steps_.emplace_back([this] { directory.append(rotated(1), ""); });
+    steps_.emplace_back([this] {
+      directory.compress(log_ + ".1", rotated(1));
+      // Archives are told apart by their times, so no two may fall into one tick of the clock.
+      directory.now_ns += 4 * kMs;
+    });
+    steps_.emplace_back([this] { directory.remove(log_ + ".1"); });
   }
   void plan_new_file() {
     plan_rotation();
@@ -236,7 +255,10 @@ class Simulation {
   [[nodiscard]] const std::vector<int>& sent_lines() const { return sent_lines_; }
 
  private:
-  [[nodiscard]] std::string rotated(int number) const { return fmt::format("{}.{}", log_, number); }
+  [[nodiscard]] std::string rotated(int number) const {
+    return fmt::format("{}.{}{}", log_, number,
+                       rotation_ == Rotation::kCopyTruncateCompress ? ".gz" : "");
+  }
   void plan_write(const std::string& line) {
     steps_.emplace_back([this, line] {
       directory.append(log_, line + "\n");
@@ -244,6 +266,7 @@ class Simulation {
     });
   }
   bool send() {
+    if (is_cluster_down) return false;
     for (const FollowedRecord& next : std::exchange(records_, {})) {
       const Record& record = next.record;
       positions_[next.file] = next.position;
@@ -315,9 +338,32 @@ TEST_P(RotationRace, RotationAtAnySystemCallLosesAndRepeatsNothing) {
 
 INSTANTIATE_TEST_SUITE_P(
     All, RotationRace,
-    testing::Combine(testing::Values(Rotation::kRename, Rotation::kCopyTruncate),
+    testing::Combine(testing::Values(Rotation::kRename, Rotation::kCopyTruncate,
+                                     Rotation::kCopyTruncateCompress),
                      testing::Values(Backlog::kNewFile, Backlog::kNewFileAfterRestart,
                                      Backlog::kEmptyFile)));
+
+class CopiedBacklog : public testing::TestWithParam<Rotation> {};
+
+TEST_P(CopiedBacklog, SurvivesAWriteBetweenTheCopyAndTheTruncation) {
+  Simulation simulation(GetParam());
+  simulation.is_cluster_down = true;
+  simulation.plan_line();
+  simulation.finish_steps();
+  simulation.plan_new_file();
+  simulation.step();
+  simulation.step();
+  simulation.directory.now_ns += 10 * kMs;
+  simulation.directory.append(simulation.directory.path() / "app.log", "in neither file\n");
+  simulation.run_agent();
+  simulation.finish_steps();
+  simulation.is_cluster_down = false;
+  simulation.settle();
+  EXPECT_THAT(simulation.sent_lines(), testing::ElementsAre(0, 1, 2));
+}
+
+INSTANTIATE_TEST_SUITE_P(All, CopiedBacklog,
+                         testing::Values(Rotation::kCopyTruncate, Rotation::kCopyTruncateCompress));
 
 class DoubleRotation : public testing::TestWithParam<Backlog> {};
 
@@ -405,7 +451,8 @@ TEST(InterleavedTruncation, HashesBelongToTheContentThatWasRead) {
 }
 
 INSTANTIATE_TEST_SUITE_P(All, InterleavedRotation,
-                         testing::Values(Rotation::kRename, Rotation::kCopyTruncate));
+                         testing::Values(Rotation::kRename, Rotation::kCopyTruncate,
+                                         Rotation::kCopyTruncateCompress));
 
 // With a coarse clock, a second change may leave the modification time of a directory as it is. The
 // agent may then be descheduled, so the time at the end of the listing proves nothing.
