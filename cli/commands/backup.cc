@@ -591,7 +591,7 @@ Result<ExitCode> run_backup_resume_expiry(Terminal& terminal, const BackupDelete
   if (!options.yes) {
     TRY(confirm(terminal,
                 "This gives up the offloaded records of every copy of the cluster, except the one "
-                "that makes the next backup",
+                "that made the newest backup",
                 options.cluster));
   }
   TRY(repository.resolve_fork());

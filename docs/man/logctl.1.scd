@@ -773,7 +773,8 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	location, they have no other copy, and *--including-tier* is required.
 *backups resume-expiry* _URL_ _CLUSTER_ [*-y*, *--yes*]
 	Let backups expire again after a clone or a rolled-back copy of a cluster with tiered streams has
-	used the location. Only the copy that makes the next backup keeps its offloaded records.
+	used the location. Only the copy that made the newest backup keeps its offloaded records, so first
+	stop the others and make a backup.
 
 # ENVIRONMENT
 

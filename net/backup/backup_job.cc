@@ -299,7 +299,10 @@ Result<void> BackupJob::detect_fork() {
     TRY_ASSIGN(missed, has_missed(newest_));
     if (!missed) return {};
     TRY_ASSIGN(resolved, repository_.resolved_backups());
-    if (resolved.contains(newest_name_)) return {};
+    // The operator has chosen the history of the newest backup, so it still counts. But one with
+    // another signer and a time in the future stays the newest, and would stop expiry for good.
+    const bool stays_newest = backup_name_time(newest_) > std::max(moment_, last_order_);
+    if (stays_newest && resolved.contains(newest_name_)) return {};
     TRY(repository_.mark_forked());
   }
   outcome_.warnings.push_back(repository_.fork_warning());

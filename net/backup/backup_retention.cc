@@ -82,6 +82,12 @@ class Expiry {
     return false;
   }
 
+  // True if the backup may be from a history that the operator has given up. The last one before
+  // that decision is from the chosen history, unless it is dated in the future.
+  [[nodiscard]] bool is_given_up(const std::string& name) const {
+    return resolved_.contains(name) && (name != *resolved_.rbegin() || name > newest_);
+  }
+
   // Marks the tier as forked, and fails, if this backup and one from an earlier call are from
   // different histories. The jobs miss that if they run at once, or if their clocks differ.
   //
@@ -89,7 +95,7 @@ class Expiry {
   // one history the periods from version to cutoff therefore never overlap, even if jobs run
   // concurrently or clocks are wrong. A rollback looks like a clone that has stopped.
   Result<void> check_single_history(const std::string& name, const schema::BackupRecord& backup) {
-    if (!newest_record_.published() || !backup.published() || resolved_.contains(name)) return {};
+    if (!newest_record_.published() || !backup.published() || is_given_up(name)) return {};
     for (const schema::GroupBackup& group : backup.groups()) {
       if (!group.has_list() || !group.missing().empty()) continue;
       const auto list = repository_.list(group);

@@ -406,8 +406,7 @@ std::string BackupRepository::fork_warning() const {
   return fmt::format(
       "nothing expires, because another cluster with this identity has written to this location, "
       "or this one was rolled back or recovered from a lost quorum; once only one of them is "
-      "needed, run 'logctl backups "
-      "resume-expiry URL {}'",
+      "needed, stop the other, make a backup, and run 'logctl backups resume-expiry URL {}'",
       cluster_);
 }
 

@@ -118,10 +118,10 @@ class BackupRepository {
   // of its disks. Neither knows what the other needs, so nothing expires until resolve_fork().
   [[nodiscard]] Result<bool> is_forked();
   [[nodiscard]] Result<void> mark_forked();
-  // Records the operator's word that only one history remains in use.
+  // Records the operator's word that only the history of the newest backup remains in use.
   [[nodiscard]] Result<void> resolve_fork();
-  // Returns the backups that existed at the last resolve_fork(). They are no sign of a new fork,
-  // unless the metadata has been recovered from a lost quorum since.
+  // Returns the backups that existed at the last resolve_fork(). Only the newest can reveal a new
+  // fork, unless the metadata has been recovered from a lost quorum since.
   [[nodiscard]] Result<std::set<std::string>> resolved_backups();
   // Tells the operator of a forked tier what to do.
   [[nodiscard]] std::string fork_warning() const;

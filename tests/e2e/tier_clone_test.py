@@ -77,6 +77,20 @@ class Clone(secrets_test.Case):
         self.original.run("backups", "create", self.store)
         self.assertIn(WARNING, self.back_up(self.clone))
 
+    def test_resuming_does_not_cover_a_later_rollback(self):
+        self.back_up(self.clone)
+        self.clone.stop()
+        self.offload_while_backing_up(self.original)
+        self.assertIn(WARNING, self.back_up(self.original))
+        self.original.stop()
+        cluster = next(self.store.glob("*/data")).parent.name
+        self.original.logctl("backups", "resume-expiry", self.store, cluster, "--yes")
+        backups = set(self.store.glob("*/backups/2*"))
+        self.assertTrue(self.clone.start())
+        message = self.back_up(self.clone, "--retention", "1ms")
+        self.assertLess(backups, set(self.store.glob("*/backups/2*")), message)
+        self.assertIn(WARNING, message)
+
 
 class Recovery(secrets_test.Case):
     def test_backups_of_a_forgotten_stream_do_not_expire(self):

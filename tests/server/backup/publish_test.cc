@@ -25,6 +25,7 @@
 #include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/tls/cluster_keys.h"
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
@@ -220,6 +221,28 @@ TEST_F(PublishTest, TwoBackupsOfOneVersionStopExpiryHoweverOldTheyAre) {
   const net::BackupResult made = back_up();
   EXPECT_FALSE(net::expire_backups(own, made.name, kDay, made.listed_before));
   EXPECT_TRUE(own.is_forked().value());
+  ASSERT_TRUE(own.resolve_fork());
+  expect_intact();
+}
+
+TEST_F(PublishTest, TwinOfTheChosenBackupStopsExpiryAgain) {
+  schema::BackupRecord twin = back_up().backup;
+  auto own = repository();
+  ASSERT_TRUE(own.resolve_fork());
+  twin.set_cutoff_us(twin.cutoff_us() + 1);
+  const auto name = own.put_backup(twin, [this](const auto& it) { return reader.sign(it); });
+  EXPECT_FALSE(net::expire_backups(own, name.value(), kDay));
+  EXPECT_TRUE(own.is_forked().value());
+}
+
+TEST_F(PublishTest, ExpiryResumesDespiteAForeignBackupFromTheFuture) {
+  schema::BackupRecord foreign = back_up().backup;
+  const auto keys = net::ClusterKeys::derive(std::string(64, 'f')).value();
+  foreign.set_cluster_key(keys->public_key());
+  foreign.set_cutoff_us(to_micros(wall_time(foreign.cutoff_us()) + 365 * kDay));
+  auto own = repository();
+  ASSERT_TRUE(own.put_backup(foreign, [&](const auto& it) { return keys->sign_backup(it); }));
+  EXPECT_THAT(back_up().warnings, ::testing::Contains(own.fork_warning()));
   ASSERT_TRUE(own.resolve_fork());
   expect_intact();
 }
