@@ -16,6 +16,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include "net/backup/backup_retention.h"
 #include "net/backup/bundle.h"
 #include "net/backup/cluster_reader.h"
 #include "net/backup/compaction_pauses.h"
@@ -172,6 +173,7 @@ class BackupJob {
   // Names of bundles of earlier backups that the store no longer has.
   std::set<std::string> lost_;
   int attempt_ = 1;
+  bool had_tier_marker_ = false;
   // Why the store cannot be the tier.
   Result<void> probed_;
   std::map<std::uint64_t, std::string> stream_names_;
@@ -193,6 +195,7 @@ Result<void> BackupJob::locate_tier() {
   outcome_.backup.set_format(kFirstBackupFormat);
   if (info_.feature_level < kTieringLevel) return {};
   TRY_ASSIGN(marked, repository_.has_tier_marker());
+  had_tier_marker_ = marked;
   if (!marked && !info_.has_tiered_streams) return {};
   outcome_.backup.set_format(kBackupFormat);
   // The listing must precede the reading of the tier versions. An object in it that this backup
@@ -881,7 +884,7 @@ Result<void> BackupJob::copy_metadata() {
   backup.set_streams(static_cast<std::uint32_t>(stream_names_.size()));
   backup.add_groups()->set_group(kMetaGroup.value());
   *backup.mutable_groups(0)->mutable_state() = state;
-  return {};
+  return stop_expiry_if_recovered(repository_, backup, metadata.state, had_tier_marker_);
 }
 
 Result<void> BackupJob::omit_streams(const std::set<StreamId>& deleted) {

@@ -7,7 +7,6 @@
 #include <functional>
 #include <map>
 #include <optional>
-#include <ranges>
 #include <set>
 #include <string>
 #include <utility>
@@ -112,55 +111,11 @@ class Expiry {
     return {};
   }
 
-  Result<std::uint64_t> recovery_of(const schema::BackupRecord& backup) {
-    if (backup.groups().empty()) return fail(Errc::kCorrupt, "a backup has no metadata");
-    TRY_ASSIGN(metadata, repository_.state(backup.groups(0)));
-    return recovery_in(metadata);
-  }
-
-  // True if the operator has resumed expiry after the newest recovery, and so has accepted what it
-  // forgot. One of the backups that existed then must show that recovery.
-  Result<bool> is_recovery_accepted() {
-    for (const std::string& name : std::views::reverse(resolved_)) {
-      const auto backup = repository_.backup(name);
-      const auto recovery = backup ? recovery_of(*backup) : std::unexpected(backup.error());
-      if (!recovery && !is_corruption(recovery.error())) return std::unexpected(recovery.error());
-      if (recovery && *recovery == newest_recovery_) return true;
-    }
-    return false;
-  }
-
-  // Marks the tier as forked, and fails, if the metadata was recovered from a lost quorum since
-  // this backup. It may have forgotten a stream, a group or a longer retention. The data groups
-  // then delete offloaded records like any others, so their tier versions show nothing.
-  Result<void> check_same_recovery(const std::string& name, const schema::BackupRecord& backup) {
-    if (!newest_record_.published() || !backup.published()) return {};
-    if (recovery_accepted_ && resolved_.contains(name)) return {};
-    if (!newest_recovery_) {
-      TRY_ASSIGN(newest, recovery_of(newest_record_));
-      newest_recovery_ = newest;
-    }
-    const auto recovery = recovery_of(backup);
-    if (!recovery && !is_corruption(recovery.error())) return std::unexpected(recovery.error());
-    // A backup without readable metadata cannot be restored.
-    if (!recovery || *recovery == newest_recovery_) return {};
-    if (resolved_.contains(name)) {
-      TRY_ASSIGN(accepted, is_recovery_accepted());
-      recovery_accepted_ = accepted;
-      if (accepted) return {};
-    }
-    TRY(repository_.mark_forked());
-    return fail(Errc::kOtherHistory, repository_.fork_warning());
-  }
-
   // Checks a backup other than the newest, and returns whether it is from before `limit`.
   Result<bool> has_expired(const std::string& name, const schema::BackupRecord& backup,
                            WallTime limit) {
     TRY(check_single_history(name, backup));
-    // The metadata can take megabytes, so it is read only when the backup is about to be deleted.
-    if (backup_start_time(backup) >= limit) return false;
-    TRY(check_same_recovery(name, backup));
-    return true;
+    return backup_start_time(backup) < limit;
   }
 
   Result<void> remove_backups_before(WallTime limit) {
@@ -290,13 +245,18 @@ class Expiry {
   // The periods that check_single_history() has seen for each group, in microseconds.
   std::map<std::uint32_t, std::map<std::int64_t, std::int64_t>> versions_by_cutoff_;
   std::set<std::string> resolved_;
-  std::optional<std::uint64_t> newest_recovery_;
-  bool recovery_accepted_ = false;
   std::set<std::string> unneeded_;
   // The hashes of the lists and sublists whose objects are kept.
   std::set<std::string> lists_read_;
   Expired expired_;
 };
+
+Result<std::uint64_t> recovery_of(BackupRepository& repository,
+                                  const schema::BackupRecord& backup) {
+  if (backup.groups().empty()) return fail(Errc::kCorrupt, "a backup has no metadata");
+  TRY_ASSIGN(metadata, repository.state(backup.groups(0)));
+  return recovery_in(metadata);
+}
 
 }  // namespace
 
@@ -324,6 +284,26 @@ Result<BackupAges> read_ages(BackupRepository& repository) {
     break;
   }
   return ages;
+}
+
+Result<void> stop_expiry_if_recovered(BackupRepository& repository,
+                                      const schema::BackupRecord& next,
+                                      const schema::GroupState& metadata, bool had_tier_marker) {
+  if (!next.published()) return {};
+  TRY_ASSIGN(recovery, recovery_in(metadata));
+  if (recovery == 0) return {};
+  TRY_ASSIGN(names, repository.backups());
+  for (const std::string& name : names) {
+    const auto backup = repository.backup(name);
+    // One from the future would stay the newest, and stop expiry again after each backup.
+    if (backup && (!backup->published() || backup_name_time(*backup) > backup_name_time(next)))
+      continue;
+    const auto known = backup ? recovery_of(repository, *backup) : std::unexpected(backup.error());
+    if (known) return *known == recovery ? Result<void>() : repository.mark_forked();
+    if (!is_corruption(known.error())) return std::unexpected(known.error());
+  }
+  // An interrupted backup may have published records before the recovery.
+  return had_tier_marker ? repository.mark_forked() : Result<void>();
 }
 
 Result<Expired> expire_backups(BackupRepository& repository, const std::string& newest,

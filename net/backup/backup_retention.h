@@ -14,6 +14,7 @@
 #include <string>
 
 #include "net/backup/repository.h"
+#include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/object/object_store.h"
@@ -36,6 +37,17 @@ struct BackupAges {
 // Finds the newest backups in the repository. Ignores backups whose signer the repository's keys do
 // not accept, so that a forged backup cannot postpone the next one.
 [[nodiscard]] Result<BackupAges> read_ages(BackupRepository& repository);
+
+// Marks the tier as forked if `metadata` was recovered from a lost quorum since the last published
+// backup. It may have forgotten a stream, a group or a longer retention. The data groups then
+// delete offloaded records like any others, so their tier versions show nothing.
+//
+// Must be called before the backup `next`, which has that metadata, is written. `had_tier_marker`
+// says whether the marker preceded that backup. Fails if the store does.
+[[nodiscard]] Result<void> stop_expiry_if_recovered(BackupRepository& repository,
+                                                    const schema::BackupRecord& next,
+                                                    const schema::GroupState& metadata,
+                                                    bool had_tier_marker);
 
 // Counts what expire_backups() or remove_backups() has deleted.
 struct Expired {

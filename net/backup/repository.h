@@ -121,7 +121,7 @@ class BackupRepository {
   // Records the operator's word that only the history of the newest backup remains in use.
   [[nodiscard]] Result<void> resolve_fork();
   // Returns the backups that existed at the last resolve_fork(). Only the newest can reveal a new
-  // fork, unless the metadata has been recovered from a lost quorum since.
+  // fork.
   [[nodiscard]] Result<std::set<std::string>> resolved_backups();
   // Tells the operator of a forked tier what to do.
   [[nodiscard]] std::string fork_warning() const;

@@ -99,7 +99,10 @@ class Recovery(secrets_test.Case):
     def test_resuming_does_not_cover_a_later_recovery(self):
         self.check_forgotten_stream(resumed=True)
 
-    def check_forgotten_stream(self, resumed):
+    def test_objects_of_an_interrupted_backup_do_not_expire(self):
+        self.check_forgotten_stream(resumed=False, interrupted=True)
+
+    def check_forgotten_stream(self, resumed, interrupted=False):
         store = self.directory / "store"
         store.mkdir()
         survivor, *lost = self.start_three("--backup-url", store)
@@ -119,6 +122,12 @@ class Recovery(secrets_test.Case):
         if resumed:
             (directory / "backups/forked").touch()
             survivor.logctl(*resume)
+        if interrupted:
+            for path in store.glob("*/backups/2*"):
+                path.unlink()
+        objects = {path for path in store.glob("*/data/*") if not path.suffix}
+        for path in objects:
+            os.utime(path, (1, 1))
         # The survivor lags only in group 0, so it has every publication.
         for part in ("state", "groups/0", "snapshots/0"):
             shutil.rmtree(survivor.data / part)
@@ -134,6 +143,7 @@ class Recovery(secrets_test.Case):
         expire = "backups", "create", store, "--retention", "1ms"
         message = wait_for(lambda: (done := survivor.run(*expire)).returncode == 0 and done, survivor.log).stderr
         self.assertLess(backups, set(store.glob("*/backups/2*")), message)
+        self.assertLess(objects, set(store.glob("*/data/*")), message)
         self.assertIn(WARNING, message)
         survivor.logctl(*resume)
         for _ in range(2):
