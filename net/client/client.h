@@ -403,7 +403,7 @@ class Tail {
   // follow ends with kTimeout if nothing arrives for ClientOptions::request_timeout.
   virtual Result<Item> next(std::chrono::milliseconds wait) = 0;
   // Returns the current position as one line of text without spaces. A tail started from it resumes
-  // after the last record returned by next().
+  // after the last record returned by next(). Until next() is called, this is the start position.
   [[nodiscard]] virtual std::string cursor() const = 0;
   // Like cursor(), but small enough for a URL and cheap to compute, however many shards are read.
   // Above 256 shards it is a position in append time, with weaker checks (docs/client.md).

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <semaphore>
 #include <string>
 #include <utility>
 #include <vector>
@@ -59,6 +60,21 @@ TEST_F(ConsumerCursorTest, LoadsCommittedPositionsOfRequestedStreams) {
   // Another reader of the group leaves the offsets in other shards alone.
   ASSERT_TRUE(ConsumerCursor(*client_, "g").commit(in_app("0=8")));
   EXPECT_EQ(stored({"app", "web"}), in_app("0=8,1=0") + ";" + web + ":0=3");
+}
+
+TEST_F(ConsumerCursorTest, CursorStaysAtStartUntilTailIsRead) {
+  const std::string shard = "v2:" + create("web", 1) + ":0=";
+  ASSERT_TRUE(client_->append_wait("web", {}));
+  const auto replies = std::make_shared<std::counting_semaphore<>>(0);
+  const auto tail = client_->tail({.streams = {"web"},
+                                   .start = {.kind = TailStart::Kind::kEarliest},
+                                   .query = "absent",
+                                   .on_search = [replies](const auto&) { replies->release(); }});
+  ASSERT_TRUE(tail);
+  ASSERT_TRUE(replies->try_acquire_for(std::chrono::seconds(60)));
+  EXPECT_EQ((*tail)->cursor(), shard + "0");
+  ASSERT_TRUE((*tail)->next(std::chrono::seconds(60)));
+  EXPECT_THAT((*tail)->cursor(), HasSubstr(shard + "1"));
 }
 
 TEST_F(ConsumerCursorTest, UnchangedCursorIsCommittedOnlyToRenewIt) {

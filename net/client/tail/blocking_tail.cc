@@ -95,7 +95,8 @@ Result<Tail::Item> BlockingTail::next(std::chrono::milliseconds wait) {
 
 std::string BlockingTail::cursor() const {
   const MutexLock lock(state_->mutex);
-  return state_->core.cursor();
+  // The client's thread is already searching when Client::tail() returns.
+  return state_->reading ? state_->core.cursor() : state_->core.consumed_cursor();
 }
 
 std::string BlockingTail::short_cursor() const {

@@ -473,7 +473,11 @@ TailPosition TailReader::resume_position(const TailShard& shard) const {
   return taken ? shard.tail_position() : shard.resume_from();
 }
 
-std::string TailReader::cursor() const {
+std::string TailReader::cursor() const { return offset_cursor(/*passes_filtered=*/true); }
+
+std::string TailReader::consumed_cursor() const { return offset_cursor(/*passes_filtered=*/false); }
+
+std::string TailReader::offset_cursor(bool passes_filtered) const {
   if (phase_ != Phase::kReading) {
     return cursor_ ? options_.tail.start.cursor : std::string();
   }
@@ -482,7 +486,8 @@ std::string TailReader::cursor() const {
     // A scan does not tell the offsets of the shards that it has finished. Those of the other
     // shards still show the progress.
     if (scan_ && shard.end() == Offset(0)) continue;
-    positions.emplace_hint(positions.end(), shard.key(), resume_position(shard));
+    positions.emplace_hint(positions.end(), shard.key(),
+                           passes_filtered ? resume_position(shard) : shard.tail_position());
   }
   return format_cursor(positions);
 }

@@ -124,6 +124,9 @@ class TailReader {
 
   // Returns the position after the last returned record, with one offset per shard.
   [[nodiscard]] std::string cursor() const;
+  // Like cursor(), but replies without a match do not advance it. Until next() is called, it is
+  // therefore the start position.
+  [[nodiscard]] std::string consumed_cursor() const;
   // Like cursor(), but holds append times instead of offsets if the tail has more than
   // Options::offset_cursor_shards_max shards.
   [[nodiscard]] std::string short_cursor() const;
@@ -236,6 +239,7 @@ class TailReader {
   [[nodiscard]] MergeStep next_step() const;
   // Where a cursor continues in the shard.
   [[nodiscard]] TailPosition resume_position(const TailShard& shard) const;
+  [[nodiscard]] std::string offset_cursor(bool passes_filtered) const;
   // For kLast: searches the next window.
   void search_last(MonotonicTime now);
   [[nodiscard]] Result<void> count_batch(TailShard& shard);
