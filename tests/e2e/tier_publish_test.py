@@ -129,6 +129,8 @@ class UndoneDeletion(secrets_test.Case):
         group = first_shard("tiered")["group"]
         if first_shard("kept")["group"] != group:
             node.logctl("shards", "move", "kept/0", "--to", str(group))
+        # The first scheduled backup must not fall between the appends, which would put them in separate bundles.
+        wait_for(lambda: " stored in " in node.log(), node.log)
         # A backup would rewrite their bundle if most of it were deleted.
         node.logctl("append", "kept", stdin=LINES)
         node.logctl("append", "tiered", stdin="old\n")
