@@ -453,12 +453,11 @@ TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
   EXPECT_EQ(trial.cluster.status_of(trial.away, kData).corruption, "");
 
   // The replica's state still lists the freed records, so a lookup by time must not skip them.
+  // Their times are unknown here, which leaves the lookup to the leader.
   wire::Request lookup;
   lookup.mutable_offsets()->set_stream(trial.stream);
   lookup.mutable_offsets()->set_at_us(1);
-  const auto found = trial.cluster.call(trial.away, lookup);
-  ASSERT_TRUE(found && found->response.offsets().has_offset());
-  EXPECT_EQ(found->response.offsets().offset(), 0U);
+  EXPECT_EQ(testing::code_of(trial.cluster.call(trial.away, lookup)), Errc::kNotLeader);
 
   // A read of the freed records finds no corruption, even if the replica leads when it ends.
   testing::SimNode& node = trial.cluster.node(trial.away);
