@@ -287,6 +287,9 @@ bool TieredGroupBackup::take_budget(const schema::BundleRecord& bundle, bool is_
     return false;
   }
   budget -= std::min(budget, live_bytes(bundle));
+  // This makes copy() save the revised list of an independent copy. Otherwise each attempt would
+  // repeat the rewrites of all earlier ones, and be more likely to be overtaken.
+  if (tier_.version < WallTime()) ++bundles_since_saved_;
   return true;
 }
 

@@ -400,6 +400,25 @@ TEST_F(PublishTest, IndependentCopyResumesAfterTheGroupsThatItHasFinished) {
   expect_verified(*other);
 }
 
+TEST_F(PublishTest, IndependentCopyDoesNotRepeatItsRewrites) {
+  offload();
+  back_up(other.get());
+  erase(1, 1);
+  other->fault = [](MemoryStore::Call call, const std::string& name) {
+    return call == MemoryStore::Call::kPut && name.contains("/backups/")
+               ? MemoryStore::Fault::kFails
+               : MemoryStore::Fault::kNone;
+  };
+  ASSERT_NE(failure_in(*other), "");
+  other->fault = nullptr;
+  // A later erasure still rewrites its own bundle.
+  erase(7, 1);
+  const net::BackupResult copy = back_up(other.get());
+  EXPECT_TRUE(copy.complete());
+  EXPECT_EQ(copy.copied.records_done, 2U);
+  expect_verified(*other);
+}
+
 TEST_F(PublishTest, AcceptedLossCannotReplaceAnIndependentCopy) {
   offload();
   ASSERT_TRUE(back_up(other.get()).complete());
