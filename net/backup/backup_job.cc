@@ -135,7 +135,8 @@ class BackupJob {
   void confirm(schema::BundleList& list);
   [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
   [[nodiscard]] Result<RaftGroupBackup::Copied> copy_records(GroupId group, const Source& source,
-                                                             const RaftGroupBackup::Last& known);
+                                                             const RaftGroupBackup::Last& known,
+                                                             bool checkpoints = true);
   // Calls copy_records(), and again if the earlier backups do not match the group.
   [[nodiscard]] Result<RaftGroupBackup::Copied> copy_matching(GroupId group, const Source& source);
   // The fallback for an unreadable group: returns its part of the last backup.
@@ -473,22 +474,18 @@ void BackupJob::copy_in_full(GroupId group, const Error& why) {
                   publishes() ? "continues from its tier" : "is copied in full", why.message()));
 }
 
-void add_names_if_intact(const schema::BundleRecord& bundle, std::set<std::string>& names) {
-  if (bundle.damaged()) return;
-  for (const schema::ObjectName& object : objects_of(bundle))
-    names.insert(BackupRepository::name_of(object));
-}
-
 RaftGroupBackup::Last BackupJob::known_of(GroupId group, const Source& source) {
   RaftGroupBackup::Last known;
   if (source.last) {
     if (auto list = repository_.list(*source.last)) {
       known = {.list = *std::move(list), .state = source.last_state};
-      for (const schema::BundleRecord& bundle : known.list.bundles())
-        add_names_if_intact(bundle, last_bundles_);
     } else {
       copy_in_full(group, list.error());
     }
+  }
+  for (const schema::BundleRecord& bundle : known.list.bundles()) {
+    for (const schema::ObjectName& object : objects_of(bundle))
+      if (!bundle.damaged()) last_bundles_.insert(BackupRepository::name_of(object));
   }
   if (publishes()) {
     // The last backup may name objects that are being deleted. Only its hash chains are of use.
@@ -504,6 +501,8 @@ RaftGroupBackup::Last BackupJob::known_of(GroupId group, const Source& source) {
 
 void BackupJob::resume(const Source& source, RaftGroupBackup::Last& known) {
   for (const std::string& name : source.open) {
+    // The objects of an old checkpoint may have expired, unlike those that they have replaced.
+    if (source.last && superseded_.contains(name)) continue;
     const auto open = repository_.open_backup(name);
     if (!open || open->lists_size() != 1) continue;
     if (open->cluster_key() != info_.key || open->key_id() != repository_.keys().writing_id())
@@ -665,7 +664,8 @@ void BackupJob::count_records() {
 }
 
 Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Source& source,
-                                                        const RaftGroupBackup::Last& known) {
+                                                        const RaftGroupBackup::Last& known,
+                                                        bool checkpoints) {
   const auto progress = [this](std::uint64_t records, std::uint64_t bytes) -> Result<void> {
     if (ended_) return std::unexpected(*ended_);
     pauses_.on_reply();
@@ -677,7 +677,8 @@ Result<RaftGroupBackup::Copied> BackupJob::copy_records(GroupId group, const Sou
     if (!wanted) ended_ = wanted.error();
     return wanted;
   };
-  const auto keep = [this, group](const schema::BundleList& list) {
+  const auto keep = [this, group, checkpoints](const schema::BundleList& list) -> Result<void> {
+    if (!checkpoints) return {};
     schema::OpenBackup open;
     *open.add_lists() = list;
     const std::string name = fmt::format("{}-{}", backup_time(moment_), group.value());
@@ -765,9 +766,10 @@ Result<RaftGroupBackup::Copied> BackupJob::copy_matching(GroupId group, const So
                            .is_published = true});
   }
   if (copied && !copied->missing.empty() && !copied->overtaken && !ended_ && !publishes()) {
-    // Deleted records reappear if the log was rolled back to an earlier state.
+    // Deleted records reappear if the log was rolled back to an earlier state. This copy may be
+    // rejected below, so the next backup must not resume it.
     Damage damage = source.damage;
-    auto whole = copy_records(group, source, {});
+    auto whole = copy_records(group, source, {}, /*checkpoints=*/false);
     if (whole && whole->missing.empty()) {
       copy_in_full(group,
                    Error(Errc::kOtherHistory, "it has old records that the last backup lacks"));

@@ -378,7 +378,8 @@ Result<RaftGroupBackup::Copied> RaftGroupBackup::copy(const Last& last,
   if (!last.is_published) TRY(check_newest_batch(last.list));
   TRY(extend(last.list, now, moment));
   TRY(check_history());
-  if (bundles_since_saved_ > 0) TRY(deps_.keep(list_));
+  // A backup that resumes this list would not repeat the warnings.
+  if (bundles_since_saved_ > 0 && warnings_.empty()) TRY(deps_.keep(list_));
   Copied copied{
       .list = std::move(list_), .state = now, .missing = {}, .overtaken = false, .warnings = {}};
   TRY(settle(copied));

@@ -34,6 +34,7 @@
 #include "raft/base/types.h"
 #include "server/backup/backup_tier_store.h"
 #include "server/group/tier_cache.h"
+#include "storage/object/object_store.h"
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_node.h"
 
@@ -164,6 +165,15 @@ class PublishTest : public ClusterTest {
     const auto checked = net::verify_backups(in, [](const auto&) { return Result<void>(); },
                                              {.encryption = options.keys});
     EXPECT_THAT(checked.value().corruption, ::testing::IsEmpty());
+  }
+  void interrupt_independent_copy() {
+    other->fault = [](MemoryStore::Call call, const std::string& name) {
+      return call == MemoryStore::Call::kPut && name.contains("/backups/")
+                 ? MemoryStore::Fault::kFails
+                 : MemoryStore::Fault::kNone;
+    };
+    ASSERT_NE(failure_in(*other), "");
+    other->fault = nullptr;
   }
   void interrupt_after_copy() {
     auto interrupted = options;
@@ -386,13 +396,7 @@ TEST_F(PublishTest, IndependentCopyHasOffloadedRecords) {
 
 TEST_F(PublishTest, IndependentCopyResumesAfterTheGroupsThatItHasFinished) {
   offload();
-  other->fault = [](MemoryStore::Call call, const std::string& name) {
-    return call == MemoryStore::Call::kPut && name.contains("/backups/")
-               ? MemoryStore::Fault::kFails
-               : MemoryStore::Fault::kNone;
-  };
-  ASSERT_NE(failure_in(*other), "");
-  other->fault = nullptr;
+  interrupt_independent_copy();
   append_batches(3);
   const net::BackupResult copy = back_up(other.get());
   EXPECT_TRUE(copy.complete());
@@ -404,19 +408,21 @@ TEST_F(PublishTest, IndependentCopyDoesNotRepeatItsRewrites) {
   offload();
   back_up(other.get());
   erase(1, 1);
-  other->fault = [](MemoryStore::Call call, const std::string& name) {
-    return call == MemoryStore::Call::kPut && name.contains("/backups/")
-               ? MemoryStore::Fault::kFails
-               : MemoryStore::Fault::kNone;
-  };
-  ASSERT_NE(failure_in(*other), "");
-  other->fault = nullptr;
+  interrupt_independent_copy();
   // A later erasure still rewrites its own bundle.
   erase(7, 1);
   const net::BackupResult copy = back_up(other.get());
   EXPECT_TRUE(copy.complete());
   EXPECT_EQ(copy.copied.records_done, 2U);
   expect_verified(*other);
+}
+
+TEST_F(PublishTest, ExpiredCheckpointDoesNotDisplaceTheLastBackup) {
+  back_up(other.get());
+  append_batches(3);
+  interrupt_independent_copy();
+  other->clock += storage::kUnfinishedExpiry + kHour;
+  EXPECT_EQ(back_up(other.get()).copied.records_done, 3U);
 }
 
 TEST_F(PublishTest, AcceptedLossCannotReplaceAnIndependentCopy) {
@@ -504,6 +510,9 @@ TEST_F(PublishTest, IndependentCopyKeepsWhatOnlyTheTierHasLost) {
   store->erase(path_of(bundles()[7].object()));
   options.accepted_losses = back_up().losses;
   ASSERT_EQ(missing_after_backup(), "");
+  // This also tries a full copy, which lacks more records, and so must not be resumed.
+  options.accepted_losses.reset();
+  interrupt_independent_copy();
   options.accepted_losses = back_up(other.get()).losses;
   EXPECT_EQ(options.accepted_losses->size(), 1U);
   EXPECT_TRUE(back_up(other.get()).complete());
