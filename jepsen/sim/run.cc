@@ -277,6 +277,9 @@ class Run final : public NodeObserver {
       return late("not every shard takes appends after everything was healed");
     }
     faults_->release();
+    if (!steps(MonotonicTime::max(), [this] { return workload_->kafka_idle(); })) {
+      return late("the Kafka clients have stopped before they settled");
+    }
     if (!steps(world_.now() + kDrainMax, [this] { return workload_->idle(); })) {
       return late("an append has neither a reply nor a deadline");
     }

@@ -1,5 +1,6 @@
 #include "jepsen/sim/kafka/kafka_workload.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -36,9 +37,10 @@ constexpr Duration kConsumerPollMax = 150 * kMillisecond;
 constexpr Duration kConsumerSeekMax = kSecond;
 // How long the clients continue after the faults if the cluster may not recover.
 constexpr Duration kKafkaLinger = 5 * kSecond;
-// Shorter than the time that a run waits for open requests. A consumer of a tier with tiny
-// bundles reads only about 65 records per second from a partition.
-constexpr Duration kKafkaSettleMax = 55 * kSecond;
+// How long the clients may take to settle, not counting the consumer's pauses between fetches that
+// make progress. No fixed time covers those: a fetch ends with its bundle, and a simulated tier can
+// have hundreds of bundles with a few records each.
+constexpr Duration kKafkaSettleMax = 40 * kSecond;
 
 std::string describe_stored(const schema::ConsumerMembers& group,
                             const schema::ConsumerMember& member) {
@@ -144,7 +146,15 @@ void KafkaWorkload::check_settled() {
     // age notes that follow offset commits would displace its trims forever.
     return finish();
   }
-  if (workload_.world_.now() < *settle_from_ + kKafkaSettleMax) return;
+  std::uint64_t progress = 0;
+  for (const auto& [partition, end] : ends_) {
+    progress += std::min(fetcher_.position(partition).value_or(Offset()), end).value();
+  }
+  if (progress > progress_max_) {
+    progress_max_ = progress;
+    extension_ += kConsumerPollMax;
+  }
+  if (workload_.world_.now() < *settle_from_ + kKafkaSettleMax + extension_) return;
   workload_.world_.violate(Verdict::kLiveness, "everything is healed, but " + left);
 }
 

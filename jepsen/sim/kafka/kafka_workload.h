@@ -68,6 +68,10 @@ class KafkaWorkload {
   std::optional<MonotonicTime> settle_from_;
   // While settling: the partitions of the history, and the offsets up to which they must be read.
   std::map<TopicPartition, Offset> ends_;
+  // The highest sum of the consumer's positions up to those offsets, and the time that its
+  // increases have added to the deadline.
+  std::uint64_t progress_max_ = 0;
+  Duration extension_ = Duration::zero();
   // The encoded members that each node has applied last.
   std::map<HostNumber, std::string> applied_members_;
 };

@@ -171,8 +171,9 @@ void Workload::settle() {
   for (const auto& resuming_reader : resuming_readers_) resuming_reader->settle();
 }
 
+bool Workload::kafka_idle() const { return !kafka_ || kafka_->idle(); }
+
 bool Workload::idle() const {
-  if (kafka_ && !kafka_->idle()) return false;
   return std::ranges::all_of(users_, [](const auto& user) { return user->idle(); }) &&
          std::ranges::all_of(trim_workloads_, [](const auto& stream) { return stream->idle(); }) &&
          (!retention_workload_ || retention_workload_->idle()) &&

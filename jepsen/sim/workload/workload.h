@@ -135,6 +135,9 @@ class Workload {
   // Tests that the cluster is available: every user appends once to every shard. Calls `done` when
   // all appends are acknowledged.
   void probe(std::function<void()> done);
+  // False from the end of probe() until the Kafka clients have settled. They report a violation if
+  // that takes too long.
+  [[nodiscard]] bool kafka_idle() const;
   // True if every append has its outcome.
   [[nodiscard]] bool idle() const;
   // Records the outcome of every pending append as unknown in the history. Call it at the end of
