@@ -171,20 +171,18 @@ class UserTail final : public Tail {
   std::chrono::steady_clock::time_point check_at_;
 };
 
-// Waits briefly until this node has every earlier change of the metadata. False if it may lack one.
-bool confirm_metadata(const Router& router) {
-  constexpr Duration kWaitMax = 200 * kMillisecond;
+}  // namespace
+
+bool confirm_metadata(const Router& router, Duration wait_max) {
   // Shared, because the reply may arrive after the wait has ended.
   const auto reply = std::make_shared<std::promise<bool>>();
   auto future = reply->get_future();
-  router.on_meta([reply, deadline = router.now().monotonic + kWaitMax](MetaGroup& meta) {
+  router.on_meta([reply, deadline = router.now().monotonic + wait_max](MetaGroup& meta) {
     meta.when_current(
         deadline, [reply](const Result<void>& current) { reply->set_value(current.has_value()); });
   });
-  return future.wait_for(kWaitMax) == std::future_status::ready && future.get();
+  return future.wait_for(wait_max) == std::future_status::ready && future.get();
 }
-
-}  // namespace
 
 Result<void> AuthorizedClient::check_append(std::string_view stream) {
   if (!writable_.empty() && writable_ == stream) return {};
@@ -259,7 +257,7 @@ Result<std::vector<StreamDescription>> AuthorizedClient::visible_streams() {
   listing_.clear();
   // Sending the list through a connection to this very node would cost more than many queries do.
   // A node that lags still sends the request, which waits longer and reports a stale list as such.
-  listed_locally_ = confirm_metadata(authenticator_.node().router);
+  listed_locally_ = confirm_metadata(authenticator_.node().router, 200 * kMillisecond);
   std::size_t listed = 0;
   const auto admit = [&](const StreamDescription& stream) {
     return admit_listed(stream, ++listed);

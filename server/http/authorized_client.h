@@ -25,8 +25,10 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/group/router.h"
 #include "server/http/authenticator.h"
 #include "server/http/query_watchdog.h"
 
@@ -109,5 +111,9 @@ class AuthorizedClient final : public net::AdminClient {
   // tolerated.
   std::string writable_;
 };
+
+// Blocks until this node has every earlier change of the metadata. False if it may still lack one
+// after `wait_max`. Must not be called on a reactor.
+[[nodiscard]] bool confirm_metadata(const Router& router, Duration wait_max);
 
 }  // namespace lignum::server::http

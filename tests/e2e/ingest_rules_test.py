@@ -487,6 +487,30 @@ class Cluster(RulesCase):
                 self.logctl("ingest-rules", "rm", f"{stream}-{number}")
             self.assertTrue(self.messages(stream) == [line for line in lines if not line.startswith("first")], stream)
 
+    def masked_key_status(self, stream, after_sending=lambda: None):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.last_port, timeout=50)) as connection:
+            connection.request("POST", f"/v1/streams/{stream}/records?key=card1", "value")
+            after_sending()
+            return connection.getresponse().status
+
+    def test_2_lagging_node_keeps_masked_keys_out_of_a_compacted_stream(self):
+        node = self.nodes[2]
+        self.last_port = node.port()
+        self.rule("keyed", "keyed-*", '| mask "card[0-9]+"')
+        self.wait_for_rule(node, "keyed")
+        self.addCleanup(node.process.send_signal, signal.SIGCONT)
+        # The request races with the metadata that the node has missed, so each case is repeated.
+        for change, attempt in itertools.product(["created", "replaced", "changed"], range(3)):
+            stream = f"keyed-{change}-{attempt}"
+            if change != "created":
+                wait_until(lambda: self.masked_key_status(stream) == 200, "a write to an ordinary stream")
+            node.process.send_signal(signal.SIGSTOP)
+            if change == "replaced":
+                self.logctl("streams", "delete", stream, "--yes")
+            self.logctl("streams", "set" if change == "changed" else "create", stream, "--config", "cleanup.policy=compact")
+            with self.subTest(stream):
+                self.assertIn(self.masked_key_status(stream, lambda: node.process.send_signal(signal.SIGCONT)), (400, 503))
+
     def test_2_restarted_node_waits_for_the_rule_that_it_missed(self):
         node = self.nodes[2]
         node.stop()

@@ -31,7 +31,9 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/http/authorized_client.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/http_server.h"
@@ -363,9 +365,18 @@ Result<std::shared_ptr<const ingest::IngestRules>> rules_for_request(const Handl
 // A mask makes different keys equal, so a compaction would delete all their values but one. Storing
 // the original keys instead would reveal what the rule hides.
 Result<void> check_keys_may_change(const HandlerContext& backend, const std::string& stream) {
+  // The shard's leader cannot tell a masked key from any other, so this check is the only one. The
+  // stream may just have been created, replaced or made compacted through another node.
+  const bool is_current = confirm_metadata(backend.node.router, 2 * kSecond);
   const auto table = backend.node.router.table();
   const net::StreamRoute* const route = table->find(stream);
-  if (route == nullptr || !requires_keys(*route)) return {};
+  if (!is_current || route == nullptr) {
+    return fail(Errc::kUnavailable,
+                fmt::format("an ingest rule hides the key of a record, and this node cannot tell "
+                            "whether stream '{}' is compacted; retry, or use another node",
+                            stream));
+  }
+  if (!requires_keys(*route)) return {};
   return fail(Errc::kInvalidArgument,
               fmt::format("an ingest rule hides the key of a record, but stream '{}' is compacted "
                           "by key; use other keys, or exclude the stream from the rule",
