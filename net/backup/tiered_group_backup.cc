@@ -131,7 +131,9 @@ Result<void> TieredGroupBackup::copy_new(WallTime moment) {
     }
     // An independent copy, whose version is negative, has no publication to continue from. Without
     // a final checkpoint, each attempt after a compaction would take longer than the previous one.
-    const bool is_final = tier_.version < WallTime() && reached == moment && unsaved > 0;
+    // As in copy(), it is omitted if the next attempt must repeat a warning.
+    const bool is_final =
+        tier_.version < WallTime() && reached == moment && unsaved > 0 && warnings_.empty();
     if (!is_final && unsaved < kSaveAfterBundles + saved / kSaveAfterFraction) continue;
     saved += std::exchange(unsaved, 0);
     TRY(close_sublist());

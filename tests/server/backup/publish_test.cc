@@ -32,10 +32,15 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
 #include "server/backup/backup_tier_store.h"
 #include "server/group/tier_cache.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/format/checksums.h"
+#include "storage/format/offset_set.h"
 #include "storage/object/object_store.h"
 #include "tests/server/cluster_fixture.h"
+#include "tests/server/dense_batch.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server::testing {
@@ -116,6 +121,22 @@ class PublishTest : public ClusterTest {
     request.mutable_erase()->add_offsets(first);
     request.mutable_erase()->add_offsets(count);
     ASSERT_FALSE(ask(request).error);
+  }
+  void append_dense_batch() {
+    ASSERT_EQ(code_of(cluster.call(cluster.leader(kData).value(), append_request(stream, 0),
+                                   make_dense_batch())),
+              Errc{});
+  }
+  // Erases a record, even if the rest of its batch no longer fits, as version 1.0.0 does.
+  void erase_unchecked(std::uint64_t offset) {
+    Entry entry;
+    entry.payload = encode_erase_records({.stream = StreamId(stream), .shard = ShardNumber(0)},
+                                         OffsetSet::decode({offset, 1}).value());
+    entry.header.kind = EntryKind::kCommand;
+    entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
+    entry.header.payload_crc = crc32c(entry.payload.bytes());
+    ASSERT_TRUE(leading_replica().propose(std::move(entry)));
+    cluster.advance(100 * kMillisecond);
   }
   net::BackupResult back_up(MemoryStore* to = nullptr) {
     cluster.advance(kMillisecond);
@@ -415,6 +436,21 @@ TEST_F(PublishTest, IndependentCopyDoesNotRepeatItsRewrites) {
   EXPECT_TRUE(copy.complete());
   EXPECT_EQ(copy.copied.records_done, 2U);
   expect_verified(*other);
+}
+
+TEST_F(PublishTest, InterruptionDoesNotHideThatARewriteLeavesOutABatch) {
+  append_dense_batch();
+  back_up(other.get());
+  erase_unchecked(12);
+  interrupt_independent_copy();
+  EXPECT_THAT(back_up(other.get()).warnings, ::testing::ElementsAre(HasSubstr("are left out")));
+}
+
+TEST_F(PublishTest, InterruptionDoesNotHideThatANewBatchIsLeftOut) {
+  append_dense_batch();
+  erase_unchecked(12);
+  interrupt_independent_copy();
+  EXPECT_THAT(back_up(other.get()).warnings, ::testing::ElementsAre(HasSubstr("are left out")));
 }
 
 TEST_F(PublishTest, ExpiredCheckpointDoesNotDisplaceTheLastBackup) {
