@@ -36,6 +36,11 @@ namespace lignum::server {
 
 namespace {
 
+// No stream has this id. Its entry in `loosened_at_` applies to those that have none of their own.
+constexpr StreamId kAllOtherStreams;
+// Above this number of entries, that one replaces them all.
+constexpr std::size_t kLoosenedStreamsMax = 1024;
+
 // Returns the streams that a user can make the nodes write to without any write permission.
 std::vector<StreamId> internal_streams_of(const net::RoutingTable* table) {
   std::vector<StreamId> streams;
@@ -223,21 +228,33 @@ void Evictor::note_loosened_policies() {
   const auto table = deps_.router.table();
   if (table == nullptr || table == table_) return;
   const auto older = std::exchange(table_, table);
-  if (older == nullptr) return;
+  // A policy counts as loosened unless this replica has seen that it was not. At worst, that delays
+  // an eviction until the requester has the current table.
+  if (older == nullptr) {
+    loosened_at_[kAllOtherStreams] = table->epoch();
+    return;
+  }
+  // The requester may have a table between these two, with a stricter policy than either.
+  const bool missed_tables = table->epoch() != older->epoch().next();
   for (const StreamId id : table->changed_since(*older)) {
     const net::StreamRoute* const before = older->find(id);
     const net::StreamRoute* const after = table->find(id);
     if (after == nullptr || after->evict_after_ms < 0) {
       loosened_at_.erase(id);
-    } else if (before != nullptr &&
-               (before->evict_after_ms < 0 || after->evict_after_ms < before->evict_after_ms)) {
+    } else if (missed_tables || before == nullptr || before->evict_after_ms < 0 ||
+               after->evict_after_ms < before->evict_after_ms) {
       loosened_at_[id] = table->epoch();
+    }
+    if (loosened_at_.size() > kLoosenedStreamsMax) {
+      loosened_at_ = {{kAllOtherStreams, table->epoch()}};
+      return;
     }
   }
 }
 
 bool Evictor::is_loosened_since(StreamId stream, Epoch epoch) const {
-  const auto loosened = loosened_at_.find(stream);
+  auto loosened = loosened_at_.find(stream);
+  if (loosened == loosened_at_.end()) loosened = loosened_at_.find(kAllOtherStreams);
   // At feature level 1 a node sends no epoch, and must still be able to free its disk.
   return epoch != Epoch() && loosened != loosened_at_.end() && loosened->second > epoch;
 }
@@ -273,8 +290,8 @@ void Evictor::trim_shards() {
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
     // The horizon did not count on this stream's records, so it may cover far more of them than
-    // the requester needs. The stream waits for a later request.
-    if (is_loosened_since(each->first.stream, epoch)) continue;
+    // the requester needs. The stream waits for a later request. Offloading deletes nothing.
+    if (!uses_tier(*table, each->first) && is_loosened_since(each->first.stream, epoch)) continue;
     // The pass resumes at the shard that failed. If it skipped that one, the requester would stay
     // above its limit although the shard has records to give up.
     if (!free_shard(*table, each->first, horizon, requester, footers)) break;

@@ -19,7 +19,6 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
-#include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
@@ -35,7 +34,7 @@
 #include "storage/columns/search/filter_keys.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
-#include "tests/server/batches.h"
+#include "tests/server/group/eviction_fixture.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
@@ -44,169 +43,6 @@ namespace lignum::server::testing {
 namespace {
 
 using ::testing::HasSubstr;
-
-constexpr std::uint64_t kKiB = 1024;
-constexpr std::uint64_t kSegment = 256 * kKiB;
-constexpr std::uint64_t kLimit = 16 * kSegment;
-constexpr std::int64_t kNever = -1;
-constexpr GroupId kGroup(1);
-// Far longer than a round of eviction takes.
-constexpr Duration kRound = 8 * kSecond;
-
-class EvictionTest : public ::testing::Test {
- protected:
-  void serve(std::size_t nodes = 1, std::uint32_t groups = 1) {
-    cluster = std::make_unique<SimCluster>(nodes, store);
-    for (std::size_t i = 0; i < nodes; ++i) cluster->cell(i).groups = groups;
-    ASSERT_TRUE(cluster->start_all());
-    ASSERT_TRUE(cluster->make_stream(create_request("unused"), GroupId(groups)));
-    greet(*cluster);
-    // The preferred leaders lead by then, and stay.
-    cluster->advance(nodes == 1 ? kSecond : 40 * kSecond);
-    clients = std::make_unique<InternalClients>(*cluster);
-  }
-  void enable_compression() { store.compress = true; }
-  // The node comes back with the current `store`.
-  void restart(std::size_t node = 0) {
-    if (cluster->up(node)) cluster->kill(node);
-    cluster->cell(node).logs.open = open_segmented_log(store);
-    ASSERT_TRUE(cluster->start(node));
-    clients = std::make_unique<InternalClients>(*cluster);
-  }
-  void advance(Duration duration) { clients->advance(duration); }
-  std::size_t leader(GroupId group = kGroup) { return cluster->leader(group).value_or(0); }
-  DiskLimit& limit(std::size_t node = 0) { return cluster->node(node).host().disk_limit(); }
-  void set_limit(std::uint64_t bytes, std::size_t node = 0) { limit(node).set({.limit = bytes}); }
-  std::uint64_t used(std::size_t node = 0) { return limit(node).status().used; }
-  net::StreamRoute route(const std::string& name) {
-    return *cluster->node(leader(kMetaGroup)).host().router().table()->find(name);
-  }
-  ServiceReply ask_meta(wire::Request request) {
-    return clients->call(leader(kMetaGroup), std::move(request));
-  }
-
-  void create(const std::string& name, std::int64_t evict_after_ms, std::uint32_t shards = 1) {
-    wire::Request request = create_request(name);
-    request.mutable_create_stream()->set_shards(shards);
-    request.mutable_create_stream()->set_evict_after_ms(evict_after_ms);
-    const ServiceReply reply = ask_meta(request);
-    ASSERT_TRUE(reply.response.has_create_stream()) << reply.response.failure().message();
-    advance(kSecond);
-  }
-  ServiceReply set_policy(const std::string& name, std::int64_t evict_after_ms) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name(name);
-    request.mutable_change_stream()->set_evict_after_ms(evict_after_ms);
-    return ask_meta(request);
-  }
-  ServiceReply ask_shard(const std::string& name, std::uint32_t shard, wire::Request request,
-                         std::vector<std::byte> payload = {}) {
-    return clients->call(leader(route(name).shards.at(shard)), std::move(request),
-                         std::move(payload));
-  }
-  Errc try_append(const std::string& name, std::uint32_t shard = 0) {
-    std::string text(record_bytes, 'x');
-    for (std::size_t i = 0; i < random_bytes; ++i) text[i] = static_cast<char>(random.below(256));
-    return code_of(ask_shard(name, shard, append_request(route(name).id.value(), shard),
-                             make_batch(1, std::nullopt, text)));
-  }
-  void append(const std::string& name, int records, std::uint32_t shard = 0) {
-    for (int i = 0; i < records; ++i) ASSERT_EQ(try_append(name, shard), Errc{});
-  }
-  // The loop is bounded, because the disk never fills if records are wrongly evicted.
-  void fill_disk(const std::string& name) {
-    for (int i = 0; try_append(name) == Errc{}; ++i) {
-      ASSERT_LT(i, 3000);
-      advance(kMillisecond);
-    }
-  }
-  // Leaves a follower no room for another segment, and returns its node.
-  std::size_t fill_follower(GroupId group = kGroup) {
-    advance(kRound);
-    const std::size_t node = (leader(group) + 1) % 3;
-    const auto& disk = cluster->cell(node).disk;
-    disk->set_capacity(disk->used_bytes() + store.free_bytes_min / 4);
-    return node;
-  }
-  bool caught_up(std::size_t node) {
-    return cluster->status_of(node, kGroup).log_last ==
-           cluster->status_of(leader(), kGroup).log_last;
-  }
-  // Appends to the two streams in turn, so that they share every segment.
-  void interleave(const std::string& name, int records, const std::string& other, int others) {
-    for (int i = 0; i < 1200; i += records + others) {
-      append(name, records);
-      append(other, others);
-    }
-    advance(kRound);
-  }
-  void trim(const std::string& name, std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(route(name).id.value());
-    request.mutable_trim()->set_before_offset(before);
-    ASSERT_TRUE(ask_shard(name, 0, request).response.has_trim());
-  }
-  void erase(const std::string& name, std::uint64_t offset) {
-    const ServiceReply reply = ask_shard(name, 0, erase_request(route(name).id.value(), offset, 1));
-    ASSERT_TRUE(reply.response.has_erase());
-  }
-  storage::Log::Usage usage(std::size_t node = 0) { return cluster->status_of(node, kGroup).usage; }
-  // Lets the cleaner work for a while without compression, and then with it. Checks that the log
-  // does not expand by more than a few segments, and that the cleaner finishes by itself.
-  void expect_cleaning_waits_for_compression() {
-    const std::uint64_t before = usage().disk_bytes;
-    cluster->node(0).world.slow(Pool::kIdle, kHour);
-    advance(kRound);
-    EXPECT_LT(usage().disk_bytes, before + 4 * kSegment);
-    EXPECT_GT(usage().unpurged_segments + usage().wasteful_segments, 20U);
-    cluster->node(0).world.slow(Pool::kIdle, Duration::zero());
-    advance(kRound);
-    EXPECT_EQ(usage().unpurged_segments + usage().wasteful_segments, 0U);
-    EXPECT_LE(usage().disk_bytes, before + kSegment);
-  }
-  // The number of records that the shard has lost.
-  std::uint64_t start(const std::string& name, std::uint32_t shard = 0) {
-    wire::Request request;
-    request.mutable_offsets()->set_stream(route(name).id.value());
-    request.mutable_offsets()->set_shard(shard);
-    const ServiceReply reply = ask_shard(name, shard, request);
-    EXPECT_TRUE(reply.response.has_offsets()) << reply.response.failure().message();
-    return reply.response.offsets().start_offset();
-  }
-  // The number of records that all nodes together have reported as trimmed.
-  std::uint64_t trimmed(TrimCause::Kind kind) {
-    std::uint64_t records = 0;
-    for (std::size_t i = 0; i < cluster->size(); ++i) {
-      records += cluster->node(i).host().router().trimmed().records(kind);
-    }
-    return records;
-  }
-  void set_retention(const std::string& name, Duration age) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name(name);
-    request.mutable_change_stream()->set_retention_ms(to_millis(age));
-    ASSERT_TRUE(ask_meta(request).response.has_change_stream());
-  }
-  std::ptrdiff_t logged(std::string_view text, std::size_t node = 0) {
-    return std::ranges::count_if(cluster->node(node).world.reports,
-                                 [text](const std::string& line) { return line.contains(text); });
-  }
-  // Checks that the node is within the limit, and that not much more was evicted than necessary.
-  void expect_near_limit(std::size_t node = 0) {
-    EXPECT_LE(used(node), kLimit);
-    EXPECT_GE(used(node), kLimit - 2 * kSegment);
-    EXPECT_EQ(limit(node).status().warning, "");
-  }
-
-  SegmentStoreOptions store{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
-  // A segment holds 22 such records.
-  std::size_t record_bytes = 10'000;
-  // How many bytes of each record do not compress.
-  std::size_t random_bytes = 0;
-  Random random{1};
-  std::unique_ptr<SimCluster> cluster;
-  std::unique_ptr<InternalClients> clients;
-};
 
 TEST_F(EvictionTest, NothingIsEvictedWithoutLimitOrBelowIt) {
   serve();
@@ -890,25 +726,116 @@ TEST_F(EvictionTest, TrimsCountOnlyOnceTheyAreAppliedAndOverlapsCountOnce) {
   EXPECT_EQ(trimmed(TrimCause::Kind::kRequest), 5U);
 }
 
-TEST_F(EvictionTest, HorizonSparesAStreamThatWasLoosenedSince) {
-  serve(3);
-  create("kept", kNever);
-  create("app", 0);
-  append("kept", 500);
-  append("app", 100);
-  const std::size_t follower = (leader() + 1) % 3;
-  const NodeId id = cluster->cell(follower).self.node;
-  cluster->on_deliver([id](const net::PeerMessage& message) {
-    return message.group != kMetaGroup || (message.to().node != id && message.from().node != id);
-  });
-  advance(5 * kSecond);
-  ASSERT_TRUE(set_policy("kept", 0).response.has_change_stream());
-  set_limit(kLimit, follower);
-  advance(kRound);
+// A follower with old metadata takes "kept" for protected, and so asks for all of the newer "app".
+class StaleHorizonTest : public EvictionTest {
+ protected:
+  void serve_streams(std::optional<std::int64_t> policy_of_kept = kNever) {
+    serve(3);
+    create("app", 0);
+    if (policy_of_kept) create("kept", *policy_of_kept);
+    follower = (leader() + 1) % 3;
+  }
+  void freeze_metadata(std::size_t node) {
+    const NodeId id = cluster->cell(node).self.node;
+    cluster->on_deliver([id](const net::PeerMessage& message) {
+      return message.group != kMetaGroup || (message.to().node != id && message.from().node != id);
+    });
+    advance(5 * kSecond);
+  }
+  void loosen() {
+    freeze_metadata(follower);
+    ASSERT_TRUE(set_policy("kept", 0).response.has_change_stream());
+  }
+  void restart_others() {
+    advance(kRound);
+    for (const std::size_t node : {(follower + 1) % 3, (follower + 2) % 3}) {
+      cluster->stop(node);
+      restart(node);
+    }
+    advance(40 * kSecond);
+    ASSERT_NE(leader(), follower);
+  }
+  void exceed_limit() {
+    append("kept", 500);
+    append("app", 100);
+    set_limit(kLimit, follower);
+    advance(kRound);
+  }
+  void expect_spared_until_follower_is_current() {
+    EXPECT_EQ(start("kept"), 0U);
+    cluster->on_deliver(nullptr);
+    advance(2 * kRound);
+    expect_near_limit(follower);
+  }
+
+  std::size_t follower = 0;
+};
+
+TEST_F(StaleHorizonTest, SparesOnlyTheLoosenedStream) {
+  serve_streams();
+  loosen();
+  exceed_limit();
   EXPECT_GT(start("app"), 0U);
-  EXPECT_EQ(start("kept"), 0U);
-  cluster->on_deliver(nullptr);
-  advance(2 * kRound);
+  expect_spared_until_follower_is_current();
+}
+
+TEST_F(StaleHorizonTest, SparesItAfterTheLeaderHasRestarted) {
+  serve_streams();
+  loosen();
+  restart_others();
+  exceed_limit();
+  expect_spared_until_follower_is_current();
+}
+
+TEST_F(StaleHorizonTest, SparesItIfTheLeaderHasMissedTheStricterPolicy) {
+  serve_streams(0);
+  freeze_metadata(leader());
+  ASSERT_TRUE(set_policy("kept", kNever).response.has_change_stream());
+  advance(kSecond);
+  const auto stricter = cluster->node(follower).host().router().table();
+  ASSERT_TRUE(set_policy("kept", 0).response.has_change_stream());
+  advance(kSecond);
+  cluster->on_deliver([epoch = stricter->epoch()](net::PeerMessage& message) {
+    if (auto* request = std::get_if<net::EvictionRequest>(&message.body)) request->epoch = epoch;
+    return true;
+  });
+  advance(kRound);
+  exceed_limit();
+  expect_spared_until_follower_is_current();
+}
+
+TEST_F(StaleHorizonTest, SparesAStreamThatWasCreatedSince) {
+  serve_streams(std::nullopt);
+  freeze_metadata(follower);
+  create("kept", 0);
+  exceed_limit();
+  EXPECT_GT(start("app"), 0U);
+  expect_spared_until_follower_is_current();
+}
+
+TEST_F(StaleHorizonTest, FullFollowerUpdatesItsMetadataAndIsServed) {
+  store.free_bytes_min = kSegment;
+  serve_streams();
+  append("kept", 500);
+  follower = fill_follower();
+  append("app", 100);
+  ASSERT_TRUE(set_policy("kept", 0).response.has_change_stream());
+  restart_others();
+  ASSERT_FALSE(caught_up(follower));
+  set_limit(kLimit, follower);
+  advance(5 * kMinute);
+  EXPECT_GT(start("kept"), 0U);
+  EXPECT_TRUE(caught_up(follower));
+}
+
+TEST_F(StaleHorizonTest, RequestWithoutAnEpochIsServed) {
+  serve_streams(0);
+  cluster->on_deliver([](net::PeerMessage& message) {
+    if (auto* request = std::get_if<net::EvictionRequest>(&message.body)) request->epoch = Epoch();
+    return true;
+  });
+  exceed_limit();
+  advance(kRound);
   expect_near_limit(follower);
 }
 
