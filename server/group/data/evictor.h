@@ -139,7 +139,7 @@ class Evictor {
   Epoch forecast_epoch_;
   // The last routing table that this replica has seen; may be null.
   std::shared_ptr<const net::RoutingTable> table_;
-  // The table in which it has last seen each stream's eviction policy become looser.
+  // The last table in which each stream's eviction policy may have become looser.
   std::map<StreamId, Epoch> loosened_at_;
   // The last horizon that this replica has requested, and when.
   WallTime requested_;

@@ -779,6 +779,14 @@ TEST_F(StaleHorizonTest, SparesOnlyTheLoosenedStream) {
   expect_spared_until_follower_is_current();
 }
 
+TEST_F(StaleHorizonTest, SparesItAfterMoreChangesThanTheLeaderRemembers) {
+  serve_streams();
+  loosen();
+  for (int i = 0; i < 1100; ++i) create("new-" + std::to_string(i), 0);
+  exceed_limit();
+  expect_spared_until_follower_is_current();
+}
+
 TEST_F(StaleHorizonTest, SparesItAfterTheLeaderHasRestarted) {
   serve_streams();
   loosen();
