@@ -184,7 +184,8 @@ class RuleTrial {
   Result<void> add(const ReadRecord& stored) {
     Record record{.time = stored.event_time,
                   .value = {stored.value.begin(), stored.value.end()},
-                  .level = stored.level};
+                  .level = stored.level,
+                  .origin = std::string(stored.origin)};
     if (stored.key) record.key.emplace(stored.key->begin(), stored.key->end());
     for (const FieldView& field : stored.fields) {
       record.fields.push_back({.name = std::string(field.name), .value = std::string(field.value)});

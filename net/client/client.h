@@ -72,6 +72,8 @@ struct Record {
   // Overrides partitioning by key. The append fails with kNotFound if the shard does not exist.
   // Ignored by append_expecting().
   std::optional<ShardNumber> shard = std::nullopt;
+  // Empty, or the ReadRecord::origin of a record that is being copied.
+  std::string origin = {};
 };
 
 [[nodiscard]] std::vector<std::byte> to_bytes(std::string_view text);
@@ -85,6 +87,7 @@ struct BorrowedRecord {
   std::span<const FieldView> fields;
   bool null_value = false;
   std::optional<ShardNumber> shard = std::nullopt;
+  std::string_view origin = {};
 };
 
 // The position of an appended record.

@@ -176,6 +176,9 @@ Result<void> take_member(std::string_view name, const json::value& value, Record
     record.null_value = record.null_value || value.is_null();
   } else if (name == "event_nanos") {
     return take_nanos(value, record);
+  } else if (name == "origin") {
+    TRY_ASSIGN(text, bytes_of(name, value));
+    record.origin = std::string(kOriginPrefix) + text;
   } else if (name == "event_time") {
     const auto time = parse_calendar_time(string_in(value));
     if (!time && !value.is_int64()) return wrong(name, value, "an RFC 3339 time");
@@ -210,6 +213,8 @@ void append_json_record(const ReadRecord& record, std::string& out) {
     number(R"(,"event_time":)", record.event_time);
   }
   if (record.event_nanos) number(R"(,"event_nanos":)", *record.event_nanos);
+  if (record.origin.starts_with(kOriginPrefix))
+    text(R"(,"origin":)", record.origin.substr(kOriginPrefix.size()));
   text(R"(,"level":)", record.level.transform(level_name));
   text(R"(,"msg":)", record.null_value ? std::nullopt : std::optional(text_of(record.value)));
   text(R"(,"key":)", record.key ? std::optional(text_of(*record.key)) : std::nullopt);
@@ -244,9 +249,9 @@ void append_json_record_with_derived(const ReadRecord& record, std::string& out)
 }
 
 Result<void> take_json_record(const json::object& object, Record& record) {
-  constexpr std::array<std::string_view, 10> kMembers = {
-      "stream",      "shard", "offset", "append_time", "event_time",
-      "event_nanos", "level", "msg",    "key",         "fields"};
+  constexpr std::array<std::string_view, 11> kMembers = {
+      "stream", "shard", "offset", "append_time", "event_time", "event_nanos",
+      "origin", "level", "msg",    "key",         "fields"};
   constexpr std::string_view kHint =
       "--records accepts only the output of 'read -o json'; use --json for other objects";
   for (const auto& [key, value] : object) {

@@ -1798,6 +1798,9 @@ components:
           type: integer
           format: int64
           description: Nanoseconds after `event_time`, from Loki or OTLP.
+        origin:
+          type: string
+          description: Opaque. Tells LogQL how the record was parsed, and who set its level.
         level:
           type: [string, "null"]
           enum: [trace, debug, info, notice, warn, error, critical, alert, fatal, null]

@@ -14,6 +14,7 @@
 #include "storage/columns/value_splitter.h"
 #include "storage/columns/variable_list.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::columns {
 
@@ -92,6 +93,9 @@ Shape decode_shape(PartDecoder& in, std::size_t columns) {
     slot.column = in.bounded<std::uint16_t>();
     slot.name = in.text();
     slot.text = in.text();
+    // Version 1.0 stores the origin as a field.
+    if (slot.kind == SlotKind::kField && slot.name.starts_with(kOriginPrefix))
+      slot.kind = SlotKind::kNanos;
     in.require(slot.column < columns &&
                (previous == nullptr || may_follow(previous->kind, slot.kind)));
     previous = &slot;

@@ -37,7 +37,7 @@ enum class SlotKind : std::uint8_t {
   // Headers.
   kField = 1,
   kNullField = 2,  // a field without a value; its column has an empty one
-  kNanos = 3,      // the sub-millisecond part of the event time, which is not a field
+  kNanos = 3,      // not a field: the nanoseconds of the event time, or a decoded origin
   kLevel = 4,      // the record's level. Its value is Slot::text, and it has no column
   // The whole message.
   kMessage = 5,

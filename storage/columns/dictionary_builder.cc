@@ -95,7 +95,8 @@ void DictionaryBuilder::split_key_and_headers(const RecordView& record,
       continue;
     }
     const SlotKind kind = header.value ? SlotKind::kField : SlotKind::kNullField;
-    slots_.push_back({.kind = nanos_in(header) ? SlotKind::kNanos : kind, .name = header.key});
+    slots_.push_back({.kind = nanos_in(header) || is_origin(header) ? SlotKind::kNanos : kind,
+                      .name = header.key});
     values.push_back(value);
   }
   std::size_t bytes_max = 0;

@@ -36,13 +36,15 @@ struct ReadRecord {
   std::optional<Bytes> key;
   Bytes value;
   std::optional<Level> level;
-  // The record's headers, except those that hold `level` and `event_nanos`.
+  // The record's headers, except those that hold `level`, `event_nanos` and `origin`.
   std::span<const FieldView> fields;
   // Nanoseconds after event_time, below 1,000,000. Only records that were pushed to the Loki or
   // OpenTelemetry endpoint have them.
   std::optional<std::uint32_t> event_nanos = std::nullopt;
   // True if the value is null (a Kafka tombstone) rather than empty.
   bool null_value = false;
+  // What Lignum knew about the record's input (docs/log_format.md), or empty.
+  std::string_view origin = {};
 };
 
 }  // namespace lignum

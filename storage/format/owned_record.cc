@@ -8,9 +8,12 @@
 namespace lignum {
 
 OwnedRecord::OwnedRecord(const ReadRecord& record)
-    : stream_(record.stream), value_(record.value.begin(), record.value.end()), record_(record) {
+    : stream_(record.stream),
+      origin_(record.origin),
+      value_(record.value.begin(), record.value.end()),
+      record_(record) {
   if (record.key) key_.assign(record.key->begin(), record.key->end());
-  bytes_ = sizeof(OwnedRecord) + key_.size() + value_.size();
+  bytes_ = sizeof(OwnedRecord) + origin_.size() + key_.size() + value_.size();
   fields_.reserve(record.fields.size());
   for (const FieldView& field : record.fields) {
     fields_.push_back({.name = std::string(field.name),
@@ -27,6 +30,7 @@ ReadRecord OwnedRecord::view(std::vector<FieldView>& fields) const {
   }
   ReadRecord record = record_;
   record.stream = stream_;
+  record.origin = origin_;
   if (record.key) record.key = key_;
   record.value = value_;
   record.fields = fields;

@@ -30,6 +30,7 @@ class OwnedRecord {
   };
 
   std::string stream_;
+  std::string origin_;
   std::vector<std::byte> key_;
   std::vector<std::byte> value_;
   std::vector<Field> fields_;

@@ -33,6 +33,8 @@ struct RecordInput {
   std::optional<Bytes> key;
   std::optional<Bytes> value;
   std::span<const HeaderView> headers;
+  // Unless it is empty, it becomes the name of one more header, if the record has space for that.
+  std::string_view origin = {};
 };
 
 // A record read from a batch. Key, value and header texts live as long as the reader that returned

@@ -61,7 +61,16 @@ BatchBuilder::Sizes BatchBuilder::sizes_of(const RecordInput& record) const {
     body += varint_bytes(static_cast<std::int64_t>(header.key.size())) + header.key.size() +
             field_bytes(header.value);
   }
-  return {.body = body, .total = varint_bytes(static_cast<std::int64_t>(body)) + body};
+  // The origin must not make a record invalid that version 1.0 would have stored.
+  const auto count = static_cast<std::int64_t>(record.headers.size());
+  const std::size_t with_origin = body + field_bytes(bytes_of(record.origin)) + varint_bytes(0) +
+                                  varint_bytes(count + 1) - varint_bytes(count);
+  const bool has_origin = !record.origin.empty() && with_origin <= limits_.record_bytes_max &&
+                          record.headers.size() < kRecordHeadersMax;
+  if (has_origin) body = with_origin;
+  return {.body = body,
+          .total = varint_bytes(static_cast<std::int64_t>(body)) + body,
+          .has_origin = has_origin};
 }
 
 std::size_t BatchBuilder::bytes_with(const RecordInput& record) const {
@@ -99,10 +108,14 @@ Result<void> BatchBuilder::add(const RecordInput& record) {
   writer.varint(record_count_);
   writer.nullable_bytes(record.key);
   writer.nullable_bytes(record.value);
-  writer.varint(static_cast<std::int64_t>(record.headers.size()));
+  writer.varint(static_cast<std::int64_t>(record.headers.size()) + (sizes.has_origin ? 1 : 0));
   for (const HeaderView& header : record.headers) {
     writer.nullable_bytes(bytes_of(header.key));
     writer.nullable_bytes(header.value);
+  }
+  if (sizes.has_origin) {
+    writer.nullable_bytes(bytes_of(record.origin));
+    writer.varint(0);
   }
   CHECK(writer.full());
   ++record_count_;

@@ -56,6 +56,7 @@ class BatchBuilder {
   struct Sizes {
     std::size_t body = 0;   // the record without its length field
     std::size_t total = 0;  // with it
+    bool has_origin = false;
   };
   [[nodiscard]] Sizes sizes_of(const RecordInput& record) const;
 

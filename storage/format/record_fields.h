@@ -2,7 +2,7 @@
 
 // Converts the Kafka headers of a record into the fields that readers and queries see, and defines
 // the reserved header names. A field is a name and a text value; every header is one, except those
-// that hold the log level and the sub-millisecond part of the timestamp.
+// that hold the log level, the origin and the sub-millisecond part of the timestamp.
 
 #include <cstddef>
 #include <cstdint>
@@ -28,6 +28,29 @@ inline constexpr std::string_view kTenantField = "__tenant_id__";
 // millisecond timestamp, in decimal digits.
 inline constexpr std::string_view kNanosHeader = "__ns";
 
+// A header whose name begins with this is ReadRecord::origin (record_origin.h). Its value is empty.
+inline constexpr std::string_view kOriginPrefix = "__origin:";
+// The origin of a record that was not parsed, and whose sender has stated its level.
+inline constexpr std::string_view kStatedLevelOrigin = "__origin:s-";
+
+[[nodiscard]] inline bool is_origin(const HeaderView& header) {
+  return header.key.starts_with(kOriginPrefix) && header.value;
+}
+
+// Returns the value for ReadRecord::origin.
+[[nodiscard]] inline std::string_view origin_of(const RecordView& record) {
+  bool is_named = false;
+  bool has_level = false;
+  for (const HeaderView& header : record.headers) {
+    if (is_origin(header)) return header.key;
+    if (has_level || !header.level()) continue;
+    has_level = true;
+    is_named = header.value.value_or(Bytes()).size() > 2;
+  }
+  // Lignum writes levels as numbers, so a name was stated by a Kafka client.
+  return is_named ? kStatedLevelOrigin : "";
+}
+
 // Returns the nanoseconds if this is a valid kNanosHeader.
 [[nodiscard]] inline std::optional<std::uint32_t> nanos_in(const HeaderView& header) {
   constexpr std::size_t kDigitsMax = 6;
@@ -50,7 +73,7 @@ inline constexpr std::string_view kNanosHeader = "__ns";
   return std::nullopt;
 }
 
-// Sets `fields` to the fields of a record, without the level and the nanoseconds. A header "level"
+// Sets `fields` to the fields of a record, without level, nanoseconds and origin. A header "level"
 // that is not the record's level becomes the field "level_", so that the name "level" always means
 // the log level.
 inline void list_fields(const RecordView& record, std::vector<FieldView>& fields) {
@@ -61,7 +84,7 @@ inline void list_fields(const RecordView& record, std::vector<FieldView>& fields
       has_level = true;
       continue;
     }
-    if (nanos_in(header)) continue;
+    if (nanos_in(header) || is_origin(header)) continue;
     const Bytes value = header.value.value_or(Bytes());
     // NOLINTNEXTLINE(bugprone-casting-through-void): bytes are read as the text they hold.
     const auto* text = static_cast<const char*>(static_cast<const void*>(value.data()));

@@ -161,7 +161,8 @@ RecordInput Producer::input_of(const BorrowedRecord& record, TimeMs wall) {
   return {.timestamp = record.time.value_or(wall),
           .key = record.key,
           .value = record.null_value ? std::nullopt : std::optional(record.value),
-          .headers = headers_};
+          .headers = headers_,
+          .origin = record.origin};
 }
 
 Result<ProducerShard*> Producer::shard_for(Stream& stream, const BorrowedRecord& record) {

@@ -71,7 +71,8 @@ BorrowedRecord borrow(const Record& record, const std::vector<FieldView>& fields
           .level = record.level,
           .fields = fields,
           .null_value = record.null_value,
-          .shard = record.shard};
+          .shard = record.shard,
+          .origin = record.origin};
 }
 
 Record to_owned_record(const BorrowedRecord& record, TimeMs wall) {
@@ -81,7 +82,8 @@ Record to_owned_record(const BorrowedRecord& record, TimeMs wall) {
                .level = record.level,
                .fields = {},
                .null_value = record.null_value,
-               .shard = record.shard};
+               .shard = record.shard,
+               .origin = std::string(record.origin)};
   if (record.key) {
     owned.key.emplace(record.key->begin(), record.key->end());
   }

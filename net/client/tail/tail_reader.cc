@@ -465,7 +465,8 @@ ReadRecord TailReader::to_read_record(const Current& current, const RecordView& 
           .level = record.level(),
           .fields = fields_,
           .event_nanos = event_nanos_of(record),
-          .null_value = !record.value};
+          .null_value = !record.value,
+          .origin = origin_of(record)};
 }
 
 TailPosition TailReader::resume_position(const TailShard& shard) const {

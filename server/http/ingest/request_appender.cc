@@ -63,7 +63,8 @@ Result<void> add_to_batch(BatchBuilder& batch, const auto& record) {
   return batch.add({.timestamp = record.time.value_or(wall),
                     .key = key,
                     .value = Bytes(record.value),
-                    .headers = headers});
+                    .headers = headers,
+                    .origin = record.origin});
 }
 
 }  // namespace

@@ -172,7 +172,8 @@ ReadRecord as_read_record(const RecordView& record, std::vector<FieldView>& fiel
           .level = record.level(),
           .fields = fields,
           .event_nanos = event_nanos_of(record),
-          .null_value = !record.value};
+          .null_value = !record.value,
+          .origin = origin_of(record)};
 }
 
 std::string_view field_name_of(const Slot& slot) {

@@ -27,6 +27,7 @@
 #include "storage/columns/value_splitter.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/condition.h"
 #include "storage/query/count_aggregation.h"
@@ -85,6 +86,16 @@ Result<std::span<const RowLayout::Slot>> layout_slots(const Shape& shape, query:
   return slots.first(count);
 }
 
+// Returns origin_of() for the records of a shape.
+std::string_view shape_origin(const Shape& shape) {
+  std::vector<HeaderView> headers;
+  for (const Slot& slot : shape.slots) {
+    if (slot.kind == SlotKind::kLevel || slot.kind == SlotKind::kNanos)
+      headers.push_back({.key = slot.name, .value = bytes_of(slot.text)});
+  }
+  return origin_of({.headers = headers});
+}
+
 // True if the shapes of the block differ only in their keys, levels and nanoseconds.
 bool has_one_layout(const BlockReader& block) {
   const auto slots_of = [&block](std::size_t shape) {
@@ -93,7 +104,9 @@ bool has_one_layout(const BlockReader& block) {
     });
   };
   for (std::size_t shape = 1; shape < block.header().shapes.size(); ++shape) {
-    if (!std::ranges::equal(slots_of(0), slots_of(shape))) return false;
+    if (!std::ranges::equal(slots_of(0), slots_of(shape)) ||
+        shape_origin(block.shape(0)) != shape_origin(block.shape(shape)))
+      return false;
   }
   return !block.header().shapes.empty();
 }
@@ -319,7 +332,8 @@ Result<RowLayout> ColumnRows::layout_of(const Shape& shape, Selection rows) {
   return RowLayout{.rows = rows,
                    .slots = slots,
                    .message = message_of(shape),
-                   .has_dotted_names = std::ranges::any_of(shape.slots, has_dotted_name)};
+                   .has_dotted_names = std::ranges::any_of(shape.slots, has_dotted_name),
+                   .origin = shape_origin(shape)};
 }
 
 Result<std::span<const RowLayout>> ColumnRows::layouts(Selection rows) {

@@ -30,8 +30,8 @@ namespace {
 constexpr std::size_t kUnreservedRowBytes = 1024;
 
 std::size_t content_bytes(const ReadRecord& record) {
-  std::size_t bytes =
-      record.stream.size() + record.value.size() + record.key.value_or(Bytes()).size();
+  std::size_t bytes = record.stream.size() + record.origin.size() + record.value.size() +
+                      record.key.value_or(Bytes()).size();
   for (const FieldView& field : record.fields) bytes += field.name.size() + field.value.size();
   return bytes;
 }
@@ -44,6 +44,7 @@ RowLayout::Message message_kind(const ReadRecord& record) {
 // Orders records by what a RowLayout says about them.
 struct LayoutOrder {
   bool operator()(const ReadRecord* left, const ReadRecord* right) const {
+    if (left->origin != right->origin) return left->origin < right->origin;
     if (message_kind(*left) != message_kind(*right))
       return message_kind(*left) < message_kind(*right);
     const auto slot = [](const FieldView& field) {
@@ -55,7 +56,7 @@ struct LayoutOrder {
 
 bool has_same_layout(const ReadRecord& left, const ReadRecord& right) {
   const auto slot = [](const FieldView& field) { return std::pair(field.name, field.null_value); };
-  return message_kind(left) == message_kind(right) &&
+  return message_kind(left) == message_kind(right) && left.origin == right.origin &&
          std::ranges::equal(left.fields, right.fields, {}, slot, slot);
 }
 
@@ -108,6 +109,7 @@ Result<void> RecordRows::copy(const ReadRecord& record) {
   });
   ReadRecord kept = record;
   kept.stream = keep(record.stream);
+  kept.origin = keep(record.origin);
   kept.key = record.key.transform(keep_bytes);
   kept.value = keep_bytes(record.value);
   kept.fields = fields;
@@ -241,7 +243,10 @@ Result<std::span<const RowLayout>> RecordRows::layouts(Selection rows) {
       return Slot{.kind = field.null_value ? Slot::Kind::kNullField : Slot::Kind::kField,
                   .name = field.name};
     });
-    found.push_back({.rows = selection, .slots = slots, .message = message_kind(*example)});
+    found.push_back({.rows = selection,
+                     .slots = slots,
+                     .message = message_kind(*example),
+                     .origin = example->origin});
   }
   return copy_to(arena_, found);
 }

@@ -67,6 +67,8 @@ struct RowLayout {
   bool is_known = true;
   // False if no member has a dot in its own name, so that each dot of a path stands for nesting.
   bool has_dotted_names = true;
+  // The ReadRecord::origin of all rows.
+  std::string_view origin = {};
 };
 
 // Returns the part of `text` that has all logfmt pairs for `name`, in another dialect than that of

@@ -166,6 +166,7 @@ void write_row(const ReadRecord& row, StateWriter& out) {
   out.integer(row.event_time);
   out.integer(row.event_nanos ? std::int64_t{*row.event_nanos} : -1);
   out.integer(row.level ? static_cast<int>(*row.level) : 0);
+  out.text(row.origin);
   out.bytes(row.key);
   out.bytes(row.null_value ? std::nullopt : std::optional(row.value));
   out.count(row.fields.size());
@@ -190,6 +191,7 @@ ReadRecord read_row(StateReader& in, const RowPosition& position, std::vector<Fi
   const std::int64_t level = in.integer();
   if (level > 0 && level <= static_cast<int>(Level::kFatal4)) row.level = static_cast<Level>(level);
   in.require(nanos < kNanosPerMillisecond && (level == 0 || row.level));
+  row.origin = in.text().value_or("");
   row.key = in.bytes();
   const std::optional<Bytes> value = in.bytes();
   row.value = value.value_or(Bytes());
