@@ -1,5 +1,7 @@
 cmake_minimum_required(VERSION 3.25)
-project(lignum VERSION 1.0.0 LANGUAGES CXX DESCRIPTION "A durable, replicated log system")
+project(lignum VERSION 1.1.0 LANGUAGES CXX DESCRIPTION "A durable, replicated log system")
+# The version that the programs print. Only the commit of a release lacks the suffix.
+set(LIGNUM_VERSION ${PROJECT_VERSION}-dev CACHE INTERNAL "")
 
 # clang-19 on libstdc++: g++ 12 destroys temporaries inside `co_await` expressions twice.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)

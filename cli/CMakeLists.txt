@@ -59,7 +59,7 @@ lignum_library(lignum_cli FRONT_END
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
     PkgConfig::CURL PkgConfig::YAML tomlplusplus::tomlplusplus ZLIB::ZLIB)
-target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${LIGNUM_VERSION}")
 
 add_executable(logctl main.cc)
 target_link_libraries(logctl PRIVATE lignum_cli)

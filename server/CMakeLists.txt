@@ -329,7 +329,7 @@ lignum_library(lignum_process FRONT_END
     process/work_pool.cc
   PUBLIC lignum_options lignum_rpc Boost::headers Threads::Threads
   PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
-target_compile_definitions(lignum_process PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(lignum_process PRIVATE LIGNUM_VERSION="${LIGNUM_VERSION}")
 
 # HTTP requests to other systems: alert receivers and identity providers.
 lignum_library(lignum_outbound FRONT_END

@@ -21,8 +21,9 @@ esac
 readonly BUILD=$PWD/build/dist-$ARCH OUTPUT=$PWD/build/dist-packages
 readonly ROOT=$BUILD/root STAGE=$BUILD/stage
 [ -x "$BUILD/bin/logd" ] || die "$BUILD/bin/logd is missing; run ./dev dist --arch $ARCH"
-VERSION=$(sed -n 's/^CMAKE_PROJECT_VERSION:STATIC=//p' "$BUILD/CMakeCache.txt")
-readonly VERSION
+VERSION=$(sed -n 's/^LIGNUM_VERSION:INTERNAL=//p' "$BUILD/CMakeCache.txt")
+# To dpkg and rpm, 1.1.0~dev is older than 1.1.0, so that the release replaces it.
+readonly VERSION PACKAGE_VERSION=${VERSION/-/"~"}
 
 # Writes standard input to a file, and creates its directory.
 put() { install -D -m 644 /dev/stdin "$1"; }
@@ -84,7 +85,7 @@ make_deb() { # package, whose files are staged
   kib=$(du -sk --apparent-size "$tree" | cut -f 1)
   (cd "$tree" && find usr -type f | sort | xargs md5sum) >"$STAGE/md5sums"
   put "$tree/DEBIAN/md5sums" <"$STAGE/md5sums"
-  sed "s/@VERSION@/$VERSION/; s/@ARCH@/$ARCH/; s/@KIB@/$kib/" "$sources/control" |
+  sed "s/@VERSION@/$PACKAGE_VERSION/; s/@ARCH@/$ARCH/; s/@KIB@/$kib/" "$sources/control" |
     put "$tree/DEBIAN/control"
   find "$tree/etc" -type f -printf '/etc/%P\n' | put "$tree/DEBIAN/conffiles"
   install -t "$tree/DEBIAN" "$sources"/{postinst,prerm,postrm}
@@ -103,7 +104,7 @@ make_rpms() {
   stage_service "$STAGE/rpm"
   stage_agent "$STAGE/rpm"
   rpmbuild -bb --target "$CPU-linux" --dbpath "$STAGE/rpmbuild/db" \
-    --define "_topdir $STAGE/rpmbuild" --define "lignum_version $VERSION" \
+    --define "_topdir $STAGE/rpmbuild" --define "lignum_version $PACKAGE_VERSION" \
     --define "lignum_files $STAGE/rpm" server/deploy/rpm/lignum.spec >"$STAGE/rpm.log" 2>&1 || {
     cat "$STAGE/rpm.log" >&2
     die "rpmbuild failed (see above)"

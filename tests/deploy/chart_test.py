@@ -52,7 +52,8 @@ class Templates(unittest.TestCase):
         run("helm", "lint", "--strict", CHART, *EVERYTHING)
 
     def test_versions_equal_that_of_the_project(self):
-        version = re.search(r"project\(\w+\s+VERSION (\S+)", (TOP / "CMakeLists.txt").read_text())[1]
+        project = (TOP / "CMakeLists.txt").read_text()
+        version = "".join(re.search(r"(?s)project\(\w+\s+VERSION (\S+).*?\{PROJECT_VERSION\}(\S*)", project).groups())
         chart = (CHART / "Chart.yaml").read_text()
         self.assertIn(f'\nversion: {version}\nappVersion: "{version}"\n', chart)
 
