@@ -149,7 +149,6 @@ lignum_library(lignum_parse
     parse/json_record.cc
     parse/line_format.cc
     parse/line_parser.cc
-    parse/mask.cc
   PUBLIC lignum_base lignum_formats lignum_text Boost::json
   PRIVATE fmt::fmt PkgConfig::RE2)
 
@@ -168,6 +167,7 @@ lignum_library(lignum_query
     query/exec/record_rows.cc
     query/exec/row_block.cc
     query/logfmt.cc
+    query/mask.cc
     query/match_cancellation.cc
     query/parser.cc
     query/phrase.cc

@@ -46,7 +46,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 #include "storage/parse/level_parser.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -317,7 +317,7 @@ Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind u
   TRY(name_members(arguments, options.input));
   TRY(name_levels(arguments, options.input));
   if (!arguments.masks.empty()) {
-    TRY_ASSIGN(mask, flag_value("--mask", storage::Mask::compile(arguments.masks)));
+    TRY_ASSIGN(mask, flag_value("--mask", query::Mask::compile(arguments.masks)));
     options.input.mask = std::move(mask);
   }
   if (!arguments.level.empty()) {

@@ -44,7 +44,7 @@
 #include "raft/base/time.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record_fields.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 #include "storage/query/matching.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -266,7 +266,7 @@ class RuleTrial {
       }
     }
     query::each_value(result, [&](std::string_view name, std::string_view value) {
-      if (rule.removes(name) && !value.empty() && value != storage::Mask::kReplacement) {
+      if (rule.removes(name) && !value.empty() && value != query::Mask::kReplacement) {
         leftovers_.emplace(rule.definition.name, name);
       }
     });

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/parse/mask.h"
 #include "storage/query/condition.h"
+#include "storage/query/mask.h"
 #include "storage/query/pipeline/pipeline.h"
 
 namespace lignum::ingest {
@@ -60,7 +60,7 @@ class IngestRules {
     IngestRule definition;
     query::Pipeline pipeline;
     // The patterns of its `mask` stages, and the names of its `fields -NAME` stages.
-    std::vector<std::shared_ptr<const storage::Mask>> masks = {};
+    std::vector<std::shared_ptr<const query::Mask>> masks = {};
     std::vector<query::Condition> removed = {};
 
     // True if the rule keeps a part of a record from being stored, which may be a secret.

@@ -22,7 +22,7 @@
 #include "storage/format/record_batch.h"
 #include "storage/format/record_fields.h"
 #include "storage/parse/container_log_parser.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::ingest {
@@ -108,7 +108,7 @@ std::vector<Record> RecordSplitter::cut(Record record, Options options) {
 
 std::string_view ItemMasker::text_of(const Item& item) {
   if (!options_.mask) return item.text;
-  const storage::Mask& mask = *options_.mask;
+  const query::Mask& mask = *options_.mask;
   const bool is_continuation = std::exchange(in_fragments_, item.continues);
   if (item.continues || is_continuation) {
     masked_ = fragments_.add(mask, item.text, {.continues = item.continues});
@@ -194,7 +194,7 @@ Result<RecordBuilder::Taken> RecordBuilder::take(const Item& item) {
 }
 
 Result<RecordBuilder::Taken> RecordBuilder::take_exported(const Item& item,
-                                                          const storage::Mask& mask) {
+                                                          const query::Mask& mask) {
   auto taken = take_masked(item);
   if (!taken) {
     // The message quotes the input.

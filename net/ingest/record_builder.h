@@ -21,7 +21,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/parse/container_log_parser.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 
 namespace lignum::ingest {
 
@@ -80,7 +80,7 @@ class ItemMasker {
 
  private:
   const InputOptions& options_;
-  storage::FragmentMasker fragments_;
+  query::FragmentMasker fragments_;
   bool in_fragments_ = false;
   std::string masked_;
 };
@@ -118,7 +118,7 @@ class RecordBuilder {
  private:
   [[nodiscard]] Result<Taken> take_masked(const Item& item);
   // Parses and then masks an item of the format kRecords, whose values may be in Base64.
-  [[nodiscard]] Result<Taken> take_exported(const Item& item, const storage::Mask& mask);
+  [[nodiscard]] Result<Taken> take_exported(const Item& item, const query::Mask& mask);
   [[nodiscard]] Result<ParsedRecord> parse(const Item& item) const;
   // Also fails if the record cannot be split into parts that the log accepts.
   [[nodiscard]] Result<ParsedRecord> parse_fitting(const Item& item) const;

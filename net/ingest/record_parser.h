@@ -18,7 +18,7 @@
 #include "storage/format/level.h"
 #include "storage/parse/json_record.h"
 #include "storage/parse/level_parser.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 
 namespace lignum::ingest {
 
@@ -52,7 +52,7 @@ struct InputOptions {
   std::optional<std::string> message_field;
   std::optional<std::string> key_field;
   // If set, RecordBuilder masks the input with it. `key` and `fields` are not masked.
-  std::shared_ptr<const storage::Mask> mask = nullptr;
+  std::shared_ptr<const query::Mask> mask = nullptr;
   // If set, RecordBuilder passes each record through its selected rules, after `mask`. It must
   // outlive the builder, and the input must not be strict.
   RuleRunner* rules = nullptr;

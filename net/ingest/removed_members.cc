@@ -17,8 +17,8 @@
 #include "raft/base/error.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/line_parser.h"
-#include "storage/parse/mask.h"
 #include "storage/query/condition.h"
+#include "storage/query/mask.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::ingest {
@@ -83,7 +83,7 @@ class MemberMasker {
   // `value` is a part of rest_.
   void mask(std::string_view value) {
     out_.append(rest_.begin(), value.begin());
-    out_ += fmt::format("\"{}\"", storage::Mask::kReplacement);
+    out_ += fmt::format("\"{}\"", query::Mask::kReplacement);
     rest_ = {value.end(), rest_.end()};
   }
 

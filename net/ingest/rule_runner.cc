@@ -29,9 +29,9 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
-#include "storage/parse/mask.h"
 #include "storage/query/condition.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/mask.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
 #include "storage/query/pipeline/executor.h"
@@ -94,7 +94,7 @@ void restore_protected(const Record& received, const RuleRunner::Options& option
   for (const Field* const field : wanted) {
     const auto found = std::ranges::find(fields, field->name, &Field::name);
     if (found == fields.end() || is_hidden_from_rules(field->name)) continue;
-    if (found->value == field->value || found->value.contains(storage::Mask::kReplacement)) {
+    if (found->value == field->value || found->value.contains(query::Mask::kReplacement)) {
       fields.erase(found);
     } else {
       found->name.insert(0, "extracted_");
@@ -116,7 +116,7 @@ void restore_protected(const Record& received, const RuleRunner::Options& option
 }
 
 // Returns a mask with the same bound on its time as the stage. Check `memory` after using it.
-storage::Mask bounded_mask(const storage::Mask& mask, net::MemoryMeter& memory) {
+query::Mask bounded_mask(const query::Mask& mask, net::MemoryMeter& memory) {
   return mask.with_check(
       [&memory](const auto& /*pattern*/, std::size_t /*text_bytes*/, std::size_t bytes) {
         return memory.scratch(bytes).has_value();
@@ -131,7 +131,7 @@ std::optional<std::vector<std::byte>> key_after(const IngestRules::Rule& rule, c
   if (rule.removes("key")) return std::nullopt;
   std::string key(as_chars(*record.key));
   for (const auto& mask : rule.masks) {
-    const storage::Mask bounded = bounded_mask(*mask, net::MemoryMeter::unlimited());
+    const query::Mask bounded = bounded_mask(*mask, net::MemoryMeter::unlimited());
     key = bounded.field("key", bounded.json(key));
   }
   return to_bytes(key);
@@ -178,7 +178,7 @@ void redact(Record& record, const Result<Record>& result, const RuleRunner::Opti
     if (is_harmless || std::ranges::count(kept, &field) > 0) fields.push_back(field);
   }
   record.fields = std::move(fields);
-  record.value = to_bytes(storage::Mask::kReplacement);
+  record.value = to_bytes(query::Mask::kReplacement);
   const bool keeps_key = options.fixed_key || (result && result->key == record.key);
   if (record.key && !keeps_key) record.key = record.value;
 }
@@ -287,9 +287,9 @@ std::vector<std::string> RuleRunner::hold_back(Record& record, const Options& op
   FragmentState& state = *options.fragments;
   const std::string_view text = as_chars(record.value);
   std::size_t cut = utf8_boundary(
-      text, text.size() - std::min(text.size(), storage::FragmentMasker::kOverlapBytes));
+      text, text.size() - std::min(text.size(), query::FragmentMasker::kOverlapBytes));
   struct Match {
-    storage::Mask::Range range;
+    query::Mask::Range range;
     const IngestRules::Rule* rule = nullptr;
   };
   std::vector<Match> matches;
@@ -298,7 +298,7 @@ std::vector<std::string> RuleRunner::hold_back(Record& record, const Options& op
     const IngestRules::Rule& rule = rules_->all()[index];
     for (const auto& mask : rule.masks) {
       has_masks = true;
-      for (const storage::Mask::Range& range : bounded_mask(*mask, *memory_).find(text)) {
+      for (const query::Mask::Range& range : bounded_mask(*mask, *memory_).find(text)) {
         if (range.match_end > cut) matches.push_back({.range = range, .rule = &rule});
       }
     }

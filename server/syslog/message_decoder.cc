@@ -13,7 +13,7 @@
 #include "net/ingest/rule_runner.h"
 #include "server/syslog/framer.h"
 #include "server/syslog/message_parser.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 #include "storage/text/encoding.h"
 #include "storage/text/stream_template.h"
 
@@ -31,7 +31,7 @@ std::size_t record_memory(const Record& record) {
 
 std::size_t MessageDecoder::buffer_bytes() const {
   // An ingest rule may hold back the end of a fragment.
-  return unfinished_ ? record_memory(*unfinished_) + storage::FragmentMasker::kOverlapBytes : 0;
+  return unfinished_ ? record_memory(*unfinished_) + query::FragmentMasker::kOverlapBytes : 0;
 }
 
 std::string MessageDecoder::stream_of(const Record& record) const {

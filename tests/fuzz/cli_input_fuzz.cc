@@ -17,7 +17,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/parse/json_members.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 #include "storage/text/units.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -39,7 +39,7 @@ void parse_quantities(std::string_view text) {
 
 // Masking keeps valid JSON valid.
 void mask_json(std::string_view text) {
-  static const auto kMask = storage::Mask::compile(std::vector<std::string>{R"(a=(\S+))", "b.|1"});
+  static const auto kMask = query::Mask::compile(std::vector<std::string>{R"(a=(\S+))", "b.|1"});
   const std::string masked = (*kMask)->json(text);
   CHECK(!storage::check_object(text, {}) || storage::check_object(masked, {}));
 }

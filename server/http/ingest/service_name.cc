@@ -14,9 +14,9 @@
 #include "net/ingest/record_builder.h"
 #include "net/ingest/service_fields.h"
 #include "storage/format/record_batch.h"
-#include "storage/parse/mask.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/mask.h"
 #include "storage/query/member_labels.h"
 #include "storage/text/encoding.h"
 
@@ -118,7 +118,7 @@ void ServiceGuess::remove_if_hidden(std::string_view guessed, Record& record) co
   if (!is_added_ || guessed == kUnknownService) return;
   std::vector<Field>& fields = record.fields;
   const auto is_masked = [](std::string_view value) {
-    return value.contains(storage::Mask::kReplacement);
+    return value.contains(query::Mask::kReplacement);
   };
   const std::string_view source = last_value_of(fields, source_);
   if (!source.empty() && !is_masked(source)) return;

@@ -25,7 +25,6 @@
 #include "storage/format/level.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
-#include "storage/parse/mask.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/decimal_sum.h"
 #include "storage/query/exec/arena.h"
@@ -35,6 +34,7 @@
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/mask.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/pipeline/field_reader.h"
 #include "storage/query/pipeline/mapped_rows.h"
@@ -334,7 +334,7 @@ class MaskMap final : public RecordMap {
     return field;
   }
 
-  const storage::Mask mask_;
+  const Mask mask_;
   // These belong to the running change().
   Arena* arena_ = nullptr;
   Result<void> status_;

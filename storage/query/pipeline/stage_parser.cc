@@ -21,13 +21,13 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/format/feature_level.h"
-#include "storage/parse/mask.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/lexer.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/mask.h"
 #include "storage/query/parser.h"
 #include "storage/query/pipeline/edit_stages.h"
 #include "storage/query/pipeline/math_expression.h"
@@ -407,7 +407,7 @@ class StageParser {
   Result<void> mask() {
     TRY_ASSIGN(text, pattern_text());
     const std::string pattern = with_portable_groups(text.characters);
-    auto compiled = storage::Mask::compile(std::span(&pattern, 1), kPatternBytesMax);
+    auto compiled = Mask::compile(std::span(&pattern, 1), kPatternBytesMax);
     if (!compiled) return in_.refuse(text.begin, compiled.error().message());
     add(MaskSpec{.mask = *std::move(compiled)}, columns_);
     return {};

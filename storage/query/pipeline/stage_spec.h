@@ -16,9 +16,9 @@
 
 #include "raft/base/time.h"
 #include "storage/format/feature_level.h"
-#include "storage/parse/mask.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
+#include "storage/query/mask.h"
 #include "storage/query/query.h"
 #include "storage/text/measure.h"
 
@@ -110,7 +110,7 @@ struct MathSpec {
 
 // `mask "PATTERN"`.
 struct MaskSpec {
-  std::shared_ptr<const storage::Mask> mask;
+  std::shared_ptr<const Mask> mask;
 };
 
 struct WhereSpec {

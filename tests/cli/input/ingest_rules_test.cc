@@ -20,7 +20,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 #include "storage/query/match_cancellation.h"
 
 namespace lignum::ingest {
@@ -198,7 +198,7 @@ TEST(IngestRules, LackOfMemoryIsAnErrorAndNotAFailedRule) {
 }
 
 TEST(IngestRules, MasksASecretWhereverItsLineIsCut) {
-  const std::string pad(storage::FragmentMasker::kOverlapBytes, ' ');
+  const std::string pad(query::FragmentMasker::kOverlapBytes, ' ');
   const std::string line = pad + "password=hunter2" + pad + "end";
   const std::string wanted = pad + "password=***" + pad + "end|next";
   const std::vector<std::string> rules = {R"(other | mask ".+")",
@@ -215,7 +215,7 @@ TEST(IngestRules, MasksASecretWhereverItsLineIsCut) {
 TEST(IngestRules, LimitsOnlyTheMasksThatMayTakeQuadraticTime) {
   std::string line;
   std::string masked;
-  for (std::size_t i = 0; i <= storage::Mask::kRescansMax; ++i) {
+  for (std::size_t i = 0; i <= query::Mask::kRescansMax; ++i) {
     line += "a ";
     masked += "*** ";
   }

@@ -1,6 +1,6 @@
 // Tests the rules by which `--mask` replaces text.
 
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace lignum::storage {
+namespace lignum::query {
 namespace {
 
 Mask mask_of(const std::vector<std::string>& patterns) { return *Mask::compile(patterns).value(); }
@@ -111,4 +111,4 @@ TEST(FragmentMasker, OmitsTheRestOfTheLineAfterAnOverlongMatch) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::query

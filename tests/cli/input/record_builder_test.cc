@@ -20,7 +20,7 @@
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 
 namespace lignum::cli {
 namespace {
@@ -249,7 +249,7 @@ TEST(RecordBuilderTest, KeepsOversizedFieldsAsText) {
 // A file that was truncated while a process wrote to it starts with NUL bytes. A crash can leave
 // them anywhere.
 ingest::InputOptions masking(ingest::InputOptions options) {
-  options.mask = *storage::Mask::compile(std::vector<std::string>{R"(password=(\S+))", R"(^\d+)"});
+  options.mask = *query::Mask::compile(std::vector<std::string>{R"(password=(\S+))", R"(^\d+)"});
   return options;
 }
 

@@ -1,4 +1,4 @@
-#include "storage/parse/mask.h"
+#include "storage/query/mask.h"
 
 #include <fmt/format.h>
 #include <re2/re2.h>
@@ -29,7 +29,7 @@
 #include "storage/text/regex_limit.h"
 #include "storage/text/utf8.h"
 
-namespace lignum::storage {
+namespace lignum::query {
 
 namespace {
 
@@ -417,7 +417,7 @@ std::string Mask::text(std::string_view text) const { return replace(text, find(
 std::string Mask::field(std::string_view name, std::string_view value) const {
   // A parsed JSON line keeps an array as one field. Its objects have named members, and its strings
   // have escapes.
-  if (value.starts_with('[') && check_object(fmt::format(R"({{"":{}}})", value), {})) {
+  if (value.starts_with('[') && storage::check_object(fmt::format(R"({{"":{}}})", value), {})) {
     return member(name, JsonRewriter(*this, value).run(), {});
   }
   return member(name, value, {});
@@ -447,7 +447,7 @@ std::string Mask::member(std::string_view name, std::string_view value, MemberSy
 std::string Mask::json(std::string_view text) const {
   const std::size_t first = text.find_first_not_of(kJsonSpace);
   if (first == std::string_view::npos || text[first] != '{') return this->text(text);
-  if (check_object(text, {})) return JsonRewriter(*this, text).run();
+  if (storage::check_object(text, {})) return JsonRewriter(*this, text).run();
   // As text first, because the quotes of malformed JSON may cut a match in two.
   const std::string masked = this->text(text);
   return JsonRewriter(*this, masked).run();
@@ -472,4 +472,4 @@ std::string FragmentMasker::add(const Mask& mask, std::string_view fragment, Opt
   return Mask::replace(std::string_view(text).substr(0, cut), std::move(ranges));
 }
 
-}  // namespace lignum::storage
+}  // namespace lignum::query

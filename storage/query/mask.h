@@ -18,7 +18,7 @@ namespace re2 {  // NOLINT(readability-identifier-naming): third-party name
 class RE2;
 }
 
-namespace lignum::storage {
+namespace lignum::query {
 
 // A set of RE2 patterns. Each replaces what its capturing groups match, or the whole match if no
 // group takes part in it. All patterns see the original text, so their order does not matter. ^ and
@@ -112,4 +112,4 @@ class FragmentMasker {
   bool omits_rest_ = false;
 };
 
-}  // namespace lignum::storage
+}  // namespace lignum::query
