@@ -163,6 +163,7 @@ lignum_library(lignum_query
     query/exec/distinct_sketch.cc
     query/exec/edge_values.cc
     query/exec/key_table.cc
+    query/json_document.cc
     query/json_normalization.cc
     query/exec/record_rows.cc
     query/exec/row_block.cc
@@ -182,7 +183,7 @@ lignum_library(lignum_query
     query/matching.cc
     query/member_labels.cc
   PUBLIC lignum_base
-  PRIVATE lignum_formats lignum_parse lignum_text Boost::json fmt::fmt PkgConfig::RE2
+  PRIVATE lignum_formats lignum_parse lignum_text fmt::fmt PkgConfig::RE2
           PkgConfig::UTF8PROC)
 
 # The stages that follow the pipes of a query.

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <deque>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -36,13 +35,7 @@ std::size_t shortest(const Words& words) {
 
 // Whether every record that matches the text or field condition `node` contains its literal.
 bool requires_its_literal(const query::Node& node) {
-  const std::string_view literal = node.condition.literal();
-  // JSON's 1e3 is compared as 1000.
-  const bool may_be_number = literal.find_first_not_of("0123456789einf") == std::string::npos;
-  const bool is_usable = node.kind == query::Node::Kind::kText
-                             ? !literal.empty()
-                             : !may_be_number && node.name != query::kLineName;
-  return is_usable && !node.tests_stream();
+  return !node.condition.literal().empty() && node.name != query::kLineName && !node.tests_stream();
 }
 
 // Returns words of which every matching record has at least one, or none if that is not known.

@@ -43,7 +43,6 @@ BlockKeys::BlockKeys(const KeyExtractor& extractor, const Dictionary& dictionary
     for (const Slot& slot : dictionary.shapes[shape].slots) {
       // Nanoseconds are not a field, so they have no keys.
       if (slot.kind == SlotKind::kNanos) columns_[slot.column].skipped = true;
-      if (is_member(slot.kind)) columns_[slot.column].has_members = true;
     }
   }
   for (const std::uint32_t shape : shapes) {
@@ -58,7 +57,7 @@ bool BlockKeys::add_shape(const Shape& shape) {
   return std::ranges::all_of(shape.slots, [this](const Slot& slot) {
     // A field can share its column with the nanoseconds.
     if (slot.has_column() && columns_[slot.column].skipped) return slot.kind == SlotKind::kNanos;
-    return slot.text.empty() || extractor_.extract_piece(slot.text, true, keys_);
+    return slot.text.empty() || extractor_.extract_piece(slot.text, keys_);
   });
 }
 
@@ -68,21 +67,17 @@ void BlockKeys::begin_column(std::uint16_t column) {
   complete_.clear();
 }
 
-bool BlockKeys::is_in_json(std::string_view value) const {
-  return column_->has_members || value.starts_with('{') || value.starts_with('[');
-}
-
 void BlockKeys::add(std::string_view value) {
   yield_point(value.size());
   if (column_->skipped) return;
-  complete_.push_back(extractor_.extract_piece(value, is_in_json(value), keys_) ? 1 : 0);
+  complete_.push_back(extractor_.extract_piece(value, keys_) ? 1 : 0);
 }
 
 void BlockKeys::add(std::string_view value, std::uint32_t code, const ValueSplitter& splitter) {
   yield_point(value.size());
   if (column_->skipped || code == kVerbatimCode) return add(value);
-  const auto add_piece = [this, in_json = is_in_json(value)](std::string_view piece) {
-    return extractor_.extract_piece(piece, in_json, keys_);
+  const auto add_piece = [this](std::string_view piece) {
+    return extractor_.extract_piece(piece, keys_);
   };
   if (code >= templates_.size()) templates_.resize(code + 1);
   TemplateState& state = templates_[code];

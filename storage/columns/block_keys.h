@@ -41,14 +41,12 @@ class BlockKeys {
   struct ColumnState {
     // Its values are not examined.
     bool skipped = false;
-    bool has_members = false;
     // By value. Empty if all are complete.
     std::vector<bool> incomplete;
   };
   enum class TemplateState : std::uint8_t { kNew, kAdded, kInseparable };
 
   [[nodiscard]] bool add_shape(const Shape& shape);
-  [[nodiscard]] bool is_in_json(std::string_view value) const;
 
   const KeyExtractor& extractor_;
   const Dictionary& dictionary_;

@@ -28,9 +28,9 @@ struct KeyExtractor {
   // Adds the keys of a record. If it is empty, the file gets no filter.
   std::function<void(const RecordView& record, RecordKeys& keys)> extract = {};
   // Adds the keys of a piece of a record, so that a repeated piece is examined once (block_keys.h).
-  // `in_json` is true if the piece may be part of a JSON text. Returns false if a record with this
-  // piece may have further keys. If it is empty, `extract` is called for every record.
-  std::function<bool(std::string_view piece, bool in_json, RecordKeys& keys)> extract_piece = {};
+  // Returns false if a record with this piece may have further keys. If it is empty, `extract` is
+  // called for every record.
+  std::function<bool(std::string_view piece, RecordKeys& keys)> extract_piece = {};
 };
 
 }  // namespace lignum::columns

@@ -116,15 +116,6 @@ std::optional<std::string> with_strings_unescaped(std::string_view text) {
   return decoded;
 }
 
-bool may_have_long_number(std::string_view json) {
-  std::size_t run = 0;
-  for (const char c : json) {
-    run = is_decimal_digit(c) || c == '.' ? run + 1 : 0;
-    if (run > kDoubleDigits) return true;
-  }
-  return false;
-}
-
 std::string with_excess_quoted(std::string_view json, std::size_t depth_max) {
   std::string out;
   std::size_t depth = 0;

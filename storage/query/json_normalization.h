@@ -27,12 +27,8 @@ inline constexpr std::size_t kJsonDepthMax = 32;
 // that was copied from a terminal lacks.
 [[nodiscard]] bool contains_in_any_form(std::string_view value, std::string_view text);
 
-// False if no number in `json` has more digits than a double holds. False positives are possible.
-[[nodiscard]] bool may_have_long_number(std::string_view json);
-
 // Returns `json` with strings in place of numbers that the parser would round, and of objects and
 // arrays beyond `depth_max`. Each string has the text that it replaces.
-[[nodiscard]] std::string with_excess_quoted(std::string_view json,
-                                             std::size_t depth_max = kJsonDepthMax);
+[[nodiscard]] std::string with_excess_quoted(std::string_view json, std::size_t depth_max);
 
 }  // namespace lignum::query

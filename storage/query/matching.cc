@@ -1,24 +1,13 @@
 #include "storage/query/matching.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <boost/json/error.hpp>
-#include <boost/json/monotonic_resource.hpp>
-#include <boost/json/parse.hpp>
-#include <boost/json/parse_options.hpp>
-#include <boost/json/serialize.hpp>
-#include <boost/json/value.hpp>
-#include <boost/system/error_code.hpp>
 #include <cstddef>
-#include <cstdint>
 #include <forward_list>
 #include <functional>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "raft/base/function_ref.h"
@@ -29,18 +18,16 @@
 #include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
 #include "storage/query/indexed_attributes.h"
+#include "storage/query/json_document.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/member_labels.h"
-#include "storage/text/json_scanner.h"
 
 namespace lignum::query {
 
 namespace {
-
-namespace json = boost::json;
 
 std::string_view characters(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
@@ -56,24 +43,12 @@ bool has_escape_or_color(std::string_view text) {
   return text.contains('\\') || text.contains('\x1b');
 }
 
-// The rest of `path` after the member `name`: "id" for user.id and user. Empty if that is all.
-// Null data if the path does not lead there.
-std::string_view path_below(std::string_view path, std::string_view name) {
-  if (path == name) return "";
-  const bool below =
-      path.size() > name.size() + 1 && path.starts_with(name) && path[name.size()] == '.';
-  return below ? path.substr(name.size() + 1) : std::string_view();
+bool may_be_document(std::string_view text) {
+  return text.starts_with('{') || text.starts_with('[');
 }
 
 // A predicate on values. Called for each value in turn until it returns true.
 using ValueMatcher = std::function<bool(std::string_view value)>;
-
-std::string text_of(const json::value& value) {
-  if (const json::string* text = value.if_string()) return {text->data(), text->size()};
-  // Boost writes 1.5 as 1.5E0.
-  if (const double* number = value.if_double()) return fmt::format("{}", *number);
-  return json::serialize(value);
-}
 
 // `name` begins with kLabelPrefix.
 bool label_holds(const ReadRecord& record, std::string_view name, const ValueMatcher& matcher) {
@@ -97,70 +72,6 @@ bool label_holds(const ReadRecord& record, std::string_view name, const ValueMat
     if (!wanted.empty() && any_member_label(each.value, decides)) break;
   }
   return holds;
-}
-
-bool holds_below(const json::value& value, std::string_view path, const ValueMatcher& matcher) {
-  if (const json::array* elements = value.if_array()) {
-    return std::ranges::any_of(
-        *elements, [&](const json::value& element) { return holds_below(element, path, matcher); });
-  }
-  if (path.empty()) return matcher(text_of(value));
-  const json::object* members = value.if_object();
-  if (members == nullptr) return false;
-  return std::ranges::any_of(*members, [&](const json::key_value_pair& member) {
-    const auto rest = path_below(path, {member.key().data(), member.key().size()});
-    return rest.data() != nullptr && holds_below(member.value(), rest, matcher);
-  });
-}
-
-// Whether a JSON object is visited as a value of its own, in addition to its members.
-enum class Objects : std::uint8_t { kVisit, kSkip };
-
-void visit_members(const json::object& members, std::string& path, Objects objects,
-                   const ValueVisitor& visit);
-
-// The counterpart of holds_below(): visits all that some path leads to.
-void visit_below(const json::value& value, std::string& path, Objects objects,
-                 const ValueVisitor& visit) {
-  if (const json::array* elements = value.if_array()) {
-    for (const json::value& element : *elements) visit_below(element, path, objects, visit);
-  } else if (const json::string* text = value.if_string()) {
-    visit(path, {text->data(), text->size()});
-  } else if (objects == Objects::kVisit || !value.is_object()) {
-    visit(path, text_of(value));
-  }
-  if (const json::object* members = value.if_object()) {
-    path += '.';
-    visit_members(*members, path, objects, visit);
-    path.pop_back();
-  }
-}
-
-// `path` is empty, or ends with a dot.
-void visit_members(const json::object& members, std::string& path, Objects objects,
-                   const ValueVisitor& visit) {
-  const std::size_t outer = path.size();
-  for (const json::key_value_pair& member : members) {
-    path.append(member.key().data(), member.key().size());
-    visit_below(member.value(), path, objects, visit);
-    path.resize(outer);
-  }
-}
-
-// `path` is empty, or ends with a dot.
-void visit_scalars(const json::value& value, std::string& path, const ValueVisitor& visit) {
-  if (const json::array* elements = value.if_array()) {
-    for (const json::value& element : *elements) visit_scalars(element, path, visit);
-  } else if (const json::object* members = value.if_object()) {
-    const std::size_t outer = path.size();
-    for (const json::key_value_pair& member : *members) {
-      path.append(member.key().data(), member.key().size()) += '.';
-      visit_scalars(member.value(), path, visit);
-      path.resize(outer);
-    }
-  } else {
-    visit(std::string_view(path).substr(0, path.size() - 1), text_of(value));
-  }
 }
 
 // Evaluates one record. Parses each JSON text in it lazily, and at most once.
@@ -225,8 +136,7 @@ class Evaluation {
     // An object itself is compared as the text that it is.
     if (opening != '[' && (opening != '{' || path.empty())) return false;
     if (!may_continue(text.size() + record_.fields.size())) return false;
-    const json::value& value = parsed(text);
-    return !value.is_null() && holds_below(value, path, matcher);
+    return parsed(text).any_value(path, matcher);
   }
 
   std::optional<std::string> first_value(std::string_view name) {
@@ -238,56 +148,44 @@ class Evaluation {
     return first;
   }
 
-  void each_json_scalar(std::string_view text, const ValueVisitor& visit) {
-    std::string path;
-    if (const json::value& value = parsed(text); value.is_object())
-      visit_scalars(value, path, visit);
-  }
-
   // The counterpart of any_value(), for all names.
   void each_value(const ValueVisitor& visit) {
     visit("msg", characters(record_.value));
     if (record_.key) visit("key", characters(*record_.key));
-    each_field_value(Objects::kVisit, visit);
+    each_field_value(JsonDocument::Values::kAll, visit);
   }
 
   void each_scalar(const ValueVisitor& visit_stored, const ValueVisitor& visit_message) {
     for (const FieldView& field : record_.fields) {
       bool has_scalar = false;
-      if ((field.value.starts_with('[') || field.value.starts_with('{')) &&
-          may_continue(field.value.size() + record_.fields.size()) &&
-          !parsed(field.value).is_null()) {
-        std::string path = std::string(field.name) + '.';
-        visit_scalars(parsed(field.value), path,
-                      [&](std::string_view name, std::string_view value) {
-                        has_scalar = true;
-                        visit_stored(name, value);
-                      });
+      if (may_be_document(field.value) &&
+          may_continue(field.value.size() + record_.fields.size())) {
+        parsed(field.value)
+            .each_value(std::string(field.name) + '.', JsonDocument::Values::kScalars,
+                        [&](std::string_view name, std::string_view value) {
+                          has_scalar = true;
+                          visit_stored(name, value);
+                        });
       }
       if (!has_scalar) visit_stored(field.name, field.value);
     }
     each_pair(visit_message);
     const std::string_view message = characters(record_.value);
-    if (message.starts_with('{')) each_json_scalar(message, visit_message);
+    if (message.starts_with('{'))
+      parsed(message).each_value("", JsonDocument::Values::kScalars, visit_message);
   }
 
  private:
   // Visits the fields, and the members and pairs of the fields and of the message.
-  void each_field_value(Objects objects, const ValueVisitor& visit) {
-    const std::string_view message = characters(record_.value);
-    std::string path;
+  void each_field_value(JsonDocument::Values values, const ValueVisitor& visit) {
     for (const FieldView& field : record_.fields) {
       visit(field.name, field.value);
-      if (!field.value.starts_with('[') && !field.value.starts_with('{')) continue;
-      const json::value& value = parsed(field.value);
-      path = field.name;
-      if (value.is_array()) visit_below(value, path, objects, visit);
-      if (value.is_object()) visit_members(value.get_object(), path += '.', objects, visit);
+      if (may_be_document(field.value))
+        parsed(field.value).each_value(std::string(field.name) + '.', values, visit);
     }
     each_pair(visit);
-    if (!message.starts_with('{') || !parsed(message).is_object()) return;
-    path.clear();
-    visit_members(parsed(message).get_object(), path, objects, visit);
+    const std::string_view message = characters(record_.value);
+    if (message.starts_with('{')) parsed(message).each_value("", values, visit);
   }
 
   // A condition decodes one level of escapes. That is not enough for a member whose value has
@@ -299,11 +197,11 @@ class Evaluation {
     };
     if (!condition.matches_escaped_text() || !any_text(has_second_level)) return false;
     bool found = false;
-    // A serialized object has text that the record lacks, such as 1.5E0 for 1.5.
-    each_field_value(Objects::kSkip, [&](std::string_view name, std::string_view value) {
-      found = found || (name != kPositionField && has_escape_or_color(value) &&
-                        holds_text(condition, value));
-    });
+    each_field_value(JsonDocument::Values::kScalars,
+                     [&](std::string_view name, std::string_view value) {
+                       found = found || (name != kPositionField && has_escape_or_color(value) &&
+                                         holds_text(condition, value));
+                     });
     return found;
   }
 
@@ -347,38 +245,17 @@ class Evaluation {
            });
   }
 
-  // Null if the text is not JSON.
-  const json::value& parsed(std::string_view text) {
-    for (const Parsed& known : parsed_) {
+  const JsonDocument& parsed(std::string_view text) {
+    for (const JsonDocument& known : parsed_) {
       // An extracted field may be the beginning of the message.
-      if (known.text.data() == text.data() && known.text.size() == text.size()) return known.value;
+      if (known.text().data() == text.data() && known.text().size() == text.size()) return known;
     }
-    boost::system::error_code error;
-    json::parse_options options;
-    options.allow_invalid_utf8 = true;
-    options.max_depth = kJsonDepthMax;
-    const auto parse = [&](std::string_view source) {
-      return json::parse(json::string_view(source.data(), source.size()), error, &memory_, options);
-    };
-    json::value value = parse(text);
-    const auto escaped = error ? with_lone_surrogates_escaped(text) : std::nullopt;
-    if (escaped) value = parse(*escaped);
-    if (error == json::error::too_deep || (!error && may_have_long_number(text))) {
-      value = parse(with_excess_quoted(escaped ? *escaped : text));
-    }
-    return parsed_.emplace_front(text, error ? json::value() : std::move(value)).value;
+    return parsed_.emplace_front(text);
   }
 
-  struct Parsed {
-    Parsed(std::string_view of, json::value&& parsed) : text(of), value(std::move(parsed)) {}
-    std::string_view text;
-    json::value value;
-  };
-
   const ReadRecord& record_;
-  json::monotonic_resource memory_;
   // Allocates nothing while it is empty, and references to its elements stay valid.
-  std::forward_list<Parsed> parsed_;
+  std::forward_list<JsonDocument> parsed_;
 };
 
 }  // namespace
@@ -387,9 +264,8 @@ bool matches(const Node& node, const ReadRecord& record) { return Evaluation(rec
 
 std::size_t matching_bytes(const ReadRecord& record) {
   const auto bytes_for = [](std::string_view text) {
-    const bool may_be_json = text.starts_with('{') || text.starts_with('[');
     // Other texts are copied to normalize them, and to remove escapes.
-    return may_be_json ? storage::parser_bytes(text) : 2 * text.size();
+    return may_be_document(text) ? storage::parser_bytes(text) : 2 * text.size();
   };
   std::size_t bytes = bytes_for(characters(record.value));
   for (const FieldView& field : record.fields) bytes += bytes_for(field.value);
@@ -410,8 +286,8 @@ std::vector<std::optional<std::string>> values_of(std::span<const std::string> n
 }
 
 void each_json_scalar(std::string_view text, const ValueVisitor& visit) {
-  const ReadRecord none;
-  Evaluation(none).each_json_scalar(text, visit);
+  if (text.starts_with('{'))
+    JsonDocument(text).each_value("", JsonDocument::Values::kFields, visit);
 }
 
 bool any_json_value(std::string_view text, std::string_view path, const ValueMatcher& accept) {

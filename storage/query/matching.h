@@ -21,7 +21,7 @@ namespace lignum::query {
 //
 // A name such as user.id refers to the fields of that name, to the member `id` of a field `user`
 // that contains JSON, and to the same member of a value that is a JSON object, or to the fields of
-// any other message (logfmt.h). The elements of a JSON array are matched individually.
+// any other message (logfmt.h). A JSON array is matched as a whole, and by each element.
 // `msg` and `message` refer to the record's value, `key` to its key, and `_stream` to its stream.
 // If a name has several values, one must match.
 //
@@ -47,12 +47,13 @@ void each_value(const ReadRecord& record, const ValueVisitor& visit);
 void each_scalar(const ReadRecord& record, const ValueVisitor& visit_stored,
                  const ValueVisitor& visit_message);
 // If `value`, the value_of() `name`, is the text of a JSON array, returns its first element.
-// Records are grouped by that, so that a stored array counts like one in a JSON message. value_of()
-// returns the whole text, because stages that show, copy or parse a field must not lose the rest.
+// Records are grouped by that. value_of() returns the whole text, because stages that show, copy or
+// parse a field must not lose the rest.
 [[nodiscard]] std::optional<std::string> grouped_element(std::string_view name,
                                                          std::string_view value);
-// Calls `visit` for every string, number, boolean and null in the JSON object `text`, with the name
-// and the value that a query sees. Does nothing if `text` is not a JSON object.
+// Calls `visit` for every member of the JSON object `text`, with the name and the first value that
+// a query sees. A nested object is replaced by its members, if it has any. Does nothing if `text`
+// is not a JSON object.
 void each_json_scalar(std::string_view text, const ValueVisitor& visit);
 // Calls `accept` for the values at `path` in a JSON object or array until it returns true, and
 // returns whether it did. An empty path refers to the elements of an array. Other text has no

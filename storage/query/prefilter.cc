@@ -28,11 +28,6 @@ bool may_hide_tokens(std::string_view text) {
   return text.contains('\x1b') || text.contains('\\') || may_hide_literals(text);
 }
 
-// JSON's 1e3 is compared as 1000.
-bool may_be_a_number(std::string_view literal) {
-  return literal.find_first_not_of("0123456789einf") == std::string_view::npos;
-}
-
 }  // namespace
 
 Prefilter::Prefilter(const Node& root, Bytes records) : root_(root), records_(as_text(records)) {}
@@ -66,7 +61,7 @@ bool Prefilter::may_match(const Node& node, std::string_view some) {
       if (node.tests_stream()) return true;
       if (node.name == kLineName && !node.written) return node.condition.may_hold_in(some);
       // An inline pair in the text has the same value, and therefore the same literal.
-      return may_be_a_number(literal) || has_literal(literal, some);
+      return literal.empty() || has_literal(literal, some);
     case Node::Kind::kNot:
     case Node::Kind::kLevels:
     case Node::Kind::kTime:

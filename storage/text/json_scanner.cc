@@ -44,7 +44,7 @@ bool JsonScanner::other(std::size_t depth) {
     case '{':
       return object(depth, [this, depth](std::string_view) { return value(depth + 1); });
     case '[':
-      return array(depth);
+      return array(depth, [this, depth] { return value(depth + 1); });
     case 't':
       return take("true");
     case 'f':
@@ -56,17 +56,14 @@ bool JsonScanner::other(std::size_t depth) {
   }
 }
 
-bool JsonScanner::array(std::size_t depth) {
-  if (depth >= kNestingMax) return false;
-  take('[');
-  skip_space();
-  if (take(']')) return true;
-  do {
-    skip_space();
-    if (!value(depth + 1)) return false;
-    skip_space();
-  } while (take(','));
-  return take(']');
+bool JsonScanner::balanced() {
+  for (std::size_t open = 0; at_ != end_;) {
+    const char c = *at_++;
+    if (c == '"' && !rest_of_string()) return false;
+    if (c == '{' || c == '[') ++open;
+    if ((c == '}' || c == ']') && --open == 0) return true;
+  }
+  return false;
 }
 
 bool JsonScanner::rest_of_string() {
@@ -83,7 +80,7 @@ bool JsonScanner::escape() {
   if (!take('u')) return std::string_view("\"\\/bfnrt").contains(peek()) && take(peek());
   const std::optional<std::uint16_t> first = code_unit();
   if (!first) return false;
-  if (*first < 0xD800 || *first > 0xDFFF) return true;
+  if (*first < 0xD800 || *first > 0xDFFF || grammar_ == Grammar::kFull) return true;
   // Boost.JSON rejects unpaired surrogates.
   if (*first > 0xDBFF || !take("\\u")) return false;
   const std::uint16_t second = code_unit().value_or(0);
@@ -109,7 +106,7 @@ bool JsonScanner::number() {
   if (!take('e') && !take('E')) return true;
   if (!take('+')) take('-');
   const std::size_t digits = take_digits();
-  return digits != 0 && digits <= kExponentDigitsMax;
+  return digits != 0 && (digits <= kExponentDigitsMax || grammar_ == Grammar::kFull);
 }
 
 bool JsonScanner::take(std::string_view token) {

@@ -2,8 +2,9 @@
 
 // Validates JSON in one pass, without decoding or allocating anything.
 //
-// It accepts only a strict subset of RFC 8259, so that Boost.JSON accepts all that it does: it
-// refuses deep nesting, unpaired surrogates and long exponents. It does not validate UTF-8.
+// By default it accepts only a strict subset of RFC 8259, so that Boost.JSON accepts all that it
+// does: it refuses deep nesting, unpaired surrogates and long exponents. It does not validate
+// UTF-8.
 
 #include <bit>
 #include <cstddef>
@@ -28,7 +29,11 @@ class JsonScanner {
  public:
   static constexpr std::size_t kNestingMax = 16;
 
-  explicit JsonScanner(std::string_view text = {}) : at_(text.begin()), end_(text.end()) {}
+  // kFull also accepts unpaired surrogates and long exponents.
+  enum class Grammar : std::uint8_t { kSubset, kFull };
+
+  explicit JsonScanner(std::string_view text = {}, Grammar grammar = Grammar::kSubset)
+      : at_(text.begin()), end_(text.end()), grammar_(grammar) {}
 
   [[nodiscard]] const char* position() const { return at_; }
   [[nodiscard]] std::string_view rest() const { return {at_, end_}; }
@@ -65,6 +70,23 @@ class JsonScanner {
     return take('}');
   }
 
+  // Calls `element` at each element, to advance past it.
+  template <class Element>
+  [[nodiscard]] bool array(std::size_t depth, const Element& element) {
+    if (depth >= kNestingMax || !take('[')) return false;
+    skip_space();
+    if (take(']')) return true;
+    do {
+      skip_space();
+      if (!element()) return false;
+      skip_space();
+    } while (take(','));
+    return take(']');
+  }
+
+  // Skips an object or array of any depth. Checks only its strings and its number of brackets.
+  [[nodiscard]] bool balanced();
+
  private:
   [[nodiscard]] bool string() {
     if (!take('"')) return false;
@@ -95,7 +117,6 @@ class JsonScanner {
   [[nodiscard]] bool escape();
   [[nodiscard]] std::optional<std::uint16_t> code_unit();
   [[nodiscard]] bool other(std::size_t depth);
-  [[nodiscard]] bool array(std::size_t depth);
   [[nodiscard]] bool number();
 
   // These advance only if they succeed.
@@ -109,6 +130,7 @@ class JsonScanner {
 
   const char* at_;
   const char* end_;
+  Grammar grammar_;
   std::size_t escapes_ = 0;
 };
 

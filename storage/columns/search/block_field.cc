@@ -72,16 +72,12 @@ std::optional<FieldSource> source_in(const Slot& slot, std::string_view name) {
   };
   if (slot.kind == SlotKind::kKey && name == "key") return source(Reading::kText);
   if (slot.kind == SlotKind::kUnsplitJson) return source(Reading::kJson, name);
-  if (is_field(slot.kind)) {
-    const std::string_view field = field_name_of(slot);
+  if (is_field(slot.kind) || slot.kind == SlotKind::kComposite) {
+    const std::string_view field = is_field(slot.kind) ? field_name_of(slot) : slot.name;
     if (field == name) return source(Reading::kField);
     if (is_below(name, field)) return source(Reading::kJson, name.substr(field.size() + 1));
-  } else if (slot.kind == SlotKind::kComposite) {
-    if (slot.name == name) return source(Reading::kComposite);
-    if (is_below(name, slot.name))
-      return source(Reading::kComposite, name.substr(slot.name.size() + 1));
   } else if (is_member(slot.kind) && slot.name == name) {
-    return source(slot.kind == SlotKind::kString ? Reading::kString : Reading::kLiteral);
+    return source(slot.kind == SlotKind::kString ? Reading::kString : Reading::kText);
   }
   return std::nullopt;
 }
@@ -98,21 +94,6 @@ bool variables_change_pairs(std::string_view text, std::string_view name) {
     after_variable = text[at] != ' ' && (after_variable || is_placeholder(text[at]));
   }
   return false;
-}
-
-// The matcher compares a JSON number in its shortest form. That form follows from the text, unless
-// the number or its shortest form has an exponent, or it is a negative zero.
-std::optional<std::string_view> compared_literal(std::string_view literal) {
-  constexpr std::ptrdiff_t kDoubleDigits = 15;
-  const std::string_view magnitude = strip_left(literal, "-");
-  if (magnitude.empty() || !is_digit(magnitude.front())) return literal;
-  if (magnitude.contains('e') || magnitude.contains('E') || magnitude.starts_with("0.0000")) {
-    return std::nullopt;
-  }
-  if (literal.contains('.') && std::ranges::count_if(literal, is_digit) <= kDoubleDigits) {
-    literal = strip_right(strip_right(literal, "0"), ".");
-  }
-  return literal == "-0" ? std::nullopt : std::optional(literal);
 }
 
 TemplatePiece piece_between(const Template& whole, std::size_t begin, std::size_t end) {
@@ -215,12 +196,6 @@ bool any_value(const FieldSource& source, std::string_view stored,
       std::string buffer;
       return accept(query::unescaped(stored, buffer));
     }
-    case Reading::kLiteral:
-      if (const auto shortest = compared_literal(stored)) return accept(*shortest);
-      [[fallthrough]];
-    case Reading::kComposite:
-      // An array stands for its elements, so the brackets only make any value a document.
-      return query::any_json_value('[' + std::string(stored) + ']', source.path, accept);
     case Reading::kJson:
       return query::any_json_value(stored, source.path, accept);
     case Reading::kLabel: {

@@ -343,22 +343,7 @@ class BlockFilter::Leaf {
     };
     if (written_ != nullptr) return unknown_if(matcher_.may_be_written(terms));
     if (reading <= Reading::kString && (terms & kConditionHolds) != 0) return MatchExtent::kAll;
-    switch (reading) {
-      case Reading::kText:
-      case Reading::kString:
-      case Reading::kPosition:
-        return unknown_if(matcher_.may_hold(terms));
-      case Reading::kField:
-        return unknown_if((terms & kMayBeArray) != 0 ? matcher_.may_hold_in_json(terms)
-                                                     : matcher_.may_hold(terms));
-      case Reading::kLiteral:
-      case Reading::kJson:
-      case Reading::kComposite:
-      case Reading::kLabel:
-        return unknown_if(matcher_.may_hold_in_json(terms));
-      case Reading::kPairs:
-        break;
-    }
+    if (reading != Reading::kPairs) return unknown_if(matcher_.may_hold(terms));
     return unknown_if((matcher_.may_have_name(terms) && matcher_.may_hold(terms)) ||
                       matcher_.may_be_written(terms));
   }
@@ -460,8 +445,7 @@ class BlockFilter::Leaf {
         terms_.bytes += 2 * sizeof *known;
       }
       for (const Slot& slot : shape.slots) {
-        if (is_member(slot.kind) && (possible_in(slot) & ~kMayBeArray) != 0)
-          out.push_back({.slot = &slot});
+        if (is_member(slot.kind) && possible_in(slot) != 0) out.push_back({.slot = &slot});
       }
     };
     TRY_ASSIGN(members, values_.locate(rows, add_members));

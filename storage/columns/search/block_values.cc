@@ -563,8 +563,6 @@ Result<void> BlockValues::take_numbers(CellGroup& group,
                                        FunctionRef<bool(std::uint32_t, double)> accept) {
   constexpr unsigned kDecimalKinds =
       kind_bit(VariableKind::kInteger) | kind_bit(VariableKind::kDotted);
-  // A smaller number in JSON is read by the JSON parser, which rounds differently.
-  constexpr double kPlainMin = 0.0001;
   const Reading reading = group.source.reading;
   if (group.chunk == nullptr || (group.chunk->location().variable_kinds & kDecimalKinds) == 0 ||
       !(always_has_value(reading) || reading == Reading::kPairs)) {
@@ -589,7 +587,7 @@ Result<void> BlockValues::take_numbers(CellGroup& group,
       const auto [list, entry] = chunk.variable(cell.value, piece, 0);
       const double size = list.number(entry).value_or(-1);
       // Adding zero turns -0 into 0, as in query::number_in().
-      if ((size >= kPlainMin || size == 0) && accept(cell.position, sign * size + 0.0)) continue;
+      if (size >= 0 && accept(cell.position, sign * size + 0.0)) continue;
     }
     group.cells[kept++] = cell;
   }

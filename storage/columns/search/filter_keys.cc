@@ -59,7 +59,7 @@ bool is_long_enough(std::string_view key) {
 }
 
 std::uint64_t hash_of_key(std::string_view key) {
-  // A query sees the JSON number 0.123450 as 0.12345.
+  // The filters of version 1.0.0, which saw the JSON number 0.123450 as 0.12345, remain in use.
   if (leading_digits(key) == key.size()) key = strip_right(key, "0");
   key = key.substr(0, kKeyBytesMax);
   std::array<char, kKeyBytesMax> lowercase;
@@ -67,13 +67,6 @@ std::uint64_t hash_of_key(std::string_view key) {
   std::ranges::transform(key, lowercase.begin(),
                          [](char c) { return static_cast<char>(c | 0x20); });
   return XXH3_64bits(lowercase.data(), key.size());
-}
-
-// True for the 5e7 of 1.5e7, and the 5e of 1.5e-7.
-bool is_like_exponent(std::string_view word) {
-  const std::size_t digits = leading_digits(word);
-  return digits != 0 && digits < word.size() && ascii_lower(word[digits]) == 'e' &&
-         leading_digits(word.substr(digits + 1)) == word.size() - digits - 1;
 }
 
 // If the key could be the fraction of a second, such as 123456 or 123456Z, returns its bit of
@@ -143,11 +136,9 @@ bool each_candidate(std::string_view text, const Visit& visit,
 }
 
 // Returns false if a query may see other words in the text than it has.
-bool add_piece_keys(std::string_view text, bool may_be_json, RecordKeys& keys) {
-  bool has_exponent = false;
+bool add_text_keys(std::string_view text, RecordKeys& keys) {
   const auto add = [&](Span span) {
     const std::string_view key = text_in(text, span);
-    has_exponent = has_exponent || (may_be_json && is_like_exponent(key));
     if (!is_long_enough(key)) return;
     const std::uint32_t omitted =
         ends_with_seconds(text.substr(0, span.begin)) ? fraction_class_of(key) : 0;
@@ -160,13 +151,8 @@ bool add_piece_keys(std::string_view text, bool may_be_json, RecordKeys& keys) {
     const std::string_view key = text_in(text, span).substr(0, kKeyBytesMax);
     if (key.size() >= kLettersMin) keys.keys.push_back(XXH3_64bits(key.data(), key.size()));
   };
-  const bool is_plain = each_candidate(text, add, add_lowercase);
-  if (has_exponent || is_plain) return !has_exponent;
+  if (each_candidate(text, add, add_lowercase)) return true;
   return !text.contains('\\') && !text.contains('\x1b') && !query::may_hide_literals(text);
-}
-
-bool add_text_keys(std::string_view text, RecordKeys& keys) {
-  return add_piece_keys(text, text.starts_with('{') || text.starts_with('['), keys);
 }
 
 void add_record_keys(const RecordView& record, RecordKeys& keys) {
@@ -184,16 +170,12 @@ void add_record_keys(const RecordView& record, RecordKeys& keys) {
 }
 
 // Returns keys that every matching record has, unless they were omitted.
-std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& fragments,
-                                            query::Node::Kind kind) {
+std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& fragments) {
   std::vector<std::string_view> keys;
   for (const query::Fragment& fragment : fragments) {
     const auto add = [&](Span span) {
       const std::string_view key = text_in(fragment.text, span);
-      // A field may be a JSON number that is compared in a notation with an exponent.
-      const bool may_be_rewritten = kind == query::Node::Kind::kField && is_like_exponent(key);
-      if (is_long_enough(key) && !has_open_start(fragment, span) && !has_open_end(fragment, span) &&
-          !may_be_rewritten) {
+      if (is_long_enough(key) && !has_open_start(fragment, span) && !has_open_end(fragment, span)) {
         keys.push_back(key);
       }
     };
@@ -228,7 +210,7 @@ bool has_current_keys(const ColumnReader& reader) {
 }
 
 KeyExtractor key_extractor() {
-  return {.version = keys_version(), .extract = add_record_keys, .extract_piece = add_piece_keys};
+  return {.version = keys_version(), .extract = add_record_keys, .extract_piece = add_text_keys};
 }
 
 KeyFilter::KeyFilter(const ColumnReader& reader)
@@ -239,20 +221,19 @@ bool KeyFilter::may_match(const query::Node& leaf, std::uint32_t block) {
   const auto [found, is_new] = blocks_by_leaf_.try_emplace(&leaf);
   std::vector<bool>& blocks = found->second;
   if (is_new) {
-    blocks = blocks_with(leaf.condition.fragments(), leaf.kind);
+    blocks = blocks_with(leaf.condition.fragments());
     if (leaf.written) {
-      const std::vector<bool> in_text = blocks_with(leaf.written->fragments(), leaf.kind);
+      const std::vector<bool> in_text = blocks_with(leaf.written->fragments());
       for (std::size_t i = 0; i < blocks.size(); ++i) blocks[i] = blocks[i] || in_text[i];
     }
   }
   return blocks[block];
 }
 
-std::vector<bool> KeyFilter::blocks_with(const std::vector<query::Fragment>& fragments,
-                                         query::Node::Kind kind) {
+std::vector<bool> KeyFilter::blocks_with(const std::vector<query::Fragment>& fragments) {
   const Head& head = reader_.head();
   std::vector<bool> blocks(head.blocks.size(), true);
-  for (const std::string_view key : required_keys(fragments, kind)) {
+  for (const std::string_view key : required_keys(fragments)) {
     const std::uint64_t hash = hash_of_key(key);
     // A filter without pages has no keys.
     const auto page = reader_.body().read(

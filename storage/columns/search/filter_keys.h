@@ -46,8 +46,7 @@ class KeyFilter {
 
  private:
   // For each block, false if it lacks a key of the fragments.
-  [[nodiscard]] std::vector<bool> blocks_with(const std::vector<query::Fragment>& fragments,
-                                              query::Node::Kind kind);
+  [[nodiscard]] std::vector<bool> blocks_with(const std::vector<query::Fragment>& fragments);
 
   const ColumnReader& reader_;
   const bool usable_;

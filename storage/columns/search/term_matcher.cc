@@ -84,12 +84,6 @@ JoinedEntries joined_entries(const VariableList& list) {
 
 TermMatcher::TermMatcher(const query::Node& leaf) : leaf_(leaf) {
   condition_ = add_terms(leaf.condition.fragments());
-  for (std::size_t i = 0; i < terms_.size(); ++i) {
-    // The characters of 1e3, and of the infinity that an overflow produces.
-    if (terms_[i].text.find_first_not_of("0123456789einfty") != kNotFound) {
-      in_json_ |= TermSet{1} << i;
-    }
-  }
   if (leaf.kind == query::Node::Kind::kField) {
     name_ = add_terms({{.text = leaf.name}});
     markers_ = storage::format_markers(leaf.name);
@@ -101,7 +95,6 @@ TermMatcher::TermMatcher(const query::Node& leaf) : leaf_(leaf) {
       if (may_be_in(VariableKind{kind}, terms_[i])) possible_[kind] |= TermSet{1} << i;
     }
   }
-  possible_[static_cast<std::size_t>(VariableKind::kVerbatim)] |= kMayBeArray;
 }
 
 TermMatcher::~TermMatcher() = default;
@@ -208,11 +201,10 @@ TermSet TermMatcher::terms_in_text(std::string_view text) const {
 }
 
 TermSet TermMatcher::terms_in_value(std::string_view text) const {
-  const bool may_be_array = leaf_.kind == query::Node::Kind::kField && text.starts_with('[');
   // An access log has a field `status` without containing that word.
   const bool implies_name = std::ranges::any_of(
       markers_, [text](std::string_view marker) { return text.contains(marker); });
-  return terms_in_text(text) | (implies_name ? name_ : 0) | (may_be_array ? kMayBeArray : 0);
+  return terms_in_text(text) | (implies_name ? name_ : 0);
 }
 
 bool TermMatcher::holds_in_fixed_text(const Template& fixed) const {

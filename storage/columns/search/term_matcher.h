@@ -31,12 +31,10 @@ class FilteredRE2;
 
 namespace lignum::columns {
 
-// A bit for each term that a text may contain, and the two below. Sets are combined with OR.
+// A bit for each term that a text may contain, and the one below. Sets are combined with OR.
 using TermSet = std::uint64_t;
 // The condition holds within the fixed text, whatever the variables are.
 inline constexpr TermSet kConditionHolds = TermSet{1} << 63U;
-// The text may be a JSON array. Set only for a condition on a field, which applies to its elements.
-inline constexpr TermSet kMayBeArray = TermSet{1} << 62U;
 
 // Not thread-safe.
 class TermMatcher {
@@ -62,8 +60,6 @@ class TermMatcher {
   // These return false if a record with only these terms ...
   // ... has no text in which the condition holds.
   [[nodiscard]] bool may_hold(TermSet terms);
-  // ... has no JSON value in which it holds. Numbers in JSON are not compared as they are written.
-  [[nodiscard]] bool may_hold_in_json(TermSet terms) const { return (in_json_ & ~terms) == 0; }
   // ... has no field with the leaf's name in a message that is not JSON.
   [[nodiscard]] bool may_have_name(TermSet terms) const { return (name_ & ~terms) == 0; }
   // ... does not have query::Node::written in its text.
@@ -103,7 +99,6 @@ class TermMatcher {
   std::array<TermSet, static_cast<std::size_t>(kVariableKindLast) + 1> possible_{};
   // The terms that the methods above require.
   TermSet condition_ = 0;
-  TermSet in_json_ = 0;
   TermSet name_ = 0;
   TermSet written_ = 0;
   // storage::format_markers() of the leaf's name.

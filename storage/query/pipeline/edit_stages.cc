@@ -241,7 +241,7 @@ class AssigningMap final : public RecordMap {
   }
 
   // `text` is only the first value of a name. A renamed field keeps all, or an ingest rule would
-  // lose the others, such as the elements of an array after `json`.
+  // lose the others.
   [[nodiscard]] std::vector<FieldView> new_fields(std::string_view text,
                                                   const ReadRecord& record) const {
     std::vector<FieldView> fields;

@@ -6,7 +6,6 @@
 // The shortcuts here follow how matching.h resolves a name: first the fields, including the JSON in
 // them, and then the members or pairs of the message. Rows that they cannot decide are rebuilt.
 
-#include <fmt/format.h>
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -106,30 +105,6 @@ bool may_define(std::string_view message, std::string_view name) {
          message.contains('\x1b');
 }
 
-// Returns the value that the parser would find for a member.
-Result<std::string_view> member_value(LayoutSlot::Kind kind, std::string_view stored,
-                                      Arena& arena) {
-  std::string value;
-  if (kind == LayoutSlot::Kind::kString)
-    return stored.contains('\\') ? arena.copy(unescaped(stored, value)) : stored;
-  if (stored.find_first_of("-.eE") == std::string_view::npos) return stored;
-  each_json_scalar(fmt::format(R"({{"n":{}}})", stored),
-                   [&](std::string_view /*name*/, std::string_view number) { value = number; });
-  return arena.copy(value);
-}
-
-// True if a text search finds in a JSON message whatever it finds in the members. That excludes
-// words that look like a number, because the parser turns 1e3 into 1000.
-bool sees_through_json(const Node& node) {
-  if (!node.condition.matches_escaped_text()) return false;
-  const auto is_no_numeral = [](char c) {
-    return c > '9' && c != 'e' && c != 'E' && is_word_character(c);
-  };
-  const bool is_pair = !node.condition.is_substring_search();
-  return is_pair || std::ranges::any_of(node.value, is_no_numeral) ||
-         std::ranges::count(node.value, '.') > 1;
-}
-
 // `text` is JSON, or its outline, in which a control character stands for a word such as u005c.
 bool may_escape_backslash(std::string_view text) {
   for (std::size_t at = text.find('\\'); at != std::string_view::npos; at = text.find('\\')) {
@@ -146,22 +121,17 @@ class ParsedRows final : public MappedRows {
         parser_(parser),
         codes_(std::size_t{rows.back()} + 1, kPending) {}
 
-  // Ensures that the rows have a Parsed, and that it lists the fields of this name.
-  Result<void> prepare(std::string_view name, Selection rows) {
+  // Ensures that the rows have a Parsed.
+  Result<void> prepare(Selection rows) {
     const auto is_pending = [this](const Parsed& parsed) { return &parsed == &parsed_[kPending]; };
     if (uses_layouts_) TRY(use_layouts(select(rows, is_pending)));
-    const auto is_array = [name](const LayoutSlot& slot) {
-      return slot.kind == LayoutSlot::Kind::kComposite && is_inside(name, slot.name);
-    };
-    return parse(select(rows, [&](const Parsed& parsed) {
-      return is_pending(parsed) || std::ranges::any_of(parsed.slots, is_array);
-    }));
+    return parse(select(rows, is_pending));
   }
 
   // The result may include a field `msg` or `level` that the parser has replaced by the attribute.
   Result<Vector> cells(std::string_view name, Selection rows) override {
     if (!parser_.affects(name)) return input().cells(name, rows);
-    TRY(prepare(name, rows));
+    TRY(prepare(rows));
     TRY_ASSIGN(all, outputs(rows, [name](const Parsed& parsed) { return parsed.field(name); }));
     TRY(all.add(all.absent(), [&](Selection part) { return input().cells(name, part); }));
     return all.finish(arena());
@@ -170,7 +140,7 @@ class ParsedRows final : public MappedRows {
   Result<Vector> pattern_samples(std::string_view field, Selection rows) override {
     if (!names_message(field) || !parser_.affects(field))
       return MappedRows::pattern_samples(field, rows);
-    TRY(prepare(field, rows));
+    TRY(prepare(rows));
     TRY_ASSIGN(all, outputs(rows, std::mem_fn(&Parsed::new_message), &RowBlock::slot_samples));
     TRY(all.add(all.absent(),
                 [&](Selection part) { return input().pattern_samples(field, part); }));
@@ -180,7 +150,7 @@ class ParsedRows final : public MappedRows {
   Result<std::span<const std::optional<Level>>> levels(Selection rows) override {
     TRY_ASSIGN(before, input().levels(rows));
     if (!parser_.affects(kLevelName)) return before;
-    TRY(prepare(kLevelName, rows));
+    TRY(prepare(rows));
     const auto last_level = [](const Parsed& parsed) {
       const FieldView* last = nullptr;
       for (const FieldView& field : parsed.output.fields) {
@@ -209,17 +179,10 @@ class ParsedRows final : public MappedRows {
     TRY_ASSIGN(groups, input().layouts(rows));
     for (const RowLayout& layout : groups) {
       std::vector<FieldView> members;
-      bool has_scalar = false;
-      bool has_array_message = false;
       for (const LayoutSlot& slot : layout.slots) {
-        if (slot.kind <= LayoutSlot::Kind::kNullField) continue;
-        members.push_back({.name = slot.name});
-        const bool is_scalar = slot.kind != LayoutSlot::Kind::kComposite;
-        has_scalar |= is_scalar;
-        has_array_message |= !is_scalar && sets_message(members.back());
+        if (slot.kind > LayoutSlot::Kind::kNullField) members.push_back({.name = slot.name});
       }
-      // An array may be empty, so only the parser knows whether it sets anything.
-      if (!has_scalar || has_array_message) continue;
+      if (members.empty()) continue;
       TRY_ASSIGN(fields, copy_to(arena(), members));
       for (const Row row : layout.rows) codes_[row] = static_cast<std::uint32_t>(parsed_.size());
       parsed_.push_back({.output = {.fields = fields}, .slots = layout.slots});
@@ -300,8 +263,11 @@ class ParsedRows final : public MappedRows {
       const FieldView* const member = pick(*parsed);
       if (member == nullptr) continue;
       const std::size_t slot = parsed->slot_of(member);
-      const auto decode = [this, kind = parsed->slots[slot].kind](std::string_view value) {
-        return member_value(kind, value, arena());
+      const auto decode = [this, kind = parsed->slots[slot].kind](
+                              std::string_view value) -> Result<std::string_view> {
+        if (kind != LayoutSlot::Kind::kString || !value.contains('\\')) return value;
+        std::string buffer;
+        return arena().copy(unescaped(value, buffer));
       };
       TRY_ASSIGN(stored, (input().*read)(slot, part));
       TRY_ASSIGN(values, map_entries(arena(), stored, decode));
@@ -312,7 +278,7 @@ class ParsedRows final : public MappedRows {
 
   Result<RowSet> changed(std::string_view name, Selection rows) override {
     if (!parser_.affects(name)) return {};
-    TRY(prepare(name, rows));
+    TRY(prepare(rows));
     return select(rows, [name](const Parsed& parsed) { return parsed.changes(name); });
   }
 
@@ -468,9 +434,9 @@ class ParsedRows final : public MappedRows {
   // Adds at least the rows in which a text search matches, before or after the parser.
   Result<void> find_text_candidates(const Node& node, Selection rows, RowSet& found) {
     if (rows.empty()) return {};
-    TRY(prepare({}, rows));
+    TRY(prepare(rows));
     RowSet opaque;
-    if (sees_through_json(node)) {
+    if (node.condition.matches_escaped_text()) {
       // A search decodes only so many levels of escapes, and the parser removes one of them.
       const auto is_nested = [](const FieldView& /*member*/, std::string_view text) {
         return may_escape_backslash(text);
@@ -539,7 +505,7 @@ Result<std::unique_ptr<RowBlock>> ParserMap::wrap(RowBlock& block, Selection row
   }
   auto parsed = std::make_unique<ParsedRows>(block, *this, rows);
   // The report says if the parser has found nothing, even if no later stage asks for its fields.
-  if (total_.matched == 0) TRY(parsed->prepare({}, rows));
+  if (total_.matched == 0) TRY(parsed->prepare(rows));
   return parsed;
 }
 

@@ -531,6 +531,13 @@ TEST(Query, ValueOfReturnsFirstOccurrence) {
   EXPECT_EQ(value_of("d", record), std::nullopt);
 }
 
+TEST_F(QueryTest, JsonValuesAreSeenAsWritten) {
+  check(R"({"a":25.30,"b":1e999,"c":{"d": 4.0},"e":[1.0, [-0]],"f":[],"\u0067":1,"g":2})",
+        {"a=25.30", "a:25.3..25.3", "b=1e999", R"(c='{"d": 4.0}')", "c.d=4.0", "e='[1.0, [-0]]'",
+         "e=-0", "f:*", "g=1 AND g=2"},
+        {"a=25.3", "c.d=4", "e=1", "e='[-0]'"});
+}
+
 TEST_F(QueryTest, JsonKeepsAllDigitsOfLongNumbers) {
   check(R"({"id":123456789012345678901234567891,"x":0.10000000000000000001,"s":"a\"1"})",
         {"id>123456789012345678901234567890", "\"id\"=123456789012345678901234567891", "x>0.1",

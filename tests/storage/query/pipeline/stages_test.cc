@@ -64,15 +64,15 @@ TEST(RegexpStage, SetsGroupsThatTookPart) {
 TEST(JsonStage, FlattensObjectAfterPrefix) {
   EXPECT_THAT(rows_of("| json", {{.message = R"(10:00 {"msg":"hi","u":{"id":1.50},"t":["x","y"]})"},
                                  {.message = R"({"cut":)"}}),
-              ElementsAre("hi u.id=1.5 t=x t=y", R"({"cut":)"));
+              ElementsAre(R"(hi u.id=1.50 t=["x","y"])", R"({"cut":)"));
   EXPECT_THAT(rows_of("| json from v | fields a", with_values({R"({"a":true})"})),
               ElementsAre("true"));
 }
 
 TEST(JsonStage, WarnsIfFieldsExceedLimit) {
-  std::string message = fmt::format(R"({{"{}":[0)", std::string(100'000, 'n'));
-  for (int i = 0; i < 1'000; ++i) message += ",0";
-  const auto result = run_pipeline("| json | stats count()", {{.message = message + "]}"}});
+  std::string message = fmt::format(R"({{"{}":{{"a":0)", std::string(100'000, 'n'));
+  for (int i = 0; i < 1'000; ++i) message += R"(,"a":0)";
+  const auto result = run_pipeline("| json | stats count()", {{.message = message + "}}"}});
   ASSERT_TRUE(result);
   EXPECT_THAT(result->report.warnings, ElementsAre(HasSubstr("truncated: 'json'")));
 }
