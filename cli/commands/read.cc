@@ -100,6 +100,7 @@ Filters: FIELD=value, !=, >=, <=, > and <; or a query, as an argument or with --
 (docs/query.md).
 Pipes: extract, regexp, json, logfmt, where and fields; see 'logctl read --help'.
 A word matches in the message or in any field; msg:word matches only in the message.
+In a JSON line, msg is the message member, and _line the whole line.
 Levels: a name or syslog number and everything above it, or a range such as info..error.
 Times: 5m, '2 hours ago', 10:00, 'yesterday 18:00', 2026-11-23T10:00:00Z, '2026-11-23 10:00'.
 Each line starts with the event time. If the record was appended more than a second later, the

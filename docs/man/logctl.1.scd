@@ -225,7 +225,7 @@ streams that are created later.
 A _FILTER_ is _FIELD=VALUE_, also with !=, >=, <=, > or <, or a query: words, "phrases", -word, AND,
 OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599. Words match the message and the
 fields; *msg:word* matches only the message. Multiple values for one field are combined with OR.
-*user.id=7* matches a JSON member.
+*user.id=7* matches a JSON member. In a JSON line, *msg* is the message member and *\_line* the line.
 
 *-f*, *--follow*
 	*tail*: continue with new records as they arrive.

@@ -30,6 +30,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
+#include "storage/parse/json_record.h"
 #include "storage/query/matching.h"
 #include "storage/query/record_source.h"
 #include "storage/text/encoding.h"
@@ -245,7 +246,10 @@ void append_json_record_with_derived(const ReadRecord& record, std::string& out)
   out.pop_back();
   out.append(R"(,"derived":{"fields":[)").append(fields);
   out.append(R"(],"message":[)").append(message);
-  out.append(R"(],"source":[)").append(source).append("]}}");
+  out.append(R"(],"source":[)").append(source) += ']';
+  if (const auto member = storage::message_member(text_of(record.value)))
+    append_json_text(member->name, out.append(R"(,"message_member":)"));
+  out += "}}";
 }
 
 Result<void> take_json_record(const json::object& object, Record& record) {

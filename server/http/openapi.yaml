@@ -1816,6 +1816,7 @@ components:
             fields: {$ref: "#/components/schemas/Pairs"}
             message: {$ref: "#/components/schemas/Pairs"}
             source: {$ref: "#/components/schemas/Pairs"}
+            message_member: {type: string, description: The member of a JSON line that is its message.}
       examples:
         - stream: app
           shard: 3

@@ -133,13 +133,16 @@ class RoleResolver {
   RoleResolver(std::span<const JsonMember> members, const FieldMappingOptions& options)
       : members_(members), options_(options) {}
 
-  FieldMapping find() {
+  std::optional<std::size_t> find_message() {
     collect();
     for (const Candidate& candidate : candidates_.at(index(Role::kMessage))) {
-      if (!is_message(members_[candidate.member])) continue;
-      roles_.message = candidate.member;
-      break;
+      if (is_message(members_[candidate.member])) return candidate.member;
     }
+    return std::nullopt;
+  }
+
+  FieldMapping find() {
+    roles_.message = find_message();
     for (const Candidate& candidate : candidates_.at(index(Role::kTime))) {
       const JsonMember& member = members_[candidate.member];
       roles_.time = time_of(member);
@@ -296,6 +299,16 @@ MemberRole role_of(std::string_view name) {
     return left.second.rank < right.second.rank;
   });
   return best == end || best->second.vague ? MemberRole::kNone : best->second.role;
+}
+
+std::optional<std::size_t> message_rank(std::string_view name) {
+  const auto rank =
+      static_cast<std::size_t>(std::ranges::find(kMessages, name) - kMessages.begin());
+  return rank < kMessages.size() ? std::optional(rank) : std::nullopt;
+}
+
+std::optional<std::size_t> map_message(std::span<const JsonMember> members) {
+  return RoleResolver(members, {}).find_message();
 }
 
 FieldMapping map_fields(std::span<const JsonMember> members, const FieldMappingOptions& options) {

@@ -23,6 +23,10 @@ namespace lignum::storage {
 enum class MemberRole : std::uint8_t { kMessage, kLevel, kTime, kNone };
 // Returns the conventional role of a member with this name.
 [[nodiscard]] MemberRole role_of(std::string_view name);
+// If the name is a conventional one for the message, returns its rank. The lowest is preferred.
+[[nodiscard]] std::optional<std::size_t> message_rank(std::string_view name);
+// Returns FieldMapping::message for the default options, without parsing the level and the time.
+[[nodiscard]] std::optional<std::size_t> map_message(std::span<const JsonMember> members);
 
 struct FieldMappingOptions {
   // The names of the members that hold the message, level and time. They take precedence over the

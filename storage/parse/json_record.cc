@@ -15,6 +15,7 @@
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/line_parser.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::storage {
 
@@ -126,6 +127,29 @@ JsonRecord to_json_record(std::span<const JsonMember> members, const FieldMappin
   record.level = info.level;
   if (!record.time) record.time = info.time;
   return record;
+}
+
+std::optional<MessageMember> message_member(std::string_view line) {
+  if (!line.starts_with('{')) return std::nullopt;
+  const auto members = checked_members(line);
+  const std::optional<std::size_t> index = members ? map_message(*members) : std::nullopt;
+  if (!index) return std::nullopt;
+  const JsonMember& member = (*members)[*index];
+  JsonRecord texts;
+  // Search indexes lack the words that journald spells as a list of bytes, so that stays a list.
+  const std::string_view text =
+      member.written.starts_with('[') ? member.written : Reader(*members, texts).message_of(member);
+  return MessageMember{
+      .name = std::string(member.name), .written = member.written, .text = std::string(text)};
+}
+
+std::string with_message(std::string_view line, std::string_view message) {
+  const std::optional<MessageMember> member = message_member(line);
+  if (!member) return std::string(message);
+  std::string result(line.begin(), member->written.begin());
+  append_json(message, result);
+  result.append(member->written.end(), line.end());
+  return result;
 }
 
 }  // namespace lignum::storage

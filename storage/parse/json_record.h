@@ -1,7 +1,7 @@
 #pragma once
 
 // Converts a third-party JSON log record to the parts of a Lignum record: a message, level, time
-// and named fields. The client library uses it to ingest JSON lines. The function is pure. For
+// and named fields. The client library uses it to ingest JSON lines. The functions are pure. For
 // plain text lines see line_parser.h.
 
 #include <memory>
@@ -42,5 +42,17 @@ struct JsonRecord {
 // parsed from the start of the message.
 [[nodiscard]] JsonRecord to_json_record(std::span<const JsonMember> members,
                                         const FieldMappingOptions& options);
+
+// The member of a JSON line that to_json_record() makes the message. Queries call it `msg`.
+struct MessageMember {
+  std::string name;
+  // Points into the line.
+  std::string_view written;
+  std::string text;
+};
+// Returns nothing unless `line` is a JSON object with such a member.
+[[nodiscard]] std::optional<MessageMember> message_member(std::string_view line);
+// Returns `line` with `message` as the value of that member, or only `message` if it has none.
+[[nodiscard]] std::string with_message(std::string_view line, std::string_view message);
 
 }  // namespace lignum::storage

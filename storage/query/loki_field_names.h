@@ -9,8 +9,7 @@
 
 namespace lignum::query {
 
-// Refers only to the record's message, unlike `msg`, which also refers to fields and JSON members
-// named msg.
+// Refers only to the record's whole value, unlike `msg` (matching.h).
 inline constexpr std::string_view kLineName = "_line";
 // _label.NAME is the first field of the record whose label_name() is NAME, except as in
 // indexed_attributes.h. Without one, it is the first member of a field with that label
@@ -32,7 +31,12 @@ inline constexpr std::string_view kLabelPrefix = "_label.";
   return name.empty() ? "_" : name;
 }
 
-// True for the names above.
+// True for the names of a record's message, which in a JSON line is one member.
+[[nodiscard]] inline bool is_msg(std::string_view name) {
+  return name == "msg" || name == "message";
+}
+
+// True for kLineName and the names with kLabelPrefix.
 [[nodiscard]] inline bool is_loki_name(std::string_view name) {
   return name == kLineName || name.starts_with(kLabelPrefix);
 }

@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/function_ref.h"
@@ -15,6 +16,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
+#include "storage/parse/json_record.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
 #include "storage/query/indexed_attributes.h"
@@ -98,14 +100,12 @@ class Evaluation {
                holds_in_escaped_value(node.condition);
       case Node::Kind::kField: {
         bool is_there = false;
-        // Every record has a message, which may say msg="disk full" itself.
-        const bool is_message = node.name == "msg" || node.name == "message";
         const bool found = any_value(node.name, [&](std::string_view value) {
           is_there = true;
-          return node.condition.holds(value);
+          return matches_value(node, value);
         });
         return found || (is_there && has_punctuated_value(node)) ||
-               ((is_message || !is_there) && node.written &&
+               (!is_there && node.written &&
                 any_text([&](std::string_view text) { return node.written->is_in(text); }));
       }
     }
@@ -118,7 +118,7 @@ class Evaluation {
     if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, matcher);
     // A row of `stats` belongs to no stream, but may have a column of this name.
     if (name == kStreamName && !record_.stream.empty()) return matcher(record_.stream);
-    if ((name == "msg" || name == "message") && matcher(characters(record_.value))) return true;
+    if (is_msg(name) && matcher(msg())) return true;
     if (name == "key" && record_.key && matcher(characters(*record_.key))) return true;
     for (const FieldView& field : record_.fields) {
       const std::string_view rest = path_below(name, field.name);
@@ -176,6 +176,12 @@ class Evaluation {
   }
 
  private:
+  std::string_view msg() {
+    const std::string_view line = characters(record_.value);
+    if (!std::exchange(has_sought_member_, true)) member_ = storage::message_member(line);
+    return member_ ? member_->text : line;
+  }
+
   // Visits the fields, and the members and pairs of the fields and of the message.
   void each_field_value(JsonDocument::Values values, const ValueVisitor& visit) {
     for (const FieldView& field : record_.fields) {
@@ -254,6 +260,8 @@ class Evaluation {
   }
 
   const ReadRecord& record_;
+  bool has_sought_member_ = false;
+  std::optional<storage::MessageMember> member_;
   // Allocates nothing while it is empty, and references to its elements stay valid.
   std::forward_list<JsonDocument> parsed_;
 };
@@ -261,6 +269,14 @@ class Evaluation {
 }  // namespace
 
 bool matches(const Node& node, const ReadRecord& record) { return Evaluation(record).holds(node); }
+
+bool matches_value(const Node& node, std::string_view value) {
+  if (!is_msg(node.name)) return node.condition.holds(value);
+  // No record lacks a message, so the text fallback is for one that says msg="disk full" itself.
+  if (node.written && node.written->is_in(value)) return true;
+  return node.condition.is_pattern() ? holds_text(node.condition, value)
+                                     : node.condition.holds(value);
+}
 
 std::size_t matching_bytes(const ReadRecord& record) {
   const auto bytes_for = [](std::string_view text) {
@@ -305,8 +321,7 @@ void each_scalar(const ReadRecord& record, const ValueVisitor& visit_stored,
 }
 
 std::optional<std::string> grouped_element(std::string_view name, std::string_view value) {
-  if (!value.starts_with('[') || name == "msg" || name == "message" || name == "key" ||
-      is_loki_name(name)) {
+  if (!value.starts_with('[') || is_msg(name) || name == "key" || is_loki_name(name)) {
     return std::nullopt;
   }
   std::optional<std::string> first;
@@ -319,7 +334,7 @@ std::optional<std::string> grouped_element(std::string_view name, std::string_vi
 
 bool is_listed(std::string_view name) {
   if (is_loki_name(name) || name == kStreamName) return false;
-  return !name.empty() && !name.ends_with('.') && name != "msg" && name != "message";
+  return !name.empty() && !name.ends_with('.') && !is_msg(name);
 }
 
 }  // namespace lignum::query

@@ -22,12 +22,15 @@ namespace lignum::query {
 // A name such as user.id refers to the fields of that name, to the member `id` of a field `user`
 // that contains JSON, and to the same member of a value that is a JSON object, or to the fields of
 // any other message (logfmt.h). A JSON array is matched as a whole, and by each element.
-// `msg` and `message` refer to the record's value, `key` to its key, and `_stream` to its stream.
-// If a name has several values, one must match.
+// `_line` refers to the record's value, `key` to its key, and `_stream` to its stream. `msg` and
+// `message` refer first to storage::message_member() of the value, or else to all of it. If a name
+// has several values, one must match.
 //
 // Free text is searched in the record's value and in the value of each field. A phrase is found in
 // every string that a name other than `key` refers to, however it is escaped.
 [[nodiscard]] bool matches(const Node& node, const ReadRecord& record);
+// Applies a kField node to one value of its name.
+[[nodiscard]] bool matches_value(const Node& node, std::string_view value);
 
 // An estimate of the temporary memory that the functions of this file need for the record.
 [[nodiscard]] std::size_t matching_bytes(const ReadRecord& record);
@@ -39,7 +42,7 @@ namespace lignum::query {
                                                                 const ReadRecord& record);
 
 // Calls `visit` for every text of the record that a query can see, with the name that stands for
-// it. The message has the name "msg". The views are valid during the call.
+// it. The whole value has the name "msg". The views are valid during the call.
 using ValueVisitor = std::function<void(std::string_view name, std::string_view value)>;
 void each_value(const ReadRecord& record, const ValueVisitor& visit);
 // Like each_value(), but as a user interface lists fields: an object or an array is replaced by the

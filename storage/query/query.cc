@@ -77,7 +77,7 @@ void collect_highlights(const Node& node, std::vector<Condition>& conditions) {
   if (node.kind == Node::Kind::kNot) return;
   const bool in_value =
       node.kind == Node::Kind::kText ||
-      (node.kind == Node::Kind::kField && (node.name == "msg" || node.name == "message"));
+      (node.kind == Node::Kind::kField && (is_msg(node.name) || node.name == kLineName));
   if (in_value) conditions.push_back(node.condition);
   for (const Node& child : node.children) collect_highlights(child, conditions);
 }
@@ -95,9 +95,8 @@ bool begins_like_a_time(std::string_view text) {
 
 void collect_fields(const Node& node, bool excluded, std::vector<QueriedField>& fields) {
   const bool may_be_missing = excluded && node.condition.is_anything();
-  const bool is_field = node.kind == Node::Kind::kField && node.name != "msg" &&
-                        node.name != "message" && node.name != "key" && node.name != kLineName &&
-                        !node.tests_stream();
+  const bool is_field = node.kind == Node::Kind::kField && !is_msg(node.name) &&
+                        node.name != "key" && node.name != kLineName && !node.tests_stream();
   if (is_field && !may_be_missing) {
     fields.push_back({.name = node.name,
                       .value = node.value,

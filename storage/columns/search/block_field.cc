@@ -18,6 +18,8 @@
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_fields.h"
+#include "storage/parse/field_mapping.h"
+#include "storage/parse/json_record.h"
 #include "storage/parse/line_format.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/indexed_attributes.h"
@@ -80,6 +82,26 @@ std::optional<FieldSource> source_in(const Slot& slot, std::string_view name) {
     return source(slot.kind == SlotKind::kString ? Reading::kString : Reading::kText);
   }
   return std::nullopt;
+}
+
+// Nearly always the shape alone shows which column has the message of a JSON line.
+FieldSource msg_source(const Shape& shape) {
+  const Slot* best = nullptr;
+  std::optional<std::size_t> best_rank;
+  for (const Slot& slot : shape.slots) {
+    if (slot.kind == SlotKind::kUnsplitJson) return {.slot = &slot, .reading = Reading::kMessage};
+    if (!is_member(slot.kind)) continue;
+    const auto rank =
+        storage::message_rank(std::string_view(slot.name).substr(0, slot.name.find('.')));
+    if (!rank || (best_rank && best_rank <= rank)) continue;
+    best = &slot;
+    best_rank = rank;
+  }
+  if (best == nullptr) return message_source(shape);
+  // Other values may not count as a message, and Docker's `log` loses its line break.
+  if (best->kind != SlotKind::kString || best->name.contains('.') || best->name == "log")
+    return {.reading = Reading::kMessage};
+  return {.slot = best, .reading = Reading::kString};
 }
 
 // A variable is never white space, a quote or an equals sign. So the pairs of a template are those
@@ -169,13 +191,14 @@ std::vector<FieldSource> sources_of(std::string_view name, const Shape& shape) {
   if (name == query::kLineName) return {message_source(shape)};
   if (name.starts_with(query::kLabelPrefix)) return label_sources(name, shape);
   std::vector<FieldSource> sources;
-  if (name == "msg" || name == "message") sources.push_back(message_source(shape));
+  if (query::is_msg(name)) sources.push_back(msg_source(shape));
   // An object is a value too, but only its members are stored.
   const bool may_be_object = std::ranges::any_of(shape.slots, [name](const Slot& slot) {
     return is_member(slot.kind) && is_below(slot.name, name);
   });
   for (const Slot& slot : shape.slots) {
     if (may_be_object && is_member(slot.kind)) break;
+    if (is_member(slot.kind) && !sources.empty() && sources.front().slot == &slot) continue;
     if (const auto source = source_in(slot, name)) sources.push_back(*source);
   }
   if (may_be_object) sources.push_back({.reading = Reading::kJson, .path = name});
@@ -195,6 +218,10 @@ bool any_value(const FieldSource& source, std::string_view stored,
     case Reading::kString: {
       std::string buffer;
       return accept(query::unescaped(stored, buffer));
+    }
+    case Reading::kMessage: {
+      const auto member = storage::message_member(stored);
+      return accept(member ? member->text : stored);
     }
     case Reading::kJson:
       return query::any_json_value(stored, source.path, accept);

@@ -26,19 +26,20 @@ namespace lignum::columns {
 
 // How values are found in a stored text.
 enum class Reading : std::uint8_t {
-  kText,    // the text itself
-  kField,   // the same, and then its elements if it is a JSON array
-  kString,  // the text with its escapes decoded
-  kJson,    // what is at the path, if the text is a JSON object or array
-  kLabel,   // the first member whose suffix (member_labels.h) is the path
-  kPairs,   // the fields of a message (query::any_message_field()) whose name is the path
+  kText,     // the text itself
+  kField,    // the same, and then its elements if it is a JSON array
+  kString,   // the text with its escapes decoded
+  kMessage,  // storage::message_member() of the text, or else the text
+  kJson,     // what is at the path, if the text is a JSON object or array
+  kLabel,    // the first member whose suffix (member_labels.h) is the path
+  kPairs,    // the fields of a message (query::any_message_field()) whose name is the path
   // Only a filter examines this one. It has no values.
   kPosition,  // kPositionField, in which free text is found only if it is escaped twice
 };
 
 // True if every text has a value.
 [[nodiscard]] constexpr bool always_has_value(Reading reading) {
-  return reading <= Reading::kString;
+  return reading <= Reading::kMessage;
 }
 
 // A text in the records of one shape that may have values of a name.

@@ -43,13 +43,11 @@ namespace {
 
 MatchExtent all_if(bool matches) { return matches ? MatchExtent::kAll : MatchExtent::kNone; }
 
-bool names_message(const Node& node) { return node.name == "msg" || node.name == "message"; }
-
 // Ranks the nodes by what they cost for a row: streams, times and levels, comparisons of fields,
 // patterns in fields, words in the text, and regular expressions in the text.
 int cost_rank(const Node& node) {
   if (node.tests_stream()) return 0;
-  if (node.kind == Node::Kind::kText || names_message(node) || node.name == query::kLineName) {
+  if (node.kind == Node::Kind::kText || query::is_msg(node.name) || node.name == query::kLineName) {
     return node.condition.regex() == nullptr ? 3 : 4;
   }
   if (node.kind == Node::Kind::kField) return node.condition.is_pattern() ? 2 : 1;
@@ -91,11 +89,11 @@ MatchExtent free_text_extent(const query::Condition& condition, Reading reading,
 bool field_holds(const Node& node, const FieldSource& source, std::string_view text) {
   if (source.reading != Reading::kPairs) {
     return any_value(source, text,
-                     [&](std::string_view value) { return node.condition.holds(value); });
+                     [&](std::string_view value) { return query::matches_value(node, value); });
   }
   return query::any_message_field(text, [&](const query::LogfmtPair& pair) {
     return pair.name == node.name &&
-           (node.condition.holds(pair.value) ||
+           (query::matches_value(node, pair.value) ||
             (node.written && !pair.quoted && node.written->is_punctuated_value(pair.value)));
   });
 }
@@ -182,8 +180,7 @@ class BlockFilter::Leaf {
       return std::ranges::none_of(values_.sources(field, shape), always_has_value,
                                   &FieldSource::reading);
     };
-    const bool is_message = names_message(node_);
-    bool may_be_written = is_message;
+    bool may_be_written = false;
     bool has_rivals = false;
     TRY(search([&](const Shape& shape, std::vector<FieldSource>& out) {
       const std::span<const FieldSource> sources = values_.sources(field, shape);
@@ -198,16 +195,15 @@ class BlockFilter::Leaf {
     // is searched first, and the field is looked up only for what that finds.
     written_ = &*node_.written;
     TRY(search([&](const Shape& shape, std::vector<FieldSource>& out) {
-      if (is_message || may_lack_field(shape)) add_texts(shape, out);
+      if (may_lack_field(shape)) add_texts(shape, out);
     }));
     Rows found(rows_.begin(), rows_.end());
     keep_positions(found, [&](std::size_t i) { return extents_[i] == MatchExtent::kUnknown; });
     if (found.empty()) return {};
-    TRY_ASSIGN(values,
-               is_message ? query::Vector() : values_.text(node_.name, found, values_.scratch()));
+    TRY_ASSIGN(values, values_.text(node_.name, found, values_.scratch()));
     std::size_t next = 0;
     for (MatchExtent& extent : extents_) {
-      if (extent == MatchExtent::kUnknown) extent = all_if(is_message || !values[next++]);
+      if (extent == MatchExtent::kUnknown) extent = all_if(!values[next++]);
     }
     return {};
   }
@@ -343,6 +339,7 @@ class BlockFilter::Leaf {
     };
     if (written_ != nullptr) return unknown_if(matcher_.may_be_written(terms));
     if (reading <= Reading::kString && (terms & kConditionHolds) != 0) return MatchExtent::kAll;
+    if (query::is_msg(node_.name) && matcher_.may_be_written(terms)) return MatchExtent::kUnknown;
     if (reading != Reading::kPairs) return unknown_if(matcher_.may_hold(terms));
     return unknown_if((matcher_.may_have_name(terms) && matcher_.may_hold(terms)) ||
                       matcher_.may_be_written(terms));

@@ -71,7 +71,7 @@ class EntryList {
   }
   // Returns Vector::kAbsent if the text has no value.
   Result<std::uint32_t> add_first_value(const FieldSource& source, std::string_view stored) {
-    if (!always_has_value(source.reading))
+    if (source.reading > Reading::kString)
       TRY(arena_.reserve(query::matching_bytes({.value = bytes_of(stored)})));
     Result<std::string_view> first;
     const bool found = any_value(source, stored, [&](std::string_view value) {

@@ -39,6 +39,7 @@
 #include "storage/format/record_batch_builder.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/sink.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/query.h"
 
 namespace lignum::columns {
@@ -84,6 +85,8 @@ class CountedRecords {
            (source.slot->column != first.slot->column || source.reading != first.reading))) {
         return false;
       }
+      // The record that stands for a count cannot have a member as its message.
+      if (query::is_msg(name) && first.reading != Reading::kText) return false;
       source = first;
       records += each.count;
     }

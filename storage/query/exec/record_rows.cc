@@ -126,7 +126,7 @@ void RecordRows::clear() {
 std::size_t RecordRows::expect(std::string_view name) {
   const auto index =
       static_cast<std::size_t>(std::ranges::find(parsed_names_, name) - parsed_names_.begin());
-  if (index == parsed_names_.size() && !names_message(name)) parsed_names_.emplace_back(name);
+  if (index == parsed_names_.size() && name != kLineName) parsed_names_.emplace_back(name);
   return index;
 }
 
@@ -173,7 +173,13 @@ Result<RowText> RecordRows::parse(std::string_view name, Item& item) {
 
 Result<Vector> RecordRows::text(std::string_view field, Selection rows) {
   if (kind_ == Kind::kTable) return cells(field, rows);
-  if (names_message(field)) return messages(rows);
+  if (field == kLineName) return messages(rows);
+  if (is_msg(field)) {
+    return vector_of(rows, [&](Item& item) -> Result<RowText> {
+      const std::string_view line = message_of(item.record);
+      return line.starts_with('{') ? parse(field, item) : line;
+    });
+  }
   if (field == kStreamName) return streams(rows);
   const bool fields_come_first = field != "key" && !field.starts_with(kLabelPrefix);
   return vector_of(rows, [&](Item& item) -> Result<RowText> {

@@ -16,9 +16,9 @@ namespace lignum::query {
 inline constexpr std::string_view kTimeName = "_time";
 inline constexpr std::string_view kLevelName = "level";
 
-// True if the first value of the name is a record's message.
+// True if the first value of the name follows from ReadRecord::value alone, and is never absent.
 [[nodiscard]] inline bool names_message(std::string_view name) {
-  return name == "msg" || name == "message" || name == kLineName;
+  return is_msg(name) || name == kLineName;
 }
 
 [[nodiscard]] inline std::string_view message_of(const ReadRecord& record) {

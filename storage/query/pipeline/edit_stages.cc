@@ -90,6 +90,10 @@ class AssigningMap final : public RecordMap {
     // The old cell may not have the type of the column that replaces it.
     if (is_table() && set_ == nullptr) TRY(remove(target_, record, arena));
     if (rename_ != nullptr && (text || is_table())) TRY(remove(rename_->source, record, arena));
+    if (text && is_msg(target_)) {
+      TRY_ASSIGN(line, line_with_message(record, *text, arena));
+      assigned.front().value = line;
+    }
     return assign(assigned, record, arena);
   }
 
@@ -260,7 +264,11 @@ class AssigningMap final : public RecordMap {
     record.fields = {
         fields.begin(),
         std::ranges::remove_copy(record.fields, fields.begin(), name, &FieldView::name).out};
-    if (names_message(name)) record.value = {};
+    if (name == kLineName) record.value = {};
+    if (is_msg(name)) {
+      TRY_ASSIGN(line, line_with_message(record, "", arena));
+      record.value = std::as_bytes(std::span(line));
+    }
     if (name == "key") record.key.reset();
     if (name == kLevelName) record.level.reset();
     return check_work(fields.size_bytes());

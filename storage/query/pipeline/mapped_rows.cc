@@ -14,6 +14,7 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/parse/json_record.h"
 #include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"
@@ -25,6 +26,15 @@
 #include "storage/query/pipeline/row_operator.h"
 
 namespace lignum::query {
+
+Result<std::string_view> line_with_message(const ReadRecord& record, std::string_view message,
+                                           Arena& arena) {
+  constexpr std::size_t kEscapeBytesMax = 6;
+  if (!message_of(record).starts_with('{')) return message;
+  TRY(check_work(record.value.size() + message.size()));
+  TRY(arena.reserve(matching_bytes(record) + kEscapeBytesMax * message.size()));
+  return arena.copy(storage::with_message(message_of(record), message));
+}
 
 Result<SelectedRows> RecordMap::apply(RowBlock& block, Selection rows) {
   const auto* const lazy = dynamic_cast<MappedRows*>(&block);
@@ -218,9 +228,9 @@ Result<RowSet> MappedRows::filter_tree(const Node& node, Selection rows) {
 Result<RowSet> MappedRows::filter_term(const Node& node, Selection rows) {
   RowSet same;
   if (node.kind == Node::Kind::kField && !map_.affects(node.name)) {
-    if (!node.written) {
+    if (!node.written || names_message(node.name)) {
       same.assign(rows.begin(), rows.end());
-    } else if (!names_message(node.name)) {
+    } else {
       // Without the field, the condition looks for name=value in all the others.
       TRY(find_in_input(map_.probes_of(node).has_field, rows, same));
     }

@@ -26,9 +26,12 @@
 namespace lignum::query {
 
 // True if a stage that sets a field of this name replaces the message with it.
-[[nodiscard]] inline bool sets_message(const FieldView& field) {
-  return field.name == "msg" || field.name == "message";
-}
+[[nodiscard]] inline bool sets_message(const FieldView& field) { return is_msg(field.name); }
+
+// Returns the record's value with another `msg`. A JSON line keeps its other members, as the same
+// object would keep its fields.
+[[nodiscard]] Result<std::string_view> line_with_message(const ReadRecord& record,
+                                                         std::string_view message, Arena& arena);
 
 // A stage that changes each record, and drops none.
 class RecordMap : public RowOperator {

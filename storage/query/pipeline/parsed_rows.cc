@@ -141,7 +141,7 @@ class ParsedRows final : public MappedRows {
     if (!names_message(field) || !parser_.affects(field))
       return MappedRows::pattern_samples(field, rows);
     TRY(prepare(rows));
-    TRY_ASSIGN(all, outputs(rows, std::mem_fn(&Parsed::new_message), &RowBlock::slot_samples));
+    TRY_ASSIGN(all, new_messages(field, rows, &RowBlock::slot_samples));
     TRY(all.add(all.absent(),
                 [&](Selection part) { return input().pattern_samples(field, part); }));
     return all.finish(arena());
@@ -276,6 +276,20 @@ class ParsedRows final : public MappedRows {
     return all;
   }
 
+  // Returns `msg` or `_line` where the parser has replaced the line, possibly by further JSON.
+  Result<VectorUnion> new_messages(std::string_view name, Selection rows, SlotReader read) {
+    const auto resolve = [&](std::string_view line) -> Result<std::string_view> {
+      if (name == kLineName || !line.starts_with('{')) return line;
+      TRY(arena().reserve(matching_bytes(record_of_message(line))));
+      return arena().copy(value_of(name, record_of_message(line)).value_or(""));
+    };
+    TRY_ASSIGN(lines, outputs(rows, std::mem_fn(&Parsed::new_message), read));
+    TRY_ASSIGN(values, map_entries(arena(), lines.view(), resolve));
+    VectorUnion all(rows);
+    all.insert(rows, values);
+    return all;
+  }
+
   Result<RowSet> changed(std::string_view name, Selection rows) override {
     if (!parser_.affects(name)) return {};
     TRY(prepare(rows));
@@ -300,8 +314,8 @@ class ParsedRows final : public MappedRows {
 
   Result<Vector> changed_text(std::string_view name, Selection rows) override {
     if (names_message(name)) {
-      TRY_ASSIGN(all, outputs(rows, std::mem_fn(&Parsed::new_message)));
-      TRY(all.add(all.absent(), [this](Selection part) { return input().messages(part); }));
+      TRY_ASSIGN(all, new_messages(name, rows, &RowBlock::slot_text));
+      TRY(all.add(all.absent(), [&](Selection part) { return input().text(name, part); }));
       return all.finish(arena());
     }
     const auto value_in = [&](std::string_view message) -> Result<RowText> {
@@ -355,14 +369,14 @@ class ParsedRows final : public MappedRows {
     TRY(find_in_members(rows_except(rows, different), is_source, may_be_json, different));
     const RowSet same = rows_except(rows, different);
     TRY_ASSIGN(lacking, filter_changed(node, different, verdicts));
-    if (node.written) {
+    if (node.written && !names_message(node.name)) {
       // Without the field, the condition looks for name=value in every text of the record.
       const RecordMap::Probes& probes = parser_.probes_of(node);
       const RowSet touched = select(same, [this](const Parsed& parsed) {
         return &parsed == &parsed_[kPending] || !parsed.output.fields.empty();
       });
       RowSet having;
-      if (!names_message(node.name)) TRY(find_in_input(probes.has_field, touched, having));
+      TRY(find_in_input(probes.has_field, touched, having));
       insert_rows(rows_except(touched, having), lacking);
       TRY(find_text_candidates(probes.has_pair, rows_except(lacking, verdicts.matching),
                                verdicts.doubtful));
@@ -484,7 +498,7 @@ class ParsedRows final : public MappedRows {
   }
 
   ParserMap& parser_;
-  const bool reads_message_ = names_message(parser_.spec().source);
+  const bool reads_message_ = parser_.spec().source == kLineName;
   const bool uses_layouts_ =
       reads_message_ && std::holds_alternative<ParseSpec::Json>(parser_.spec().format);
   std::vector<Parsed> parsed_ = {Parsed()};

@@ -53,7 +53,7 @@ ParserMap::ParserMap(const StageSpec& stage, const ParseSpec& spec)
   }
   // Another source may be absent, and the report counts only the rows that have it.
   constexpr std::size_t kTrialRows = 16'384;
-  if (!names_.empty() && names_message(spec.source)) credit_ = kTrialRows;
+  if (!names_.empty() && spec.source == kLineName) credit_ = kTrialRows;
 }
 
 Result<Selection> ParserMap::candidates(RowBlock& block, Selection rows) {
@@ -86,7 +86,7 @@ Result<SelectedRows> ParserMap::apply(RowBlock& block, Selection rows) {
 
 Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
   RowText text = message_of(record);
-  if (!stage().input.empty() || !names_message(spec_.source)) {
+  if (!stage().input.empty() || spec_.source != kLineName) {
     RecordRows single(
         arena, stage().input.empty() ? RecordRows::Kind::kRecords : RecordRows::Kind::kTable);
     TRY(single.adopt(record));

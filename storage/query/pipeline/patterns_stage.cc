@@ -306,11 +306,11 @@ class PatternsStage final : public Collector {
 
   [[nodiscard]] std::string text_query_for(const Pattern& pattern) const {
     const std::string regex = clusterer_.regex(pattern.number, pattern.occurrences.has_header);
-    // Only an expression without a field name ignores color codes, but it also searches all fields.
+    if (is_msg(source_)) return fmt::format(R"({}:~"{}")", source_, regex);
+    // Otherwise only an expression without a name ignores color codes, but it also searches all
+    // fields.
     if (pattern.occurrences.has_colors) return fmt::format(R"(~"{}")", regex);
-    const bool is_message = stage_.input.empty() && (source_ == "msg" || source_ == "message");
-    return fmt::format(R"({}:~"{}")", is_message ? std::string(kLineName) : query::quoted(source_),
-                       regex);
+    return fmt::format(R"({}:~"{}")", query::quoted(source_), regex);
   }
 
   const StageSpec& stage_;

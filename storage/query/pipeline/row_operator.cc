@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <iterator>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -112,7 +113,11 @@ class DropFieldsMap final : public RecordMap {
     const auto stays = [this](const FieldView& field) { return !drops(field.name); };
     record.fields = {fields.begin(),
                      std::ranges::copy_if(record.fields, fields.begin(), stays).out};
-    if (drops_message_) record.value = {};
+    if (drops_line_) record.value = {};
+    if (drops_message_) {
+      TRY_ASSIGN(line, line_with_message(record, "", arena));
+      record.value = std::as_bytes(std::span(line));
+    }
     if (drops_key_) record.key.reset();
     if (drops_level_) record.level.reset();
     return {};
@@ -126,6 +131,8 @@ class DropFieldsMap final : public RecordMap {
 
   const DropFieldsSpec& spec_;
   const bool drops_message_ = drops("msg") || drops("message");
+  // `-*` leaves nothing, whereas `-_*` is meant for fields such as those of journald.
+  const bool drops_line_ = drops_message_ && drops(kLineName);
   const bool drops_key_ = drops("key");
   const bool drops_level_ = drops(kLevelName);
 };

@@ -252,7 +252,7 @@ class StageParser {
   }
 
   Result<void> add_parser(ParseSpec::Format format, const std::vector<std::string>& names) {
-    TRY_ASSIGN(from, source());
+    TRY_ASSIGN(from, source(columns_.empty() ? kLineName : "msg"));
     Columns output = columns_;
     for (const std::string& name : names) {
       if (name == kTimeName || name == kStreamName) {
@@ -632,7 +632,7 @@ class StageParser {
   }
 
   Result<void> patterns() {
-    TRY_ASSIGN(from, source());
+    TRY_ASSIGN(from, source("msg"));
     // A table has no other source of times.
     TRY(column_of(implicit(kTimeName)));
     PatternsSpec spec{.source = std::move(from)};
@@ -714,8 +714,8 @@ class StageParser {
   }
 
   // Consumes `from FIELD`, if it is next.
-  Result<std::string> source() {
-    TRY_ASSIGN(name, take_keyword("from") ? field_name() : implicit("msg"));
+  Result<std::string> source(std::string_view otherwise) {
+    TRY_ASSIGN(name, take_keyword("from") ? field_name() : implicit(otherwise));
     TRY(column_of(name));
     return name.characters;
   }

@@ -93,6 +93,7 @@ class RandomRecords {
     return pattern;
   }
   std::string name() {
+    if (random_.chance(1, 12)) return pick({"message", "log", "stream", "event", "msg.id"});
     return pick({"id", "host", "status", "user", "user.id", "a", "a.b", "b", "tags", "msg", "key"});
   }
 

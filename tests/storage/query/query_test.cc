@@ -554,6 +554,20 @@ TEST_F(QueryTest, JsonBeyondTheDepthLimitIsTextAndHidesNoOtherMember) {
   }
 }
 
+TEST_F(QueryTest, MsgIsTheMessageMemberOfAJsonLine) {
+  for (const std::string_view line :
+       {R"({"msg":"disk full","timeout":3})", R"({"event":"timeout","message":"disk\u0020full"})",
+        R"({"message":null,"log":{"timeout":3},"event":"disk full"})",
+        R"({"log":"disk full\n","stream":"timeout"})",
+        R"({"body":{"stringValue":"disk full"},"err":{"msg":"timeout"}})"}) {
+    check(line, {"msg='disk full'", "message:~^disk", "_line:timeout"},
+          {"msg=disk", "msg:timeout"});
+  }
+  check(R"({"msg":"\u001b[31mdisk\u001b[0m full"})", {"msg:~'^disk full$'"}, {});
+  check(R"({"timeout":3})", {"msg:timeout"}, {});
+  check(R"({"msg":"cut","timeout":)", {"msg:timeout"}, {});
+}
+
 TEST_F(QueryTest, QuotedTextMatchesLiterally) {
   for (const std::string_view text : {R"(a "b" \ c)", R"(\")", "a\nb", "\\\\"}) {
     set("x", {{.name = "f", .value = text}});

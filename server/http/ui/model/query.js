@@ -154,7 +154,7 @@ export function splitPipeline(query) {
 // PatternClusterer::regex() in storage/query/pipeline.
 export function patternOf(term) {
   const [, regex] =
-    term.match(/^-?(?:\(-?level:\S+ )?(?:_line:)?~"\(\?-i\)\^.*?\\s\*(.*)"\)?$/) || [];
+    term.match(/^-?(?:\(-?level:\S+ )?(?:msg:|_line:)?~"\(\?-i\)\^.*?\\s\*(.*)"\)?$/) || [];
   if (regex === undefined) return null;
   // The expression ends with the end of the line, or with the status in an access log.
   const [, words, end, status] = regex.match(

@@ -71,13 +71,11 @@ export const textOf = value =>
 
 export function jsonOf(text) {
   if (!text.startsWith('{')) return null;
-  // Preserve all digits of large numbers such as IDs.
+  // Show numbers as they are written, because queries compare them so.
   const exact = (key, value, context) =>
-    Math.abs(value) > Number.MAX_SAFE_INTEGER && context?.source && typeof value === 'number'
-      ? JSON.rawJSON(context.source)
-      : value;
+    typeof value === 'number' && context?.source ? JSON.rawJSON(context.source) : value;
   try {
-    return JSON.parse(text, /\d{16}/.test(text) ? exact : undefined);
+    return JSON.parse(text, exact);
   } catch {
     return null;
   }
@@ -88,8 +86,8 @@ export const derivedPairs = (record, part) =>
   (record.derived?.[part] || []).map(pair => pair.map(textOf));
 
 // Returns {message, fields, inMessage}. `fields` maps each name, as a query writes it, to its
-// values. If the message is JSON with a member msg, `message` is this member. Otherwise `inMessage`
-// names the fields that can be read in `message`.
+// values. `message` is what a query calls msg, and `inMessage` names the fields that can be read in
+// it.
 const partsCache = new WeakMap();
 export function partsOf(record) {
   if (partsCache.has(record)) return partsCache.get(record);
@@ -99,12 +97,11 @@ export function partsOf(record) {
   if (record.key !== null && record.key !== undefined) add(['key', textOf(record.key)]);
   derivedPairs(record, 'fields').forEach(add);
   const members = derivedPairs(record, 'message');
-  const inner =
-    parts.message.startsWith('{') &&
-    members.find(([name]) => name === 'msg' || name === 'message')?.[1];
+  const innerName = record.derived?.message_member;
+  const inner = members.find(([name]) => name === innerName)?.[1];
   for (const member of members.filter(([name]) => !kBuiltinMembers.test(name))) {
     add(member);
-    if (!inner) parts.inMessage.add(member[0]);
+    if (!inner || member[0] === innerName) parts.inMessage.add(member[0]);
   }
   if (inner) parts.message = inner;
   partsCache.set(record, parts);

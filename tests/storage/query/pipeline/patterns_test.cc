@@ -71,7 +71,7 @@ TEST(PatternsStage, ReportsTimesAndQuery) {
   EXPECT_THAT(rows_of("| patterns", {{.message = "took 1 ms", .time = 2'000},
                                      {.message = "took 2 ms", .time = 1'000}}),
               ElementsAre("2|-|1970-01-01T00:00:01.000000Z|1970-01-01T00:00:02.000000Z|took <*> ms|"
-                          R"(_line:~"(?-i)^\s*took\s+\S*\d\S*\s+ms\s*$")"));
+                          R"(msg:~"(?-i)^\s*took\s+\S*\d\S*\s+ms\s*$")"));
 }
 
 TEST(PatternsStage, QuerySelectsOnlyItsMessages) {

@@ -25,6 +25,7 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/parse/json_record.h"
 #include "storage/parse/line_format.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/capture_pattern.h"
@@ -34,6 +35,7 @@
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/logfmt.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
 #include "storage/query/pipeline/edit_stages.h"
 #include "storage/query/pipeline/field_reader.h"
@@ -192,7 +194,9 @@ class ReferencePipeline {
     std::vector<FieldView>& fields = fields_.emplace_back(row.fields.begin(), row.fields.end());
     std::erase_if(fields, [&](const FieldView& field) { return field.name == name; });
     row.fields = fields;
-    if (names_message(name)) row.value = {};
+    if (name == kLineName) row.value = {};
+    if (is_msg(name))
+      row.value = std::as_bytes(std::span(keep(storage::with_message(message_of(row), ""))));
     if (name == "key") row.key.reset();
     if (name == kLevelName) row.level.reset();
   }
@@ -211,6 +215,12 @@ class ReferencePipeline {
     return std::vector<FieldView>{{.name = target, .value = keep(*text)}};
   }
 
+  void edit(std::vector<FieldView> fields, ReadRecord& row) {
+    if (!fields.empty() && is_msg(fields[0].name))
+      fields[0].value = keep(storage::with_message(message_of(row), fields[0].value));
+    assign(fields, row);
+  }
+
   void report_unparsed() {
     if (unparsed_ == 0) return;
     report_.hints.push_back(
@@ -222,7 +232,7 @@ class ReferencePipeline {
     need_fields_of(spec.condition);
     for (ReadRecord& row : rows_) {
       if (!passes(spec.condition, row)) continue;
-      if (const auto fields = assignment(spec.target, spec.value, row)) assign(*fields, row);
+      if (const auto fields = assignment(spec.target, spec.value, row)) edit(*fields, row);
     }
   }
 
@@ -235,7 +245,7 @@ class ReferencePipeline {
       if (fields && to != kTimeName && to != kLevelName) move_stored(from, row, *fields);
       if (!stage_->input.empty()) remove(to, row);
       if (fields || !stage_->input.empty()) remove(from, row);
-      if (fields) assign(*fields, row);
+      if (fields) edit(*fields, row);
     }
     report_unparsed();
   }
@@ -287,7 +297,7 @@ class ReferencePipeline {
       const Value result = calculate(spec, row);
       if (!result) ++undefined;
       if (!stage_->input.empty()) remove(spec.target, row);
-      if (const auto fields = assignment(spec.target, result, row)) assign(*fields, row);
+      if (const auto fields = assignment(spec.target, result, row)) edit(*fields, row);
     }
     report_unparsed();
     if (undefined > 0 && report_.missing_fields.size() == missing) {
@@ -327,7 +337,10 @@ class ReferencePipeline {
       std::vector<FieldView>& fields = fields_.emplace_back(row.fields.begin(), row.fields.end());
       std::erase_if(fields, [&](const FieldView& field) { return drops(field.name); });
       row.fields = fields;
-      if (drops("msg") || drops("message")) row.value = {};
+      if (drops("msg") || drops("message")) {
+        const std::string_view line = drops(kLineName) ? "" : message_of(row);
+        row.value = std::as_bytes(std::span(keep(storage::with_message(line, ""))));
+      }
       if (drops("key")) row.key.reset();
       if (drops(kLevelName)) row.level.reset();
     }
