@@ -510,8 +510,9 @@ Result<void> Agent::reconnect() {
 
 void Agent::rewind(const FollowState& state) {
   records_.clear();
-  std::unordered_map<std::string, std::uint64_t> positions;
-  for (const TrackedFile& tracked : state.files) positions.emplace(tracked.name, tracked.position);
+  std::unordered_map<std::string, FilePosition> positions;
+  for (const TrackedFile& tracked : state.files)
+    positions[tracked.name] = {.position = tracked.position, .ends = tracked.ends};
   files_.rewind(positions);
   if (!options_.journal) return;
   journal_.emplace(
@@ -561,6 +562,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
                                       .position = tracked.position,
                                       .active_ns = std::max(tracked.found_ns, tracked.written_ns)});
     bytes += std::exchange(tracked.position, at) - at;
+    tracked.ends = {};
   }
   for (TrackedJournal& tracked : state.journals) {
     const std::uint64_t at = kept.resume_at(

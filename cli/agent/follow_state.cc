@@ -92,6 +92,9 @@ json::object file_object(const TrackedFile& file) {
                          {"start", file.start}};
   if (file.trace.head && file.trace.end > 0) object["head_hash"] = *file.trace.head;
   if (file.is_archive) object["compression"] = "gzip";
+  for (std::size_t i = 0; i < file.ends.size(); ++i) {
+    if (file.ends.at(i) > file.position) object[fmt::format("end_{}", i)] = file.ends.at(i);
+  }
   return object;
 }
 
@@ -102,6 +105,7 @@ FileTrace trace_of(Members& file) {
 }
 
 TrackedFile tracked_of(Members& file) {
+  const auto end = [&](std::string_view name) { return file.has(name) ? file.number(name) : 0; };
   return {.name = file.text("name"),
           .path = file.text("path"),
           .id = {.device = file.number("device"),
@@ -114,7 +118,8 @@ TrackedFile tracked_of(Members& file) {
           .seen_ns = file.number<std::int64_t>("seen_ns"),
           .written_ns = file.number<std::int64_t>("written_ns"),
           .start = file.number("start"),
-          .is_archive = file.has("compression")};
+          .is_archive = file.has("compression"),
+          .ends = {end("end_0"), end("end_1"), end("end_2")}};
 }
 
 json::object journal_object(const TrackedJournal& journal) {

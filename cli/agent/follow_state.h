@@ -4,6 +4,7 @@
 // that stores it. The state says how much of each input file is already in "the log", the stream
 // that the agent appends to, so that a restart neither skips nor repeats lines.
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "cli/agent/log_file.h"
+#include "cli/input/multiline_assembler.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 
@@ -40,6 +42,8 @@ struct TrackedFile {
   // True if `id` is an archive, which is a rotated file that gzip has compressed. Positions then
   // count uncompressed bytes, and `trace` covers all of them.
   bool is_archive = false;
+  // FilePosition::ends of the records that an interrupted run has sent beyond `position`.
+  std::array<std::uint64_t, MultilineAssembler::kOutputs> ends{};
 };
 
 // The persistent state of one journal file.

@@ -208,6 +208,7 @@ FollowedFile::FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile fi
       grown_at_(Clock::now()),
       content_(file_.content()) {
   CHECK(!input_.mask || !position_key_.empty());
+  skip_to({.ends = tracked_.ends});
 }
 
 bool FollowedFile::begins() {
@@ -398,7 +399,10 @@ bool FollowedFile::is_copied_to(const LogFile& other) const {
 }
 
 void FollowedFile::skip_to(const FilePosition& sent) {
-  for (std::size_t i = 0; i < sent.ends.size(); ++i) lines_.skip(i, sent.ends.at(i));
+  for (std::size_t i = 0; i < sent.ends.size(); ++i) {
+    tracked_.ends.at(i) = std::max(tracked_.ends.at(i), sent.ends.at(i));
+    lines_.skip(i, tracked_.ends.at(i));
+  }
   if (sent.position <= tracked_.position) return;
   const auto tail = plain_tail(tracked_.name, sent, position_key_);
   if (tail && file_.tail_before(sent.position) != tail) {

@@ -353,10 +353,12 @@ void FileSet::set_position_key(const std::string& key) {
   }
 }
 
-void FileSet::rewind(const std::unordered_map<std::string, std::uint64_t>& positions) {
+void FileSet::rewind(const std::unordered_map<std::string, FilePosition>& positions) {
   const auto rewound = [&positions](TrackedFile tracked) {
     const auto found = positions.find(tracked.name);
-    if (found != positions.end()) tracked.position = found->second;
+    if (found == positions.end()) return tracked;
+    tracked.position = found->second.position;
+    tracked.ends = found->second.ends;
     return tracked;
   };
   for (auto& [path, at] : paths_) {

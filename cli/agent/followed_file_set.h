@@ -125,7 +125,7 @@ class FileSet {
   // Reads the files again from these positions, by TrackedFile::name, and drops what was read but
   // is not in records yet. Open files keep their descriptors, so deleted ones are read, too. An
   // open file without an entry returns to where its reading began.
-  void rewind(const std::unordered_map<std::string, std::uint64_t>& positions);
+  void rewind(const std::unordered_map<std::string, FilePosition>& positions);
   // Sets FollowState::position_key for all later records.
   void set_position_key(const std::string& key);
   // Reports to the Notify callback the files of the last run that disappeared before they were
