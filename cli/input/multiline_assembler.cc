@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,11 +22,13 @@ MultilineAssembler::MultilineAssembler(const JoinRule& rule)
       objects_(rule.objects),
       outputs_{Output(rule), Output(rule), Output(rule)} {}
 
+bool MultilineAssembler::empty() const {
+  return ready_.empty() && complete_.empty() &&
+         std::ranges::count(outputs_, kNoLine, &Output::open_from) == kOutputs;
+}
+
 bool MultilineAssembler::passes(std::string_view line) const {
-  const bool is_empty =
-      ready_.empty() && complete_.empty() &&
-      std::ranges::none_of(outputs_, [](const Output& output) { return output.parts.has_value(); });
-  return !joins_ && is_empty && !(containers_ && storage::read_container_line(line));
+  return !joins_ && empty() && !(containers_ && storage::read_container_line(line));
 }
 
 void MultilineAssembler::add(JoinedLines line, Clock::time_point now) {
@@ -44,7 +45,9 @@ void MultilineAssembler::add(JoinedLines line, Clock::time_point now) {
     output.joiner.add(std::move(line));
   }
   collect();
-  if (held_bytes_ > kHeldBytesMax) end({.parts = true});
+  while (held_bytes_ > kHeldBytesMax) {
+    if (!end_oldest()) end({.parts = true});
+  }
 }
 
 void MultilineAssembler::add_part(Output& output, JoinedLines part, bool is_cut) {
@@ -88,8 +91,17 @@ void MultilineAssembler::end(Ending ending) {
   collect();
 }
 
+bool MultilineAssembler::end_oldest() {
+  Output& output = *std::ranges::min_element(outputs_, {}, &Output::open_from);
+  if (output.open_from() == kNoLine) return false;
+  if (!output.joiner.held_from()) end_parts(output);
+  output.joiner.end();
+  collect();
+  return true;
+}
+
 void MultilineAssembler::collect() {
-  std::uint64_t open = std::numeric_limits<std::uint64_t>::max();
+  std::uint64_t open = kNoLine;
   const auto begin_of = [](const Record& record) { return record.lines.begin; };
   for (std::size_t i = 0; i < kOutputs; ++i) {
     Output& output = outputs_.at(i);
@@ -98,8 +110,7 @@ void MultilineAssembler::collect() {
       const auto after = std::ranges::upper_bound(complete_, lines->begin, {}, begin_of);
       complete_.insert(after, {.lines = *std::move(lines), .output = i});
     }
-    if (const auto held = output.joiner.held_from()) open = std::min(open, *held);
-    if (output.parts) open = std::min(open, output.parts->begin);
+    open = std::min(open, output.open_from());
     // No position may be reported before lines that only skip() accounts for.
     if (output.skipped_to > read_to_) open = 0;
   }

@@ -45,7 +45,7 @@ class MultilineAssembler {
   // The maximum wait for the last part of a split line. The runtime writes that part when the
   // program writes its next newline.
   static constexpr std::chrono::seconds kPartsEndAfter{10};
-  // If the buffered records exceed this size, all buffered records are completed.
+  // If the buffered records exceed this size, the records that delay them are completed.
   static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
 
   // Outputs are numbered: 0 for lines without a container runtime's prefix, 1 for stdout, and 2 for
@@ -83,12 +83,22 @@ class MultilineAssembler {
   };
   // Completes the records that add() could still continue, for example at the end of the input.
   void end(Ending ending);
+  // Completes only the unfinished record or split line that began first. Returns false if there is
+  // none.
+  bool end_oldest();
+  // Returns true if next() has returned all lines.
+  [[nodiscard]] bool empty() const;
   // Returns the next complete record, or nullopt if none is ready.
   [[nodiscard]] std::optional<Record> next();
 
  private:
+  static constexpr std::uint64_t kNoLine = ~std::uint64_t{0};
   struct Output {
     explicit Output(const JoinRule& rule) : joiner(rule) {}
+    // Returns the start of the first line that may still be continued, or kNoLine.
+    [[nodiscard]] std::uint64_t open_from() const {
+      return joiner.held_from().value_or(parts ? parts->begin : kNoLine);
+    }
     LineJoiner joiner;
     // The parts of a line so far.
     std::optional<JoinedLines> parts;
