@@ -642,8 +642,10 @@ bool Agent::read_files(Clock::time_point now) {
 bool Agent::send() {
   while (!records_.empty()) {
     const FollowedRecord& next = records_.front();
-    const Delivery::Sent sent{
-        .file = next.file, .position = next.position, .is_ahead = next.is_ahead};
+    const Delivery::Sent sent{.file = next.file,
+                              .position = next.position,
+                              .is_ahead = next.is_ahead,
+                              .earlier = next.earlier};
     if (next.is_dropped) {
       delivery_.skip(sent);
       records_.pop_front();

@@ -28,6 +28,7 @@ void Delivery::finish(const Sent& sent, const Result<AppendAck>& outcome) {
   ++state_.acknowledged;
   state_.last = *outcome;
   positions_[sent.file] = sent.position;
+  for (const auto& [file, position] : sent.earlier) positions_[file] = position;
   ++state_.advances;
   pass_skipped();
   // Only the record itself stores how far it extends past the position, so `next` must not pass it.
@@ -37,7 +38,9 @@ void Delivery::finish(const Sent& sent, const Result<AppendAck>& outcome) {
 
 void Delivery::skip(const Sent& dropped) {
   const MutexLock lock(mutex_);
-  skipped_[{state_.acknowledged + state_.in_flight_count, dropped.file}] = dropped.position;
+  const std::uint64_t after = state_.acknowledged + state_.in_flight_count;
+  skipped_[{after, dropped.file}] = dropped.position;
+  for (const auto& [file, position] : dropped.earlier) skipped_[{after, file}] = position;
   pass_skipped();
 }
 

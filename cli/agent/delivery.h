@@ -7,6 +7,7 @@
 #include <optional>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "cli/agent/follow_state.h"
 #include "net/client/client.h"
@@ -45,6 +46,7 @@ class Delivery {
     std::uint32_t file = 0;
     std::uint64_t position = 0;
     bool is_ahead = false;
+    std::vector<std::pair<std::uint32_t, std::uint64_t>> earlier{};
   };
   void finish(const Sent& sent, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
   // Notes a record that an ingest rule has dropped. A position covers everything before it, so this

@@ -1,6 +1,7 @@
 #include "cli/agent/followed_file.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>
@@ -9,7 +10,9 @@
 #include <cstdint>
 #include <deque>
 #include <limits>
+#include <memory>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -28,6 +31,7 @@
 #include "raft/base/check.h"
 #include "storage/format/record_fields.h"
 #include "storage/parse/container_log_parser.h"
+#include "storage/parse/line_parser.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {
@@ -138,7 +142,9 @@ std::optional<std::uint64_t> take_number(std::string_view& text, char sign = ':'
 // Returns the longest possible position text, to reserve space in records.
 std::string longest_position(std::string_view name) {
   constexpr std::uint64_t kMost = std::numeric_limits<std::uint64_t>::max();
-  return position_text(name, {.position = kMost - 1, .tail = 0, .ends = {kMost}});
+  std::string text = position_text(name, {.position = kMost - 1, .tail = 0, .ends = {kMost}});
+  text.resize((text.size() + 1) * FollowedFile::kSpannedFilesMax, ',');
+  return text;
 }
 
 ingest::InputOptions with_file(ingest::InputOptions input, const TrackedFile& tracked,
@@ -163,7 +169,22 @@ bool is_blank(std::string_view text) {
   return text.find_first_not_of(" \t\r") == std::string_view::npos;
 }
 
-}  // namespace
+// Ranks the evidence that a logger began a line with this text.
+int line_start_rank(std::string_view text) {
+  if (text.starts_with('{')) return 3;
+  const storage::LineInfo info = storage::parse_level_and_time(text.substr(0, text.find('\n')), {});
+  if (info.time) return 2;
+  return info.level ? 1 : 0;
+}
+
+// True if `file` can continue a file that has `rest` after its last newline. A program may also
+// have died in mid-line, so the joined line must begin in a way in which the new file does not.
+bool can_continue(std::string_view rest, const LogFile& file) {
+  std::string head(FileTrace::kPartBytes, '\0');
+  head.resize(file.read(0, head));
+  if (head.starts_with(kUtf8Bom)) return false;
+  return rest.empty() || line_start_rank(std::string(rest) + head) > line_start_rank(head);
+}
 
 std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
     std::string_view text) {
@@ -184,6 +205,18 @@ std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
   return std::pair(name, found);
 }
 
+}  // namespace
+
+std::vector<std::pair<std::string_view, FilePosition>> parse_file_positions(std::string_view text) {
+  std::vector<std::pair<std::string_view, FilePosition>> positions;
+  for (const auto one :
+       std::views::split(text, ',') | std::views::take(FollowedFile::kSpannedFilesMax)) {
+    if (const auto found = parse_file_position({one.begin(), one.end()}))
+      positions.push_back(*found);
+  }
+  return positions;
+}
+
 std::optional<std::uint32_t> plain_tail(std::string_view name, const FilePosition& position,
                                         std::string_view key) {
   if (!position.tail || !position.is_encrypted) return position.tail;
@@ -191,23 +224,27 @@ std::optional<std::uint32_t> plain_tail(std::string_view name, const FilePositio
   return apply_pad(*position.tail, key, name, position.position);
 }
 
+FollowedFile::Source::Source(FollowedFile& file, ingest::InputOptions options, const JoinRule& rule)
+    : files{{.file = &file}},
+      reserved_position(longest_position(file.tracked_.name)),
+      input(with_file(std::move(options), file.tracked_, reserved_position)),
+      builder(input, file.tracked_.name),
+      cutter(file.tracked_.position, {.raw = input.raw}),
+      lines(rule),
+      record_begin(file.tracked_.position) {}
+
 FollowedFile::FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file,
                            ingest::InputOptions input, const JoinRule& rule,
                            std::string position_key)
     : number_(number),
       tracked_(std::move(tracked)),
       file_(std::move(file)),
-      reserved_position_(longest_position(tracked_.name)),
       position_key_(std::move(position_key)),
-      input_(with_file(std::move(input), tracked_, reserved_position_)),
-      record_builder_(input_, tracked_.name),
-      cutter_(tracked_.position, {.raw = input_.raw}),
-      lines_(rule),
-      record_begin_(tracked_.position),
+      source_(std::make_unique<Source>(*this, std::move(input), rule)),
       seen_ns_(tracked_.seen_ns),
       grown_at_(Clock::now()),
       content_(file_.content()) {
-  CHECK(!input_.mask || !position_key_.empty());
+  CHECK(!source_->input.mask || !position_key_.empty());
   skip_to({.ends = tracked_.ends});
 }
 
@@ -259,15 +296,18 @@ void FollowedFile::add_bytes(std::string_view bytes, Clock::time_point now,
   compared_at_ = now;
   prefix_.add(bytes);
   tracked_.prefix = prefix_.value();
-  if (read_to() == 0 && bytes.starts_with(kUtf8Bom)) {
+  if (source_->cutter.end() == 0 && bytes.starts_with(kUtf8Bom)) {
     skip_to({.position = kUtf8Bom.size()});
     bytes.remove_prefix(kUtf8Bom.size());
   }
-  cutter_.add(bytes);
+  source_->cutter.add(bytes);
   age_ = {.is_new = caught_up_at_ && now - *caught_up_at_ < kNewFor,
           .latest = last_stat_.written_ns / kNsPerMs};
   last_bytes_ = bytes;
-  add_lines(now, records);
+  // After a longer pause, as in an outage, the rest of a record may be waiting further on.
+  constexpr Clock::duration kStepMax = MultilineAssembler::kRecordEndsAfter / 4;
+  source_->now += std::min(now - std::exchange(ticked_at_, now), kStepMax);
+  add_lines(source_->now, records);
   last_bytes_ = {};
   if (read_to() >= last_stat_.bytes) caught_up_at_ = now;
 }
@@ -275,7 +315,7 @@ void FollowedFile::add_bytes(std::string_view bytes, Clock::time_point now,
 FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_point now,
                                           std::deque<FollowedRecord>& records) {
   if (!first_read_at_) first_read_at_ = now;
-  if (content_ != FileContent::kText) {
+  if (content_ != FileContent::kText || is_taken_over_) {
     at_end_ = true;
     return Progress::kAtEnd;
   }
@@ -303,45 +343,87 @@ FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_po
   if (buffer.empty()) return Progress::kAtEnd;
   caught_up_at_ = now;
   tracked_.seen_ns = seen_ns_;
-  if (now - grown_at_ >= kLineEndsAfter) end_record({.last_line = true}, records);
-  lines_.complete_idle_records(now);
-  take_joined(records);
   return Progress::kAtEnd;
 }
 
+void FollowedFile::end_idle_records(Clock::time_point now, std::deque<FollowedRecord>& records) {
+  if (now - grown_at_ >= kLineEndsAfter) end_record({.last_line = true}, records);
+  // A runtime cuts the pending line at a rotation. Its rest follows only when the program flushes
+  // its buffer again, so it gets as long as a line without a newline.
+  const Clock::duration waited = now - std::exchange(ticked_at_, now);
+  if (is_listed) source_->now += waited;
+  if (now - grown_at_ >= MultilineAssembler::kRecordEndsAfter) end_record({}, records);
+  source_->lines.complete_idle_records(source_->now);
+  take_joined(records);
+}
+
+bool FollowedFile::take_over(FollowedFile& previous, std::deque<FollowedRecord>& records) {
+  Source& source = *previous.source_;
+  if (source_->cutter.end() > 0 || previous.read_to() == 0 || content_ != FileContent::kText)
+    return false;
+  while (source.files.size() == kSpannedFilesMax) {
+    if (!source.lines.end_oldest()) previous.end_record({.last_line = true}, records);
+    previous.take_joined(records);
+  }
+  const std::uint64_t end = source.cutter.end();
+  if (source.record_begin == end || !can_continue(source.cutter.held(), file_)) return false;
+  // A rotated file that had to wait for a descriptor can come after the current one.
+  const auto at_path = stat_path(tracked_.path);
+  if (at_path && at_path->id == previous.tracked_.id) return false;
+
+  // The previous file gets this file's unused state, because a program may still write to it.
+  source_->files = {{.file = &previous}};
+  source_->record_begin = previous.read_to();
+  source_->cutter = LineCutter(previous.read_to(), {.raw = source.input.raw});
+  for (std::size_t i = 0; i < tracked_.ends.size(); ++i) {
+    source_->lines.skip(i, 0);
+    source.lines.skip(i, tracked_.ends.at(i) > 0 ? end + tracked_.ends.at(i) : 0);
+  }
+  source.files.push_back({.file = this, .base = end});
+  if (source.files.size() + source.unsent_positions.size() > kSpannedFilesMax)
+    source.unsent_positions.erase(source.unsent_positions.begin());
+  std::swap(source_, previous.source_);
+  ticked_at_ = previous.ticked_at_;
+  previous.is_taken_over_ = true;
+  return true;
+}
+
 void FollowedFile::add_lines(Clock::time_point now, std::deque<FollowedRecord>& records) {
-  while (const auto line = cutter_.next()) {
-    if (line->continues || in_chunks_) {
-      lines_.end({.parts = true});
+  while (const auto line = source_->cutter.next()) {
+    if (line->continues || source_->in_chunks) {
+      source_->lines.end({.parts = true});
       take_joined(records);
-      in_chunks_ = line->continues;
+      source_->in_chunks = line->continues;
       add_record({.text = line->text, .continues = line->continues, .age = age_},
                  {.position = line->next}, records);
       continue;
     }
-    lines_.add(
+    source_->lines.add(
         {.text = std::string(line->text), .begin = line->begin, .end = line->next, .age = age_},
         now);
     take_joined(records);
   }
-  lines_.complete_idle_records(now);
+  source_->lines.complete_idle_records(now);
   take_joined(records);
 }
 
 void FollowedFile::end_record(Ending ending, std::deque<FollowedRecord>& records) {
   if (ending.last_line) {
-    if (const auto line = cutter_.rest()) {
-      lines_.add(
+    if (const auto line = source_->cutter.rest()) {
+      source_->lines.add(
           {.text = std::string(line->text), .begin = line->begin, .end = line->next, .age = age_},
-          grown_at_);
+          source_->now);
     }
   }
-  lines_.end({.parts = ending.last_line});
+  source_->lines.end({.parts = ending.last_line});
   take_joined(records);
+  // Blank and skipped lines yield no record that would release the earlier files.
+  if (source_->files.size() > 1 && !holds_lines())
+    push_record({.is_dropped = true}, {.position = source_->cutter.end()}, records);
 }
 
 void FollowedFile::take_joined(std::deque<FollowedRecord>& records) {
-  while (const auto record = lines_.next()) {
+  while (const auto record = source_->lines.next()) {
     const JoinedLines& lines = record->lines;
     FilePosition next{.position = record->next};
     if (lines.end > record->next) next.ends.at(record->output) = lines.end;
@@ -362,36 +444,61 @@ std::optional<std::uint32_t> FollowedFile::tail_before(std::uint64_t position) c
 void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next,
                               std::deque<FollowedRecord>& records) {
   // The builder must see the end of a long line, or it would continue that line with the next one.
-  if (input_.format == ingest::InputFormat::kJson && is_blank(item.text) &&
-      !record_builder_.in_fragments())
+  if (source_->input.format == ingest::InputFormat::kJson && is_blank(item.text) &&
+      !source_->builder.in_fragments())
     return;
-  auto taken = record_builder_.take(item);
+  auto taken = source_->builder.take(item);
   // Only strict mode rejects input.
   CHECK(taken.has_value());
   has_non_utf8_text_ = has_non_utf8_text_ || taken->invalid_utf8;
   std::size_t left = taken->records.size();
-  if (left == 0) {
-    records.push_back(
-        {.record = {}, .file = number_, .position = next.position, .is_dropped = true});
-  }
+  if (left == 0) push_record({.is_dropped = true}, next, records);
   for (Record& record : taken->records) {
     // A record in parts is in the log once its last part is.
-    FilePosition position = --left == 0 ? next : FilePosition{.position = record_begin_};
-    position.tail = tail_before(position.position);
-    if (position.tail && !position_key_.empty()) {
-      position.tail = apply_pad(*position.tail, position_key_, tracked_.name, position.position);
-      position.is_encrypted = true;
-    }
-    const bool is_ahead = std::ranges::max(position.ends) > position.position;
-    const auto field = std::ranges::find(record.fields, reserved_position_, &Field::value);
-    CHECK(field != record.fields.end());
-    field->value = position_text(tracked_.name, position);
-    records.push_back({.record = std::move(record),
-                       .file = number_,
-                       .position = position.position,
-                       .is_ahead = is_ahead});
+    push_record({.record = std::move(record)},
+                --left == 0 ? next : FilePosition{.position = source_->record_begin}, records);
   }
-  record_begin_ = next.position;
+}
+
+std::string FollowedFile::hashed_text(FilePosition position) const {
+  position.tail = tail_before(position.position);
+  if (position.tail && !position_key_.empty()) {
+    position.tail = apply_pad(*position.tail, position_key_, tracked_.name, position.position);
+    position.is_encrypted = true;
+  }
+  return position_text(tracked_.name, position);
+}
+
+void FollowedFile::push_record(FollowedRecord record, const FilePosition& next,
+                               std::deque<FollowedRecord>& records) {
+  std::vector<std::string>& texts = source_->unsent_positions;
+  const std::uint64_t reach = std::max(next.position, std::ranges::max(next.ends));
+  for (const auto& [file, begin] : source_->files) {
+    const std::uint64_t end = begin + file->read_to();
+    const auto in_file = [&](std::uint64_t at) { return std::clamp(at, begin, end) - begin; };
+    FilePosition position{.position = in_file(next.position)};
+    std::ranges::transform(next.ends, position.ends.begin(), in_file);
+    const bool is_finished = file != this && next.position >= end;
+    if (is_finished) file->is_taken_over_ = false;
+    if (is_finished || !record.is_dropped) texts.push_back(file->hashed_text(position));
+    record.file = file->number_;
+    record.position = position.position;
+    if (reach <= end) break;
+    record.earlier.emplace_back(record.file, record.position);
+  }
+  std::erase_if(source_->files, [this](const Source::Part& part) {
+    return part.file != this && !part.file->is_taken_over_;
+  });
+  if (!record.is_dropped) {
+    const auto field =
+        std::ranges::find(record.record.fields, source_->reserved_position, &Field::value);
+    CHECK(field != record.record.fields.end());
+    field->value = fmt::to_string(fmt::join(texts, ","));
+    texts.clear();
+  }
+  record.is_ahead = reach > next.position;
+  source_->record_begin = next.position;
+  records.push_back(std::move(record));
 }
 
 bool FollowedFile::is_copied_to(const LogFile& other) const {
@@ -401,7 +508,7 @@ bool FollowedFile::is_copied_to(const LogFile& other) const {
 void FollowedFile::skip_to(const FilePosition& sent) {
   for (std::size_t i = 0; i < sent.ends.size(); ++i) {
     tracked_.ends.at(i) = std::max(tracked_.ends.at(i), sent.ends.at(i));
-    lines_.skip(i, tracked_.ends.at(i));
+    source_->lines.skip(i, tracked_.ends.at(i));
   }
   if (sent.position <= tracked_.position) return;
   const auto tail = plain_tail(tracked_.name, sent, position_key_);
@@ -410,8 +517,8 @@ void FollowedFile::skip_to(const FilePosition& sent) {
     tracked_.trace = {.end = sent.position, .head = std::nullopt, .tail = *tail};
   }
   tracked_.position = sent.position;
-  record_begin_ = sent.position;
-  cutter_ = LineCutter(sent.position, {.raw = input_.raw});
+  source_->record_begin = sent.position;
+  source_->cutter = LineCutter(sent.position, {.raw = source_->input.raw});
 }
 
 void FollowedFile::continue_in(LogFile copy) {

@@ -9,11 +9,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "cli/agent/follow_state.h"
 #include "cli/agent/log_file.h"
@@ -68,6 +70,7 @@ class LineCutter {
   [[nodiscard]] std::uint64_t end() const { return begin_ + (buffer_.size() - used_); }
   // Returns true if some added bytes have not been returned in a line yet.
   [[nodiscard]] bool holds() const { return used_ < buffer_.size(); }
+  [[nodiscard]] std::string_view held() const { return std::string_view(buffer_).substr(used_); }
 
  private:
   void skip_nul_bytes();
@@ -96,7 +99,8 @@ inline constexpr std::string_view kFileField = "file";
 // file (TrackedFile::name), POSITION is where the next record begins, and HASH is a fingerprint
 // (tail_hash()) of the bytes just before POSITION, if known. HASH has 8 hex digits; the numbers are
 // decimal. A container's log file interleaves two outputs, stdout (1) and stderr (2); OUTPUT:END
-// says that the lines of that output are already in records up to END.
+// says that the lines of that output are already in records up to END. A record that spans a
+// rotation has such a text for each file, the oldest first, separated by commas.
 //
 // HASH covers the bytes of the file, so a reader of the stream could use it to test guesses at
 // masked text. An agent with a mask or ingest rules therefore encrypts it with
@@ -112,9 +116,8 @@ struct FilePosition {
   std::array<std::uint64_t, MultilineAssembler::kOutputs> ends{};
   friend bool operator==(const FilePosition&, const FilePosition&) = default;
 };
-// Parses a value of kPositionField into the file's name and position. Returns nullopt if the text
-// is invalid.
-[[nodiscard]] std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
+// Parses a value of kPositionField into the name and position of each file. Omits invalid ones.
+[[nodiscard]] std::vector<std::pair<std::string_view, FilePosition>> parse_file_positions(
     std::string_view text);
 
 // Returns the decrypted HASH of a position in the named file, or nullopt if there is none or `key`
@@ -133,6 +136,8 @@ struct FollowedRecord {
   bool is_ahead = false;
   // An ingest rule has dropped the record, so only its position remains.
   bool is_dropped = false;
+  // Like `file` and `position`, for the earlier files of a record that spans a rotation.
+  std::vector<std::pair<std::uint32_t, std::uint64_t>> earlier{};
 };
 
 // A log file that is read as it grows, and the records built from its lines.
@@ -150,6 +155,8 @@ class FollowedFile {
   // before reading the line. Lines that accumulate during a cluster outage therefore do not count.
   // The parser gets this as a hint about the line's time (LineTimeHint).
   static constexpr std::chrono::seconds kNewFor{5};
+  // The number of files that a record may span. It is completed at the end of the last one.
+  static constexpr std::size_t kSpannedFilesMax = 8;
 
   // `number` identifies the file within this run, and `tracked` is its stored state. Reading starts
   // at `tracked.position`. `input` says how lines are parsed; the constructor adds the fields that
@@ -188,6 +195,17 @@ class FollowedFile {
   };
   // Completes the multiline record that is waiting for more lines, and appends it to `records`.
   void end_record(Ending ending, std::deque<FollowedRecord>& records);
+  // Completes the records that have waited long enough. Call it when nothing is left to read.
+  void end_idle_records(Clock::time_point now, std::deque<FollowedRecord>& records);
+  // Continues the unfinished lines of `previous`, the file that was at the path before this one and
+  // is at its end. Returns false if there are none, or this file cannot be their continuation.
+  [[nodiscard]] bool take_over(FollowedFile& previous, std::deque<FollowedRecord>& records);
+  // True while unfinished lines link this file to others, without which it must not be destroyed.
+  [[nodiscard]] bool is_linked() const { return is_taken_over_ || source_->files.size() > 1; }
+  // True if some lines have been read, but are not in a record yet.
+  [[nodiscard]] bool holds_lines() const {
+    return source_->cutter.holds() || !source_->lines.empty();
+  }
 
   // Advances the start to `sent`, the position that an earlier run reached, if that is further.
   // Must precede the first read().
@@ -195,7 +213,7 @@ class FollowedFile {
   // Continues in a copy of the file that was made before it was truncated. It may be an archive.
   void continue_in(LogFile copy);
   // Returns the position of the next read.
-  [[nodiscard]] std::uint64_t read_to() const { return cutter_.end(); }
+  [[nodiscard]] std::uint64_t read_to() const { return source_->cutter.end() - base(); }
   // True if read() has reached the end of the file and has seen no change since.
   [[nodiscard]] bool at_end() const { return at_end_; }
   // The last time at which there was something to read.
@@ -210,8 +228,8 @@ class FollowedFile {
   [[nodiscard]] const LogFile& file() const { return file_; }
   // Releases the file. Only the destructor may be called afterwards.
   [[nodiscard]] LogFile take_file() { return std::move(file_); }
-  // Returns the position up to which the content has been converted to records.
-  [[nodiscard]] std::uint64_t records_to() const { return record_begin_; }
+  // Returns the position up to which the content has been converted to records, unless is_linked().
+  [[nodiscard]] std::uint64_t records_to() const { return source_->record_begin - base(); }
   // Notes that the file was found at its path at the wall clock time `now_ns`, in nanoseconds since
   // 1970. tracked() shows that time once read() finds the content unchanged.
   void set_seen(std::int64_t now_ns) { seen_ns_ = now_ns; }
@@ -222,6 +240,36 @@ class FollowedFile {
   bool is_listed = true;
 
  private:
+  // The state that turns bytes into records. It belongs to the source, which is the sequence of
+  // files at one path, and so passes to the next file at a rotation. Its positions count on
+  // through these files.
+  struct Source {
+    Source(FollowedFile& file, ingest::InputOptions options, const JoinRule& rule);
+    struct Part {
+      FollowedFile* file = nullptr;
+      std::uint64_t base = 0;  // the position of the file's first byte in the source
+    };
+    // The files that have unfinished lines, the oldest first. The last one owns this object.
+    std::vector<Part> files;
+    // The final positions of files whose last record was dropped. The next record carries them, or
+    // a run after a crash would send the first half of the dropped line.
+    std::vector<std::string> unsent_positions;
+    // A placeholder for kPositionField in `input`. It has the maximum length, so the real value
+    // always fits.
+    const std::string reserved_position;
+    ingest::InputOptions input;
+    ingest::RecordBuilder builder;
+    LineCutter cutter;
+    MultilineAssembler lines;
+    // The clock of `lines`, which stands still while the agent is held up.
+    Clock::time_point now;
+    // Where the record begins that is added next.
+    std::uint64_t record_begin;
+    // The last line was a chunk that the next one continues.
+    bool in_chunks = false;
+  };
+
+  [[nodiscard]] std::uint64_t base() const { return source_->files.back().base; }
   // True if the file still has the content that was seen. Remembers what there is now.
   [[nodiscard]] bool is_intact(const FileStat& file_stat, std::size_t got, Clock::time_point now);
   // Returns false if the content that was read has been replaced by other content with the same
@@ -235,34 +283,31 @@ class FollowedFile {
   // Returns the hash for a FilePosition, or nullopt if the file has been truncated since it was
   // read.
   [[nodiscard]] std::optional<std::uint32_t> tail_before(std::uint64_t position) const;
-  // `next`: where the file continues after this record.
+  [[nodiscard]] std::string hashed_text(FilePosition position) const;
+  // Gives `record` its position in each file. `next` is where the source continues after it.
+  void push_record(FollowedRecord record, const FilePosition& next,
+                   std::deque<FollowedRecord>& records);
   void add_record(const ingest::Item& item, const FilePosition& next,
                   std::deque<FollowedRecord>& records);
 
   const std::uint32_t number_;
   TrackedFile tracked_;
   LogFile file_;
-  // A placeholder for kPositionField in `input_`. It has the maximum length, so the real value
-  // always fits.
-  const std::string reserved_position_;
   std::string position_key_;
-  ingest::InputOptions input_;
-  ingest::RecordBuilder record_builder_;
+  std::unique_ptr<Source> source_;
+  // A later file holds lines of this one. Reading pauses, so that no position passes them.
+  bool is_taken_over_ = false;
+  // When Source::now was last advanced.
+  Clock::time_point ticked_at_;
   PrefixHash prefix_;
   // The last time at which the content was compared or read.
   std::optional<Clock::time_point> compared_at_;
-  LineCutter cutter_;
   // The bytes that end at read_to(). Set only during add_bytes().
   std::string_view last_bytes_;
-  MultilineAssembler lines_;
   // The last time at which everything in the file was read.
   std::optional<Clock::time_point> caught_up_at_;
   // The age of the most recently read lines.
   ingest::LineTimeHint age_;
-  // Where the record begins that is added next.
-  std::uint64_t record_begin_;
-  // The last line was a chunk that the next one continues.
-  bool in_chunks_ = false;
   FileStat last_stat_;
   std::int64_t seen_ns_;
   Clock::time_point grown_at_;

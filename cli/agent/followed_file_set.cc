@@ -194,6 +194,7 @@ FileSet::Progress FileSet::read(std::span<char> buffer, Clock::time_point now,
 FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Clock::time_point now,
                                      std::deque<FollowedRecord>& records) {
   Progress progress;
+  FollowedFile* previous = nullptr;
   for (std::size_t i = 0; i < at.files.size(); ++i) {
     FollowedFile& file = *at.files[i];
     const Sighting last = sighting_of(file.tracked());
@@ -204,8 +205,15 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
         return {.busy = true, .added = true};
       }
     }
+    // The content was there before the previous file was found at its end, so its writer has moved
+    // on. While descriptors are scarce, a file between the two may be closed.
+    if (!last.was_empty && !buffer.empty()) {
+      if (previous != nullptr && (crowded_ || !file.take_over(*previous, records)))
+        previous->end_record({}, records);
+      previous = &file;
+    }
     // Only a listed file is closed before its end, so any other would rest forever.
-    const bool rests = crowded_ && file.is_listed && file.age(now) > kTurn;
+    const bool rests = crowded_ && file.is_listed && !file.is_linked() && file.age(now) > kTurn;
     const auto got = file.read(rests ? std::span<char>() : buffer, now, records);
     tell_if_other_text(file);
     if (got == FollowedFile::Progress::kReplaced) {
@@ -219,18 +227,17 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
       return {.busy = true, .added = true};
     }
     progress.busy = progress.busy || got == FollowedFile::Progress::kRead;
-    // A file is read only after its predecessor is at its end and has no pending record.
-    if (!file.at_end()) {
-      buffer = {};
-    } else if (i + 1 < at.files.size()) {
-      file.end_record({}, records);
-    }
+    // A file is read only after its predecessor is at its end.
+    if (!file.at_end()) buffer = {};
   }
+  if (buffer.empty()) return progress;
+  for (const auto& file : at.files) file->end_idle_records(now, records);
   return progress;
 }
 
 void FileSet::end_records(FollowedFile::Ending ending, std::deque<FollowedRecord>& records) {
   for (const auto& [path, at] : paths_) {
+    if (!std::ranges::all_of(at.files, &FollowedFile::at_end)) continue;
     for (const auto& file : at.files) {
       file->end_record(ending, records);
       tell_if_other_text(*file);
@@ -240,12 +247,12 @@ void FileSet::end_records(FollowedFile::Ending ending, std::deque<FollowedRecord
 
 bool FileSet::is_closable(const FollowedFile& file, std::size_t newer, Clock::time_point now,
                           const PositionOf& position_of) const {
-  if (file.is_listed && !crowded_) return false;
+  if ((file.is_listed && !crowded_) || file.is_linked()) return false;
   const std::uint64_t in_log = position_of(file.number()).value_or(file.tracked().position);
   if (in_log != file.records_to()) return false;
   if (!file.at_end()) return file.is_listed && file.age(now) > kTurn;
   const auto quiet = now - file.grown_at();
-  if (quiet >= kQuietBeforeClose) return true;
+  if (quiet >= kQuietBeforeClose) return !file.holds_lines();
   // A partial record is buffered.
   if (file.records_to() != file.read_to()) return false;
   if (file.is_listed) return true;

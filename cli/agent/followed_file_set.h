@@ -92,7 +92,8 @@ class FileSet {
   // take records, read() detects truncated files and opens their copies.
   [[nodiscard]] Progress read(std::span<char> buffer, FollowedFile::Clock::time_point now,
                               std::deque<FollowedRecord>& records, const Send& send);
-  // Completes the records that are waiting for more lines, and adds them to `records`.
+  // Completes the records that are waiting for more lines, and adds them to `records`. Omits the
+  // paths that have unread lines, which may continue their records.
   void end_records(FollowedFile::Ending ending, std::deque<FollowedRecord>& records);
 
   // The caller's function that returns the position up to which the cluster has acknowledged the

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <expected>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
 #include <string_view>
@@ -44,17 +45,16 @@ Result<void> await_accepted(Client& client, std::string_view stream, ShardNumber
 void note(const ReadRecord& record, Positions& positions) {
   for (const FieldView& field : record.fields) {
     if (field.name != kPositionField) continue;
-    const auto found = parse_file_position(field.value);
-    if (!found) continue;
-    const auto& [name, sent] = *found;
-    FilePosition& last = positions[std::string(name)];
-    if (sent.position >= last.position) {
-      last.position = sent.position;
-      last.tail = sent.tail;
-      last.is_encrypted = sent.is_encrypted;
-    }
-    for (std::size_t i = 0; i < sent.ends.size(); ++i) {
-      last.ends.at(i) = std::max(last.ends.at(i), sent.ends.at(i));
+    for (const auto& [name, sent] : parse_file_positions(field.value)) {
+      FilePosition& last = positions[std::string(name)];
+      if (sent.position >= last.position) {
+        last.position = sent.position;
+        last.tail = sent.tail;
+        last.is_encrypted = sent.is_encrypted;
+      }
+      for (std::size_t i = 0; i < sent.ends.size(); ++i) {
+        last.ends.at(i) = std::max(last.ends.at(i), sent.ends.at(i));
+      }
     }
   }
 }
@@ -99,16 +99,12 @@ std::string_view field_of(const ReadRecord& record, std::string_view name) {
 constexpr Duration kSlack = kSecond;
 
 // Reconstructs the state of a followed file from one of its records.
-std::optional<TrackedFile> tracked_in(const ReadRecord& record, std::string_view position_key) {
+TrackedFile tracked_in(const ReadRecord& record, std::string_view name, const FilePosition& sent,
+                       std::string_view position_key) {
   constexpr std::int64_t kNsPerUs = 1000;
-  const auto found = parse_file_position(field_of(record, kPositionField));
-  if (!found) return std::nullopt;
-  const auto& [name, sent] = *found;
-  std::string path(field_of(record, kFileField));
-  if (path.empty()) return std::nullopt;
   const auto tail = plain_tail(name, sent, position_key);
   return TrackedFile{.name = std::string(name),
-                     .path = std::move(path),
+                     .path = std::string(field_of(record, kFileField)),
                      .id = {},
                      .trace = {.end = tail ? sent.position : 0, .tail = tail.value_or(0)},
                      .position = sent.position,
@@ -210,8 +206,9 @@ Result<SurvivingRecords> find_survivors(Client& client, const StreamDescription&
           .append_time = record->append_time};
     }
     oldest = record->append_time;
-    const auto position = parse_file_position(field_of(*record, kPositionField));
-    if (position && names.erase(std::string(position->first)) > 0) note(*record, found.sent);
+    for (const auto& [name, sent] : parse_file_positions(field_of(*record, kPositionField))) {
+      if (names.erase(std::string(name)) > 0) note(*record, found.sent);
+    }
   }
   const bool trimmed = std::ranges::any_of(
       stream.shards, [](const StreamDescription::Shard& shard) { return shard.start > Offset(0); });
@@ -238,15 +235,18 @@ Result<LastPositions> find_last_positions(Client& client, LostAgent agent) {
     ++searched;
     if (record->append_time < oldest) break;
     note(*record, last.sent);
-    auto tracked = tracked_in(*record, agent.position_key);
-    if (!tracked || field_of(*record, "host") != agent.host) continue;
-    agent.paths.erase(tracked->path);
+    const auto positions = parse_file_positions(field_of(*record, kPositionField));
+    const std::string path(field_of(*record, kFileField));
+    if (positions.empty() || path.empty() || field_of(*record, "host") != agent.host) continue;
+    agent.paths.erase(path);
     const bool is_complete = agent.paths.empty() && !agent.has_journal;
     if (is_complete) oldest = std::max(oldest, record->append_time - 2 * kSlack);
-    if (!names.insert(tracked->name).second) continue;
-    // The real inode is unknown, so assign a unique placeholder.
-    tracked->id.inode = names.size();
-    last.files.push_back(*std::move(tracked));
+    for (const auto& [name, sent] : std::views::reverse(positions)) {
+      if (!names.emplace(name).second) continue;
+      last.files.push_back(tracked_in(*record, name, sent, agent.position_key));
+      // The real inode is unknown, so assign a unique placeholder.
+      last.files.back().id.inode = names.size();
+    }
   }
   std::ranges::reverse(last.files);
   return last;

@@ -25,6 +25,7 @@ lignum_test(cli_command_tests
     agent/followed_file_set_test.cc
     agent/followed_file_test.cc
     agent/kubernetes_namespace_test.cc
+    agent/split_lines_test.cc
     bench/bench_test.cc
     commands/append_test.cc
     commands/bench_test.cc

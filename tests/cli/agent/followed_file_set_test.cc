@@ -236,8 +236,8 @@ class FollowTest : public testing::Test {
       for (const FollowedRecord& record : records) {
         positions_[record.file] = record.position;
         const auto field = std::ranges::find(record.record.fields, kPositionField, &Field::name);
-        const auto location = parse_file_position(field->value);
-        sent_[std::string(location->first)] = location->second;
+        for (const auto& [name, sent] : parse_file_positions(field->value))
+          sent_[std::string(name)] = sent;
         values.emplace_back(reinterpret_cast<const char*>(record.record.value.data()),
                             record.record.value.size());
       }

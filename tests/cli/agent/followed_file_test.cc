@@ -69,6 +69,7 @@ class FollowLines : public testing::Test {
     std::deque<FollowedRecord> read;
     while (file_->read(buffer, now_, read) == FollowedFile::Progress::kRead) {
     }
+    file_->end_idle_records(now_, read);
     std::vector<Record> records;
     for (FollowedRecord& record : read) {
       position_ = record.position;

@@ -271,9 +271,8 @@ class Simulation {
       const Record& record = next.record;
       positions_[next.file] = next.position;
       const auto field = std::ranges::find(record.fields, kPositionField, &Field::name);
-      if (const auto sent = parse_file_position(field->value)) {
-        sent_[std::string(sent->first)] = sent->second;
-      }
+      for (const auto& [name, sent] : parse_file_positions(field->value))
+        sent_[std::string(name)] = sent;
       const std::string line(reinterpret_cast<const char*>(record.value.data()),
                              record.value.size());
       --owed_[line];
