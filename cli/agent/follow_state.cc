@@ -151,6 +151,21 @@ std::string position_key_path(const std::string& path) { return path + ".key"; }
 
 }  // namespace
 
+TrackedFile track_file(const std::string& path, const LogFile& file, std::uint64_t position,
+                       std::int64_t now_ns) {
+  std::random_device random;
+  const FileStat file_stat = file.file_stat();
+  return {.name = fmt::format("{:06x}{:06x}", random() & 0xFFFFFFU, random() & 0xFFFFFFU),
+          .path = path,
+          .id = file_stat.id,
+          .trace = file.present_trace(position),
+          .position = position,
+          .found_ns = now_ns,
+          .seen_ns = now_ns,
+          .written_ns = file_stat.written_ns,
+          .start = position};
+}
+
 std::string state_text(const FollowState& state) {
   json::array files;
   for (const TrackedFile& file : state.files) files.push_back(file_object(file));

@@ -45,6 +45,9 @@ struct TrackedFile {
   // FilePosition::ends of the records that an interrupted run has sent beyond `position`.
   std::array<std::uint64_t, MultilineAssembler::kOutputs> ends{};
 };
+// Returns the state of a file that was found at `now_ns`, and is read from `position`.
+[[nodiscard]] TrackedFile track_file(const std::string& path, const LogFile& file,
+                                     std::uint64_t position, std::int64_t now_ns);
 
 // The persistent state of one journal file.
 struct TrackedJournal {

@@ -14,7 +14,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <random>
 #include <span>
 #include <string>
 #include <system_error>
@@ -59,11 +58,6 @@ constexpr std::int64_t kRecentNs = std::int64_t{300} * 1'000'000'000;
 // A rotation truncates a file within this time after copying it.
 constexpr std::int64_t kTruncatedWithinNs = 2'000'000'000;
 constexpr std::uint64_t kTellingBytes = std::uint64_t{64} << 10;
-
-std::string random_name() {
-  std::random_device random;
-  return fmt::format("{:06x}{:06x}", random() & 0xFFFFFFU, random() & 0xFFFFFFU);
-}
 
 }  // namespace
 
@@ -532,7 +526,7 @@ void FileSet::arrive(const std::string& path, LogFile file) {
   const bool skips =
       options_.from_end && !seen && file_stat.birth_ns + kClockLagNs < first_look_ns_;
   at.last = file_stat.id;
-  TrackedFile tracked = track(path, file, skips ? file_stat.bytes : 0);
+  TrackedFile tracked = track_file(path, file, skips ? file_stat.bytes : 0, now_ns_);
   const CurrentFile current{.file = file, .trace = tracked.trace, .is_new = true};
   const std::size_t index = at.files.size();
   const std::size_t missed = seen ? add_missed(path, index, seen->seen_ns, &current).before : 0;
@@ -602,7 +596,7 @@ void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecor
     add_missed(old.path, index, old.seen_ns, nullptr);
     return;
   }
-  TrackedFile tracked = track(old.path, *again, 0);
+  TrackedFile tracked = track_file(old.path, *again, 0, now_ns_);
   const CurrentFile current{.file = *again, .trace = tracked.trace};
   const Missed missed = add_missed(old.path, index, old.seen_ns, &current);
   add_new(index + missed.before, std::move(tracked), *std::move(again));
@@ -655,7 +649,7 @@ FileSet::Missed FileSet::add_missed(const std::string& path, std::size_t index,
     // Steps over the current file if it is in the list already.
     if (i == before && current != nullptr && open_.contains(current->file.file_stat().id)) ++index;
     DirectoryWatcher::Found& other = missed[i];
-    TrackedFile tracked = track(path, other.file, 0);
+    TrackedFile tracked = track_file(path, other.file, 0, now_ns_);
     tracked.seen_ns = since_ns;
     add_new(index++, std::move(tracked), std::move(other.file));
   }
@@ -742,7 +736,7 @@ void FileSet::add_archives(const std::string& path, std::vector<TrackedFile> ear
     }
   }
   for (DirectoryWatcher::Found& archive : missed) {
-    TrackedFile tracked = track(path, archive.file, 0);
+    TrackedFile tracked = track_file(path, archive.file, 0, now_ns_);
     // The search for missed plain files starts at this time.
     tracked.seen_ns = last.seen_ns;
     add_archive(std::move(tracked), std::move(archive.file));
@@ -784,7 +778,7 @@ std::size_t FileSet::add_missed_archives(const std::string& path, std::size_t in
     };
     if (knows_content(path, archive.file) || std::ranges::any_of(paths_[path].files, is_saved))
       continue;
-    TrackedFile tracked = track(path, archive.file, 0);
+    TrackedFile tracked = track_file(path, archive.file, 0, now_ns_);
     tracked.seen_ns = last.seen_ns;
     tracked.is_archive = true;
     if (tracked.trace.end > 0)
@@ -848,20 +842,6 @@ void FileSet::add_archive(TrackedFile tracked, LogFile file) {
     return !other->tracked().is_archive || other->tracked().written_ns > file_stat.written_ns;
   });
   add_new(static_cast<std::size_t>(next - files.begin()), std::move(tracked), std::move(file));
-}
-
-TrackedFile FileSet::track(const std::string& path, const LogFile& file,
-                           std::uint64_t position) const {
-  const FileStat file_stat = file.file_stat();
-  return {.name = random_name(),
-          .path = path,
-          .id = file_stat.id,
-          .trace = file.present_trace(position),
-          .position = position,
-          .found_ns = now_ns_,
-          .seen_ns = now_ns_,
-          .written_ns = file_stat.written_ns,
-          .start = position};
 }
 
 void FileSet::add_new(std::size_t index, TrackedFile tracked, LogFile file) {

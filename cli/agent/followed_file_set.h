@@ -245,9 +245,6 @@ class FileSet {
     return truncated_.contains(id) && closed_.contains(id);
   }
 
-  // Returns the state of a file that has just been found, and is read from `position`.
-  [[nodiscard]] TrackedFile track(const std::string& path, const LogFile& file,
-                                  std::uint64_t position) const;
   // Without a free descriptor, the file is closed until its turn.
   void add_new(std::size_t index, TrackedFile tracked, LogFile file);
   void add(std::size_t index, TrackedFile tracked, LogFile file);
