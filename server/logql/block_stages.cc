@@ -278,6 +278,7 @@ class BlockStages::Pass {
 
   Result<void> run(const query::RowLayout& layout) {
     if (!layout.is_known) return run_records(layout.rows);
+    origin_ = layout.origin;
     add_record_inputs(layout);
     TRY(add_member_inputs(layout));
     std::vector<query::Row> rows(layout.rows.begin(), layout.rows.end());
@@ -488,7 +489,7 @@ class BlockStages::Pass {
 
   // Builds the labels as for a whole record, so that collisions of names are resolved alike.
   [[nodiscard]] LokiRow row_of(std::span<const Input> inputs, std::size_t position) {
-    ReadRecord record{};
+    ReadRecord record{.origin = origin_};
     fields_.clear();
     for (const Input& input : inputs) {
       if (input.kind == Input::Kind::kMissingPath) continue;
@@ -515,11 +516,11 @@ class BlockStages::Pass {
   }
 
   static void add_member(const Input& input, std::size_t position, LokiLabels& labels) {
-    if (input.kind == Input::Kind::kMissingPath) set_wanted(input.name, std::nullopt, labels);
+    if (input.kind == Input::Kind::kMissingPath) labels.set_wanted(input.name, std::nullopt);
     if (input.kind < Input::Kind::kMember) return;
     const std::string_view value = input.at(position);
     if (input.kind == Input::Kind::kPath) {
-      set_wanted(input.name, std::string(input.is_null(position) ? "" : value), labels);
+      labels.set_wanted(input.name, input.is_null(position) ? "" : value);
     } else if (!input.is_null(position)) {
       labels.set_extracted(input.name, value);
     }
@@ -718,6 +719,7 @@ class BlockStages::Pass {
   query::RowBlock& block_;
   const std::span<Line> lines_;
   const Visitor visit_;
+  std::string_view origin_;
   // The position of the next stage, and the inputs that replace the stages before it.
   std::size_t next_ = 0;
   std::vector<Input> inputs_;

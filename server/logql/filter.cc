@@ -208,16 +208,7 @@ bool names_label(const LabelFilter& filter, const LokiLabel* label) {
 const LokiLabel* displaced_by(const LokiLabel& label, const LokiLabels& labels) {
   // The name of the stream takes the place of a container's "stdout" or "stderr".
   if (label.origin == LokiLabel::Origin::kStream) return labels.find("stream_extracted");
-  if (label.name != "level" || label.origin != LokiLabel::Origin::kParsed) return nullptr;
-  // A parser has replaced the level with the line's way to write it: pino sends the label "error"
-  // with a line that says 50. If the line names another level, only that one counts.
-  const LokiLabel* const stored = labels.find("detected_level");
-  if (stored == nullptr || stored->value == kUnknownLevel) return nullptr;
-  if (!query::may_continue(label.value.size())) return nullptr;
-  const auto parsed = storage::level_from_word(label.value);
-  const bool agrees = parsed ? level_name(*parsed) == stored->value
-                             : measure(label.value, MeasureUnit::kNone).has_value();
-  return agrees ? stored : nullptr;
+  return nullptr;
 }
 
 bool names_any_label(const LabelFilter& filter, const LokiLabels& labels) {
@@ -519,7 +510,7 @@ bool LabelFilter::passes(LokiLabels& labels) const {
 
 void LabelFilter::add_labels(std::vector<std::string>& labels) const {
   if (parts.empty()) labels.push_back(label);
-  if (label == "level") labels.insert(labels.end(), {std::string(kOtherLevel), "detected_level"});
+  if (label == "level") labels.emplace_back(kOtherLevel);
   for (const LabelFilter& part : parts) part.add_labels(labels);
 }
 

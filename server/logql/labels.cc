@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -13,7 +14,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
-#include "storage/parse/level_parser.h"
+#include "storage/format/record_origin.h"
 #include "storage/query/indexed_attributes.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
@@ -35,7 +36,10 @@ bool LokiLabels::count(std::string_view name, std::string_view value) {
 
 LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const LabelUses* uses,
                        Members members)
-    : memory_(&memory), uses_(uses), bytes_(record.value.size()) {
+    : memory_(&memory),
+      uses_(uses),
+      bytes_(record.value.size()),
+      is_level_stated_(RecordOrigin::decode(record.origin).is_level_stated) {
   if (bytes_ > 0 && !reserve(0)) return;
   add("stream", record.stream, LokiLabel::Origin::kStream);
   if (record.level) add("level", level_name(*record.level), LokiLabel::Origin::kRecord);
@@ -51,9 +55,7 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
         LokiLabel::Origin::kRecord);
     if (labels_.size() == next || labels_.back().name.size() == name.size()) continue;
     repeated[name] = next;
-    if (query::is_indexed_attribute(field.name))
-      labels_[static_cast<std::size_t>(find(name) - labels_.data())].value.swap(
-          labels_.back().value);
+    if (query::is_indexed_attribute(field.name)) edit(find(name)).value.swap(labels_.back().value);
   }
   if (members == Members::kAdd) add_members(record.fields);
 }
@@ -131,20 +133,18 @@ void LokiLabels::set(std::string_view name, std::string value) {
                    .value = std::move(value),
                    .origin = LokiLabel::Origin::kParsed});
   }
-  LokiLabel& label = labels_[static_cast<std::size_t>(found - labels_.data())];
+  LokiLabel& label = edit(found);
   label.value = std::move(value);
   label.origin = LokiLabel::Origin::kParsed;
 }
 
-std::string LokiLabels::extracted_name(std::string name, std::string_view value) const {
-  const LokiLabel* const stated = name == "level" ? find(kOtherLevel) : nullptr;
-  const bool contradicts = stated != nullptr && stated->origin == LokiLabel::Origin::kRecord &&
-                           !stated->value.empty() && stated->value != value;
-  // The level was often found in the same line, and is written differently there.
-  if (is_level_label(name) && !contradicts) return name;
-  // The sender's level is not a known one, so only kOtherLevel has it.
-  if (contradicts && find(name) == nullptr && !storage::level_from_word(stated->value))
-    name += kExtractedSuffix;
+std::string LokiLabels::claim(std::string name) {
+  if (name == "level" && is_level_stated_) {
+    // What the sender has stated is in this field if it is not the name of a level.
+    if (find(name) == nullptr) add(name, get(kOtherLevel), LokiLabel::Origin::kRecord);
+  } else if (is_level_label(name)) {
+    return name;
+  }
   for (const LokiLabel* known = find(name);
        known != nullptr && known->origin != LokiLabel::Origin::kParsed; known = find(name)) {
     if (!query::may_continue(name.size())) break;
@@ -155,10 +155,16 @@ std::string LokiLabels::extracted_name(std::string name, std::string_view value)
 
 void LokiLabels::set_extracted(std::string_view found, std::string_view value) {
   if (!wants(found)) return;
-  const std::string name = extracted_name(std::string(found), value);
+  const std::string name = claim(std::string(found));
   const LokiLabel* const known = find(name);
   if (known == nullptr || known->origin != LokiLabel::Origin::kParsed)
     set(name, std::string(value));
+}
+
+void LokiLabels::set_wanted(std::string_view label, std::optional<std::string_view> value) {
+  if (!value && find(label) != nullptr) return;
+  const std::string name = claim(std::string(label));
+  if (value || name == label) set(name, std::string(value.value_or("")));
 }
 
 void LokiLabels::set_error(std::string_view kind, std::string details) {
@@ -171,6 +177,7 @@ void LokiLabels::set_member_names_error() {
 }
 
 void LokiLabels::erase(std::string_view name) {
+  if (name == "level") is_level_stated_ = false;
   const LokiLabel* const found = find(name);
   if (found == nullptr) return;
   const auto erased = labels_.begin() + (found - labels_.data());

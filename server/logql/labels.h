@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -28,8 +29,7 @@ inline constexpr std::string_view kErrorDetailsLabel = "__error_details__";
 inline constexpr std::string_view kExtractedSuffix = "_extracted";
 // The label detected_level of a record without a level.
 inline constexpr std::string_view kUnknownLevel = "unknown";
-// The field in which a record keeps a `level` that is not the name of one, such as "audit" or "30",
-// or that its line contradicts. It decides where a parser puts the line's `level`.
+// The field in which a record keeps a `level` that is not the name of one, such as "audit" or "30".
 inline constexpr std::string_view kOtherLevel = "level_";
 // Limits the names of the labels from a line's JSON, and those from the objects in its fields. Each
 // repeats the names around it, so one record could otherwise expand to gigabytes.
@@ -113,13 +113,13 @@ class LokiLabels {
   [[nodiscard]] std::string_view get(std::string_view name) const;
   // Adds a label, or replaces the one with this name.
   void set(std::string_view name, std::string value);
-  // Returns the name for a label that a parser found in the line. If the stream label or a field of
-  // the record has that name, the result has kExtractedSuffix. The fields take precedence because
-  // they include the labels that a Loki client sent. The level labels get no suffix, unless
-  // kOtherLevel shows that the sender has stated another `level` than `value`.
-  [[nodiscard]] std::string extracted_name(std::string name, std::string_view value) const;
-  // Sets a label under its extracted_name(), unless a stage has set it before.
+  // Sets a label that a parser found in the line, unless a stage has set it before. A parser never
+  // replaces what the sender has set, which is a field or a stated level: the label then gets
+  // kExtractedSuffix.
   void set_extracted(std::string_view found, std::string_view value);
+  // The same for a label that the query names. It replaces the result of an earlier stage, and is
+  // empty if the line has no value for it.
+  void set_wanted(std::string_view label, std::optional<std::string_view> value);
   // Sets kErrorLabel and kErrorDetailsLabel.
   void set_error(std::string_view kind, std::string details);
   // Sets the error for a line that exceeds kMemberNameBytesMax.
@@ -143,6 +143,12 @@ class LokiLabels {
 
   void add(std::string_view name, std::string_view value, LokiLabel::Origin origin);
 
+  // Returns the name under which a parser sets a label.
+  [[nodiscard]] std::string claim(std::string name);
+  [[nodiscard]] LokiLabel& edit(const LokiLabel* label) {
+    return labels_[static_cast<std::size_t>(label - labels_.data())];
+  }
+
   void add_members(std::span<const FieldView> fields);
   // Counts one more label. Returns false if there is no memory for it.
   [[nodiscard]] bool count(std::string_view name, std::string_view value);
@@ -157,6 +163,7 @@ class LokiLabels {
   net::MemoryMeter* memory_ = &net::MemoryMeter::unlimited();
   const LabelUses* uses_ = nullptr;
   std::size_t bytes_ = 0;
+  bool is_level_stated_ = false;
 };
 
 }  // namespace lignum::server::logql

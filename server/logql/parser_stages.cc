@@ -240,7 +240,7 @@ void add_paths(const Paths& paths, LokiRow& row) {
       if (!query::may_continue(value.size())) return;
       value = value_at(value, step);
     }
-    set_wanted(label, value.empty() ? std::nullopt : std::optional(value_text(value)), row.labels);
+    row.labels.set_wanted(label, value.empty() ? std::nullopt : std::optional(value_text(value)));
   }
 }
 
@@ -301,7 +301,7 @@ std::string_view word_in_names(std::string_view text, std::string_view label) {
 }
 
 void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
-  for (const auto& [label, name] : wanted) set_wanted(label, std::nullopt, row.labels);
+  for (const auto& [label, name] : wanted) row.labels.set_wanted(label, std::nullopt);
   std::string_view rest = row.line;
   for (std::string buffer; seek_pair(rest);) {
     const std::size_t position = row.line.size() - rest.size() + 1;
@@ -316,7 +316,7 @@ void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
       return;
     const std::string name = label_name(pair.name);
     for (const auto& [label, source] : wanted) {
-      if (source == name) set_wanted(label, std::string(*pair.value), row.labels);
+      if (source == name) row.labels.set_wanted(label, pair.value);
     }
     if (wanted.empty() && (rules.keep_empty || !pair.value->empty())) {
       row.labels.set_extracted(name, *pair.value);
@@ -343,15 +343,6 @@ std::optional<std::string> unescaped(std::string_view text) {
     const auto code = escape == 'u' ? take_code_point(text) : std::nullopt;
     if (!code) return std::nullopt;
     query::append_character(static_cast<std::int32_t>(*code), out);
-  }
-}
-
-void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels) {
-  if (value) {
-    const std::string name = labels.extracted_name(label, *value);
-    labels.set(name, *std::move(value));
-  } else if (labels.find(label) == nullptr && labels.extracted_name(label, "") == label) {
-    labels.set(label, "");
   }
 }
 

@@ -44,8 +44,6 @@ struct LogfmtRules {
 
 // Decodes the text between the quotes of a JSON string. Returns nothing for an invalid escape.
 [[nodiscard]] std::optional<std::string> unescaped(std::string_view text);
-// Sets a label that the query names, or makes it empty if the line has no value for it.
-void set_wanted(const std::string& label, std::optional<std::string> value, LokiLabels& labels);
 
 // Returns the text of __error_details__ for a label whose value is not a number in `unit`.
 [[nodiscard]] std::string not_measurable(const LokiLabel& label, MeasureUnit unit);

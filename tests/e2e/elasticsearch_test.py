@@ -377,7 +377,7 @@ class Bulk(ElasticsearchCase):
             self.assertEqual([(each["metric"], each["value"][1]) for each in reply["data"]["result"]],
                              [({"level": "error"}, "3")])
             self.assertEqual(self.logql_count(f'{selector} | drop level | {parser} | level="debug"'), 1)
-            self.assertEqual(self.logql_count(f'{selector} | level_=""'), 1)
+            self.assertEqual(self.logql_count(f'{selector} | level_=""'), 3)
 
     def test_unknown_level_outlasts_a_parser(self):
         for text in "level=audit", "level=odd", "a=1":
@@ -390,7 +390,7 @@ class Bulk(ElasticsearchCase):
         for text in '{"level":50}', '{"level":"ERROR"}', '{"level":"debug"}':
             self.push_line({"app": "parsed", "level": "error", "stream": "stderr"}, text)
         self.push_line({"app": "parsed"}, '{"stream":"stdout"}')
-        for condition, lines in {'level="error"': 3, 'level!="error"': 1, 'level="50"': 1, 'level="debug"': 0,
+        for condition, lines in {'level="error"': 3, 'level!="error"': 1, 'level="50"': 0, 'level="debug"': 0,
                                  'level_extracted="debug"': 1,
                                  'stream="stderr"': 3, 'stream!="stdout"': 3, 'stream="parsed"': 4}.items():
             with self.subTest(condition):

@@ -24,6 +24,7 @@
 #include "net/client/logger/log_record_encoding.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "storage/format/record_fields.h"
 #include "storage/io/thread_name.h"
 
 namespace lignum::net {
@@ -172,7 +173,8 @@ void StreamSink::append(std::string_view encoded) {
                               .key = std::nullopt,
                               .value = std::as_bytes(std::span(record_.text)),
                               .level = record_.level,
-                              .fields = record_.fields};
+                              .fields = record_.fields,
+                              .origin = kStatedLevelOrigin};
   const std::uint64_t bytes = LogQueue::bytes_of(encoded);
   const auto taken = client_->append_view(options_.stream, record, *this, bytes);
   if (!taken) on_appended({&bytes, 1}, std::unexpected(taken.error()));

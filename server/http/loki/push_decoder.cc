@@ -29,6 +29,7 @@
 #include "server/logql/lexer.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
@@ -45,28 +46,6 @@ constexpr std::size_t kBodyBytesMax = std::size_t{64} << 20;
 constexpr std::string_view kLokiDefaultStream = "loki";
 constexpr std::int64_t kNsPerMs = 1'000'000;
 constexpr std::int64_t kNsPerSecond = 1'000'000'000;
-
-// True if `line` seems to have a JSON member or logfmt pair `level` that is neither a number nor a
-// name of `stated`. This is much cheaper than parsing, and a false alarm only costs a field.
-bool contradicts_level(std::string_view line, Level stated) {
-  constexpr std::string_view kName = "level";
-  // Bounds the work for each occurrence.
-  constexpr std::size_t kFollowingBytesMax = 32;
-  for (std::size_t at = line.find(kName); at != std::string_view::npos;
-       at = line.find(kName, at + 1)) {
-    const char before = at == 0 ? ' ' : line[at - 1];
-    std::string_view rest = line.substr(at + kName.size(), kFollowingBytesMax);
-    const bool is_member = before == '"' && (rest.starts_with("\":") || rest.starts_with("\" :"));
-    const bool is_pair = (before == ' ' || before == '\t') && rest.starts_with('=');
-    if (!is_member && !is_pair) continue;
-    rest.remove_prefix(std::min(rest.find_first_not_of("\":= \t"), rest.size()));
-    const std::string_view word = rest.substr(0, rest.find_first_of("\",} \t\r\n"));
-    if (!word.empty() && word.find_first_not_of("-0123456789") == std::string_view::npos) continue;
-    const auto level = storage::level_from_word(word);
-    if (!level || level_name(*level) != level_name(stated)) return true;
-  }
-  return false;
-}
 
 // Turns the lines of Loki streams into records.
 class LokiLines {
@@ -105,18 +84,14 @@ class LokiLines {
     // label. So it takes precedence over a detected_level, which is only a guess.
     sent.record.level = stated_level(labels_);
     if (!sent.record.level) sent.record.level = stated_level(metadata);
-    const std::optional<Level> stated = sent.record.level;
     add_fields(metadata, sent.record);
     // As in Loki, metadata does not hide the stream's label of the same name.
     for (Field& field : sent.record.fields) {
       if (label_names_.contains(query::label_name(field.name))) field.name += "_extracted";
     }
     add_fields(labels_, sent.record);
-    // The level does not tell where it came from. This field keeps a LogQL parser from replacing
-    // it.
-    if (stated && contradicts_level(line, *stated)) {
-      records_.add_field("level", std::string(level_name(*stated)), sent.record.fields);
-    }
+    if (label_names_.contains("level") || std::ranges::count(metadata, "level", &Field::name) > 0)
+      sent.record.origin = kStatedLevelOrigin;
     // Loggers also name the level `severity` or `lvl`. Such a label stays, because queries use it.
     for (const Field& field : sent.record.fields) {
       if (!sent.record.level && storage::role_of(field.name) == storage::MemberRole::kLevel) {

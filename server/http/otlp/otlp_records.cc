@@ -15,6 +15,7 @@
 #include "server/http/ingest/push_batch.h"
 #include "server/http/ingest/service_name.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/loki_field_names.h"
 
@@ -99,6 +100,8 @@ void OtlpRecords::add(OtlpLogRecord log) {
   }
   // Fluent Bit sends the level that it has parsed as an attribute.
   if (!record.level) record.level = take_level(record.fields);
+  if (record.level || std::ranges::count(record.fields, kLevelHeader, &Field::name) > 0)
+    record.origin = kStatedLevelOrigin;
   // A collector that reads files sends their lines without a severity.
   if (!record.level) record.level = records_.level_in(log.body);
   // A name of the level that says no more than the level itself is left out.
