@@ -145,8 +145,12 @@ struct SeriesReader {
                         .streams = source.streams,
                         .filter = pipeline.has_filter() ? pipeline.filter().text() : "",
                         .filter_stages = query::stage_filter_request(pipeline)};
-    std::erase_if(wanted.streams,
-                  [&](const auto& name) { return search.stream.value_or(name) != name; });
+    // In LogQL, a value that names no stream was pushed as a label, to any of them.
+    if (plan.pipeline() != nullptr ||
+        std::ranges::count(wanted.streams, search.stream.value_or("")) > 0) {
+      std::erase_if(wanted.streams,
+                    [&](const auto& name) { return search.stream.value_or(name) != name; });
+    }
     if (wanted.streams.empty()) return std::string();
     net::MemoryCharge charge(memory);
     query::PipelineExecutor stages(

@@ -171,9 +171,7 @@ SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
   SeriesSearch search{.streams = lines.streams,
                       .query = lines.query,
                       .labels = with_missing_labels(*plan.expression(), labels)};
-  // Agents send a label `stream` with these values (LokiQuery::fall_back_to_fields()).
-  std::erase_if(search.streams,
-                [](const auto& name) { return name == "stdout" || name == "stderr"; });
+  if (std::ranges::any_of(search.streams, logql::is_container_output)) search.streams.clear();
   if (search.streams.empty()) search.streams = {"*"};
   const std::string& text = plan.query().text();
   if (text.contains("label_replace") || text.contains("label_format")) return search;
@@ -181,11 +179,13 @@ SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
       plan.selectors().size() == 1 && std::ranges::all_of(lines.stages, &logql::LokiStage::filters);
   std::vector<std::string> conditions;
   for (const auto& [name, value] : search.labels) {
-    if (name == "stream" && !value.empty()) search.stream = value;
+    const bool is_field = name == "stream" && logql::is_container_output(value);
+    if (name == "stream" && !value.empty() && !is_field) search.stream = value;
     if (are_stored && logql::is_level_label(name)) {
       conditions.push_back(label_condition("level", value == logql::kUnknownLevel ? "" : value));
     }
-    const std::optional<std::string> field = logql::field_of_label(name);
+    const std::optional<std::string> field =
+        logql::field_of_label(is_field ? "stream_extracted" : name);
     if (!field) continue;
     const std::string condition = label_condition(*field, value);
     conditions.push_back(are_stored ? condition : fmt::format("({} OR -{}:*)", condition, *field));

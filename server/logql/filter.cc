@@ -204,17 +204,10 @@ bool names_label(const LabelFilter& filter, const LokiLabel* label) {
   return names(filter, label->value);
 }
 
-// Returns the label with the value that `label` may have in Loki, if that is another one, or null.
-const LokiLabel* displaced_by(const LokiLabel& label, const LokiLabels& labels) {
-  // The name of the stream takes the place of a container's "stdout" or "stderr".
-  if (label.origin == LokiLabel::Origin::kStream) return labels.find("stream_extracted");
-  return nullptr;
-}
-
 bool names_any_label(const LabelFilter& filter, const LokiLabels& labels) {
   const LokiLabel* const found = labels.find(filter.label);
-  const LokiLabel* const displaced = found == nullptr ? nullptr : displaced_by(*found, labels);
-  if (displaced != nullptr && !displaced->value.empty() && names_label(filter, displaced))
+  if (filter.label == "stream" && found != nullptr && found->origin == LokiLabel::Origin::kStream &&
+      names(filter, labels.stream_name()))
     return true;
   const LokiLabel* const other = other_level(filter, labels);
   if (other == nullptr) return names_label(filter, found);
@@ -556,7 +549,7 @@ Result<LabelFilter> read_label_filter(LogqlLexer& in) { return read_any(in, 0); 
 std::optional<std::string> field_of_label(std::string_view label) {
   const std::string prefix(query::kLabelPrefix);
   // This name is always taken. Whether another one is depends on the other fields of the record.
-  if (label == "stream_extracted") return prefix + "stream";
+  if (label == "stream_extracted") return std::string(kPushedStreamField);
   if (label == "stream" || is_level_label(label) || is_error_label(label) ||
       label.ends_with(kExtractedSuffix)) {
     return std::nullopt;

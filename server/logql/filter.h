@@ -118,6 +118,9 @@ struct LabelFilter {
 // kInvalidArgument on a syntax error.
 [[nodiscard]] Result<LabelFilter> read_label_filter(LogqlLexer& in);
 
+// The native name of the value that replaces the stream's name in the label `stream`.
+inline constexpr std::string_view kPushedStreamField = "_label.stream";
+
 // Returns the native field name that corresponds exactly to this label. Returns nothing for the
 // stream, the level, and labels whose value only the pipeline knows.
 [[nodiscard]] std::optional<std::string> field_of_label(std::string_view label);

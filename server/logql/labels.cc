@@ -39,7 +39,8 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
     : memory_(&memory),
       uses_(uses),
       bytes_(record.value.size()),
-      is_level_stated_(RecordOrigin::decode(record.origin).is_level_stated) {
+      is_level_stated_(RecordOrigin::decode(record.origin).is_level_stated),
+      stream_name_(record.stream) {
   if (bytes_ > 0 && !reserve(0)) return;
   add("stream", record.stream, LokiLabel::Origin::kStream);
   if (record.level) add("level", level_name(*record.level), LokiLabel::Origin::kRecord);
@@ -57,7 +58,21 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
     repeated[name] = next;
     if (query::is_indexed_attribute(field.name)) edit(find(name)).value.swap(labels_.back().value);
   }
+  if (repeated.contains("stream")) show_pushed_stream(record.fields);
   if (members == Members::kAdd) add_members(record.fields);
+}
+
+void LokiLabels::show_pushed_stream(std::span<const FieldView> fields) {
+  const auto pushed = std::ranges::find(fields, "stream", &FieldView::name);
+  if (pushed == fields.end() || pushed->value.empty() || !count("", pushed->value)) return;
+  labels_.front().value = pushed->value;
+  // Grafana selects the context of a line by its indexed labels, and "stdout" alone would select
+  // every container.
+  for (LokiLabel& label : labels_) {
+    if (label.name == "service_name" ||
+        (label.value == stream_name_ && !is_level_label(label.name)))
+      label.origin = LokiLabel::Origin::kStream;
+  }
 }
 
 void LokiLabels::add_members(std::span<const FieldView> fields) {
@@ -138,7 +153,12 @@ void LokiLabels::set(std::string_view name, std::string value) {
   label.origin = LokiLabel::Origin::kParsed;
 }
 
-std::string LokiLabels::claim(std::string name) {
+std::string LokiLabels::claim(std::string name, std::string_view value) {
+  if (name == "stream" && !value.empty() && find("stream_extracted") == nullptr) {
+    const LokiLabel* const shown = find(name);
+    if (shown != nullptr && shown->origin == LokiLabel::Origin::kStream && count("", value))
+      edit(shown).value = value;
+  }
   if (name == "level" && is_level_stated_) {
     // What the sender has stated is in this field if it is not the name of a level.
     if (find(name) == nullptr) add(name, get(kOtherLevel), LokiLabel::Origin::kRecord);
@@ -155,7 +175,7 @@ std::string LokiLabels::claim(std::string name) {
 
 void LokiLabels::set_extracted(std::string_view found, std::string_view value) {
   if (!wants(found)) return;
-  const std::string name = claim(std::string(found));
+  const std::string name = claim(std::string(found), value);
   const LokiLabel* const known = find(name);
   if (known == nullptr || known->origin != LokiLabel::Origin::kParsed)
     set(name, std::string(value));
@@ -163,7 +183,7 @@ void LokiLabels::set_extracted(std::string_view found, std::string_view value) {
 
 void LokiLabels::set_wanted(std::string_view label, std::optional<std::string_view> value) {
   if (!value && find(label) != nullptr) return;
-  const std::string name = claim(std::string(label));
+  const std::string name = claim(std::string(label), value.value_or(""));
   if (value || name == label) set(name, std::string(value.value_or("")));
 }
 

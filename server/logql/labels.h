@@ -41,10 +41,14 @@ inline constexpr std::size_t kMemberNameBytesMax = std::size_t{4} << 20;
 [[nodiscard]] inline bool is_level_label(std::string_view name) {
   return name == "level" || name == "detected_level";
 }
+// True for the values of the label `stream` that Kubernetes and Docker agents send.
+[[nodiscard]] inline bool is_container_output(std::string_view value) {
+  return value == "stdout" || value == "stderr";
+}
 
 struct LokiLabel {
   enum class Origin : std::uint8_t {
-    kStream,  // the name of the stream, Loki's only indexed label here
+    kStream,  // identifies the stream: an indexed label
     kRecord,  // the level and the fields: structured metadata
     kParsed,  // found in the line by a stage such as `| json`
   };
@@ -74,7 +78,8 @@ using LabelUses = std::map<std::string, std::size_t, std::less<>>;
 
 // The labels of a record: `stream`, `level` if the record has one, `detected_level`, and the
 // fields. A name that is already in use gets the suffix "_extracted". The members of fields
-// (storage/query/member_labels.h) come last, and are omitted if their name is in use.
+// (storage/query/member_labels.h) come last, and are omitted if their name is in use. `stream`
+// is the name of the stream, unless the record or its line has a value of its own for it.
 //
 // The labels and their line are charged to the request's memory meter as temporary memory. If the
 // meter refuses the charge for a label, the label is not set, so the caller must call
@@ -96,6 +101,7 @@ class LokiLabels {
     return uses_ == nullptr || uses_->contains(base_name(name)) ||
            (name == kOtherLevel && uses_->contains("level"));
   }
+  [[nodiscard]] const std::string& stream_name() const { return stream_name_; }
   // The size of the line and of all labels that were ever set.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   [[nodiscard]] const std::vector<LokiLabel>& all() const { return labels_; }
@@ -144,7 +150,8 @@ class LokiLabels {
   void add(std::string_view name, std::string_view value, LokiLabel::Origin origin);
 
   // Returns the name under which a parser sets a label.
-  [[nodiscard]] std::string claim(std::string name);
+  [[nodiscard]] std::string claim(std::string name, std::string_view value);
+  void show_pushed_stream(std::span<const FieldView> fields);
   [[nodiscard]] LokiLabel& edit(const LokiLabel* label) {
     return labels_[static_cast<std::size_t>(label - labels_.data())];
   }
@@ -164,6 +171,7 @@ class LokiLabels {
   const LabelUses* uses_ = nullptr;
   std::size_t bytes_ = 0;
   bool is_level_stated_ = false;
+  std::string stream_name_;
 };
 
 }  // namespace lignum::server::logql

@@ -86,9 +86,12 @@ Result<void> add_stream_condition(std::string_view comparison, std::string_view 
                                ? std::string(value)
                                : re2::RE2::QuoteMeta(re2::StringPiece(value.data(), value.size()));
   TRY_ASSIGN(pattern, compile_regex(text, memory));
-  query.stream_conditions.push_back({.pattern = std::move(pattern), .excludes = excludes});
-  if (excludes || !query.streams.empty()) return {};
-  query.streams = is_pattern ? shell_patterns(value) : std::vector{std::string(value)};
+  const std::vector<std::string> names =
+      is_pattern ? shell_patterns(value) : std::vector{std::string(value)};
+  if (!excludes && query.streams.empty()) query.streams = names;
+  const bool lists_output = names.size() > 1 && std::ranges::any_of(names, is_container_output);
+  query.stream_conditions.push_back(
+      {.pattern = std::move(pattern), .excludes = excludes, .lists_output = lists_output});
   return {};
 }
 
@@ -283,20 +286,19 @@ void LokiQuery::fall_back_to_fields(std::span<const std::string> existing) {
     if (condition.names("")) return false;
     const auto named =
         std::ranges::find_if(existing, [&](const auto& name) { return condition.names(name); });
-    if (named != existing.end()) {
+    if (named != existing.end() && !condition.lists_output) {
       named_streams.push_back(*named);
       return false;
     }
     if (!condition.excludes) streams.clear();
     // The name still counts: the stream may be created while its records are followed.
     const auto run = [condition](const LokiRow& row) {
-      const bool found = condition.names(row.labels.get("stream")) ||
-                         condition.names(row.labels.get("stream_extracted"));
+      const bool found =
+          condition.names(row.labels.stream_name()) || condition.names(row.labels.get("stream"));
       return found != condition.excludes;
     };
-    stages.insert(
-        stages.begin(),
-        {.run = run, .kind = LokiStage::Kind::kFilter, .labels = {"stream", "stream_extracted"}});
+    stages.insert(stages.begin(),
+                  {.run = run, .kind = LokiStage::Kind::kFilter, .labels = {"stream"}});
     return true;
   });
 }

@@ -32,6 +32,8 @@ struct StreamCondition {
   std::shared_ptr<const re2::RE2> pattern;
   // True for != and !~: the streams that match `pattern` are left out.
   bool excludes = false;
+  // True for shop|stderr, which Grafana makes of the values of the label.
+  bool lists_output = false;
 
   // True if `pattern` matches the whole stream name, regardless of `excludes`.
   [[nodiscard]] bool names(std::string_view stream) const;

@@ -82,8 +82,8 @@ std::optional<std::vector<std::string>> grouped_fields(const RangeAggregation& a
     return std::nullopt;
   std::vector<std::string> fields;
   for (const std::string& label : aggregation.by->labels) {
-    if (label == "stream" || is_level_label(label)) continue;
-    auto field = field_of_label(label);
+    if (is_level_label(label)) continue;
+    auto field = label == "stream" ? std::string(kPushedStreamField) : field_of_label(label);
     if (!field || measures_bytes(aggregation.function)) return std::nullopt;
     if (std::ranges::count(fields, *field) == 0) fields.push_back(*std::move(field));
   }
@@ -714,10 +714,13 @@ Result<void> RangeSink::add(query::RowBlock& block, query::Selection rows, std::
 }
 
 std::optional<query::CountedRows> RangeSink::counted_rows(TimeMs earliest, TimeMs latest) const {
-  const auto& fields = samples_.fields_;
+  auto fields = samples_.fields_;
   const auto& by = samples_.aggregation_.by;
   if (!by) return std::nullopt;
   const bool reads_level = std::ranges::any_of(by->labels, is_level_label);
+  // Counts are stored by level or by one field, and most records lack this one.
+  const bool omits_stream =
+      fields && (fields->size() > 1 || reads_level) && std::erase(*fields, kPushedStreamField) > 0;
   if (has_stages_ || !fields || fields->size() > 1 ||
       measures_bytes(samples_.aggregation_.function) ||
       samples_.points_at(earliest) != samples_.points_at(latest)) {
@@ -725,7 +728,8 @@ std::optional<query::CountedRows> RangeSink::counted_rows(TimeMs earliest, TimeM
   }
   return query::CountedRows{
       .level = reads_level,
-      .field = fields->empty() ? std::nullopt : std::optional(fields->front())};
+      .field = fields->empty() ? std::nullopt : std::optional(fields->front()),
+      .unless_field = omits_stream ? "stream" : ""};
 }
 
 Counts RangeSink::state() const {

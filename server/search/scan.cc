@@ -304,7 +304,8 @@ bool Scan::is_uniform(const storage::SearchedShard& shard, const Entry& batch) c
   const EntryHeader& header = batch.header;
   const auto reads = options_.sink->counted_rows(header.event_time_min, header.event_time_max);
   // The header also counts erased records, and those that compaction has removed.
-  return reads && !reads->field && (!reads->level || std::has_single_bit(header.level_mask)) &&
+  return reads && !reads->field && reads->unless_field.empty() &&
+         (!reads->level || std::has_single_bit(header.level_mask)) &&
          header.base_offset >= shard.from && offsets_of(header).to <= shard.ignored_from &&
          (header.level_mask & ~options_.scope.level_mask) == 0 && !has_offset_gaps(batch);
 }

@@ -176,8 +176,9 @@ class LineStats {
     for (const std::string& label : labels_) {
       by.stream = by.stream || label == "stream";
       by.level = by.level || logql::is_level_label(label);
-      if (label == "stream" || logql::is_level_label(label)) continue;
-      const auto field = logql::field_of_label(label);
+      if (logql::is_level_label(label)) continue;
+      const auto field =
+          label == "stream" ? std::string(logql::kPushedStreamField) : logql::field_of_label(label);
       if (!field || !by.second_field.empty()) return std::nullopt;
       (by.field.empty() ? by.field : by.second_field) = *field;
     }
@@ -188,14 +189,13 @@ class LineStats {
     std::vector<std::string> values;
     bool first_field = true;
     for (const std::string& label : labels_) {
-      if (label == "stream") {
-        values.push_back(group.stream);
-      } else if (logql::is_level_label(label)) {
+      if (logql::is_level_label(label)) {
         const std::string_view none = label == "level" ? "" : logql::kUnknownLevel;
         values.emplace_back(group.level ? level_name(*group.level) : none);
       } else {
         const bool first = std::exchange(first_field, false);
         values.push_back((first ? group.value : group.second_value).value_or(""));
+        if (label == "stream" && values.back().empty()) values.back() = group.stream;
       }
     }
     return values;

@@ -149,7 +149,7 @@ Result<bool> make_counted_rows(const ColumnReader& reader, BlockValues& values,
   if (wanted.level && !levels_differ && run.levels != level_bit(std::nullopt)) {
     model.level = static_cast<Level>(std::countr_zero(run.levels));
   }
-  if (!levels_differ && !wanted.field) {
+  if (!levels_differ && !wanted.field && wanted.unless_field.empty()) {
     TRY(rows.borrow(model, run.end - run.first));
     return true;
   }
@@ -157,7 +157,11 @@ Result<bool> make_counted_rows(const ColumnReader& reader, BlockValues& values,
   TRY_ASSIGN(dictionary, values.load_dictionary());
   TRY_ASSIGN(all_counts, reader.counts());
   const RunCounts& counts = all_counts[static_cast<std::size_t>(&run - reader.head().runs.data())];
-  if (counts.shapes.empty()) return false;
+  const auto is_excepted = [&](const CodeCount& shape) {
+    return !wanted.unless_field.empty() && std::ranges::count(dictionary->shapes[shape.code].slots,
+                                                              wanted.unless_field, &Slot::name) > 0;
+  };
+  if (counts.shapes.empty() || std::ranges::any_of(counts.shapes, is_excepted)) return false;
   CountedRecords records(values, *dictionary, model, rows);
   if (!wanted.field) return records.add_levels(counts);
   // The rows borrow the name, and outlive `wanted`.

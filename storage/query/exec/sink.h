@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -24,6 +25,8 @@ struct CountedRows {
   bool level = false;
   // The sink calls text() for this name. A row without a value has the names of its fields.
   std::optional<std::string> field = std::nullopt;
+  // If not empty, records that have a field with this name cannot be replaced.
+  std::string_view unless_field = {};
 };
 
 // Used by one thread at a time.

@@ -289,7 +289,6 @@ TEST(Logql, StagesRewriteLinesAndLabels) {
   EXPECT_EQ(result("{} | logfmt | keep b", "a=1 b=2"), "a=1 b=2 | b=2");
   EXPECT_EQ(result("{} | logfmt | drop a, b=\"3\"", "a=1 b=2"), "a=1 b=2 | b=2");
   EXPECT_EQ(result("{} | decolorize |= \"red\"", "\x1b[31mred\x1b[0m"), "red |");
-  // The stream label is never overwritten.
   EXPECT_EQ(result("{} | logfmt", "stream=stdout"), "stream=stdout | stream_extracted=stdout");
 }
 
@@ -380,7 +379,7 @@ TEST(Logql, UnknownStreamNameFallsBackToField) {
     std::string out;
     for (const std::string_view output : {"stderr", "stdout", ""}) {
       LokiRow row;
-      row.labels.set("stream_extracted", std::string(output));
+      row.labels.set("stream", std::string(output));
       out += query.selects("app") && query.run_stages(row) ? '1' : '0';
     }
     return out;
@@ -391,10 +390,11 @@ TEST(Logql, UnknownStreamNameFallsBackToField) {
   EXPECT_EQ(selected(R"({stream!="stderr"})"), "011");
   EXPECT_EQ(selected(R"({stream!~"std.*"})"), "001");
   EXPECT_EQ(selected(R"({stream="app"} | stream="stderr")"), "100");
+  EXPECT_EQ(selected(R"({stream=~"web|stderr"})"), "100");
   // A matcher that names an existing stream, or matches any value, refers to the stream.
   EXPECT_EQ(selected(R"({stream="app"})"), "111");
   EXPECT_EQ(selected(R"({stream="web"})"), "000");
-  EXPECT_EQ(selected(R"({stream=~"app|stderr"})"), "111");
+  EXPECT_EQ(selected(R"({stream=~"app|web"})"), "111");
   EXPECT_EQ(selected(R"({stream!=""})"), "111");
   EXPECT_EQ(selected(R"({stream=~".+"})"), "111");
   // The stream may be created while a tail is running.

@@ -227,7 +227,7 @@ def check_index(node, loki):
     both = '{app=~"ix-.*"}'
     expect("labels", loki.get("labels", query=both, **HOUR)["data"],
            ["app", "env", "service_name", "stream", "stream_extracted", "team"])
-    for label, query, wanted in [("stream", '{env="dev"}', ["ix-a"]), ("stream", both, ["ix-a", "ix-b"]),
+    for label, query, wanted in [("stream", '{env="dev"}', ["ix-a"]), ("stream", both, ["ix-a", "ix-b", "stderr"]),
                                  ("stream_extracted", both, ["stderr"]), ("env", '{stream="stderr"}', ["prod"]),
                                  ("detected_level", both, ["unknown"]), ("a", both, [])]:
         expect(f"{label} of {query}", loki.get(f"label/{label}/values", query=query, **HOUR)["data"], wanted)

@@ -60,10 +60,11 @@ TEST(LokiReplies, EncodesCategorizedLines) {
       {"stream":{"stream":"api"},"values":[
         ["2","c",{"structuredMetadata":{"detected_level":"unknown"}}]]},
       {"stream":{"stream":"app"},"values":[
+        ["1","a",{"structuredMetadata":{"level":"warn","detected_level":"warn"}}]]},
+      {"stream":{"stream":"stdout"},"values":[
         ["1797825600123000000","b",{"structuredMetadata":{
           "level":"warn","detected_level":"warn","k8s_pod":"web-1","stream_extracted":"stdout",
-          "k8s_pod_extracted":"\uFFFD\"\n","_9":"x"}}],
-        ["1","a",{"structuredMetadata":{"level":"warn","detected_level":"warn"}}]]}]}})");
+          "k8s_pod_extracted":"\uFFFD\"\n","_9":"x"}}]]}]}})");
   // Grafana parses the members in order.
   EXPECT_LT(reply.find("encodingFlags"), reply.find("\"result\""));
   EXPECT_LT(reply.find("resultType"), reply.find("\"result\""));
