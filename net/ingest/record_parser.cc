@@ -136,7 +136,8 @@ Result<JsonItemView> view_json_item(std::string_view item, const InputOptions& o
                         .key = options.key.transform(bytes),
                         .value = bytes(read.message.value_or(item)),
                         .level = read.level ? read.level : options.level,
-                        .fields = read.fields};
+                        .fields = read.fields,
+                        .origin = read.keep(read.origin.encode())};
   if (options.key_field) {
     const auto key = std::ranges::find(members, *options.key_field, &storage::JsonMember::name);
     if (key != members.end()) record.key = bytes(read.keep(key->text()));

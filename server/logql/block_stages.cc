@@ -21,6 +21,7 @@
 #include "server/logql/stages.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_origin.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"
@@ -277,7 +278,11 @@ class BlockStages::Pass {
       : plan_(plan), block_(block), lines_(lines), visit_(visit) {}
 
   Result<void> run(const query::RowLayout& layout) {
-    if (!layout.is_known) return run_records(layout.rows);
+    const RecordOrigin origin = RecordOrigin::decode(layout.origin);
+    const bool restores_time =
+        is_read(origin.time) &&
+        std::ranges::count(plan_.stages_, origin.format, &LokiStage::format) > 0;
+    if (!layout.is_known || restores_time) return run_records(layout.rows);
     origin_ = layout.origin;
     add_record_inputs(layout);
     TRY(add_member_inputs(layout));
@@ -311,6 +316,12 @@ class BlockStages::Pass {
 
   [[nodiscard]] bool needs_all_labels() const {
     return plan_.output_.without && next_ >= plan_.keep_until_;
+  }
+
+  // True if the query may depend on this member of a RecordOrigin.
+  [[nodiscard]] bool is_read(std::string_view member) const {
+    return !member.empty() &&
+           (plan_.output_.without || plan_.uses_.contains(base_name(label_name(member))));
   }
 
   // True if the remaining stages or the output may depend on the input.
@@ -395,6 +406,8 @@ class BlockStages::Pass {
     constexpr std::size_t kLabelsMax = 8;
     // A query with thousands of these stages must not multiply the inputs.
     if (inputs_.size() > 2 * layout.slots.size() + plan_.uses_.size()) return false;
+    if (stage.format != 0 && stage.format == RecordOrigin::decode(origin_).format)
+      return extract_parsed(stage, layout);
     if (stage.kind == LokiStage::Kind::kJson) return extract_members(stage, layout);
     if (needs_all_labels() || plan_.uses_.size() > kLabelsMax) return false;
     if (stage.pattern) return extract_captures(*stage.pattern, rows);
@@ -402,6 +415,25 @@ class BlockStages::Pass {
         layout.message == query::RowLayout::Message::kSplit)
       return false;
     return extract_pairs(rows);
+  }
+
+  // For records that Lignum has parsed in the format of the stage.
+  bool extract_parsed(const LokiStage& stage, const query::RowLayout& layout) {
+    const RecordOrigin origin = RecordOrigin::decode(origin_);
+    if (is_read(origin.message)) return false;
+    const bool restores =
+        !origin.message.empty() && (is_read(origin.level) || !stage.members.empty() ||
+                                    std::ranges::count(inputs_, kOtherLevel, &Input::name) > 0);
+    const bool is_first_parser =
+        std::ranges::all_of(plan_.stages_.first(next_), &LokiStage::filters);
+    if (stage.kind == LokiStage::Kind::kJson && !restores && is_first_parser &&
+        extract_members(stage, layout))
+      return erases_nulls_ = true;
+    // Without the message, the stages run only once for each combination of fields.
+    if (!origin.message.empty() && layout.message == query::RowLayout::Message::kText &&
+        plan_.line_until_ == next_ + 1 && !plan_.output_.measures_bytes)
+      inputs_.erase(inputs_.begin());
+    return false;
   }
 
   Result<bool> extract_pairs(query::RowSet& rows) {
@@ -511,6 +543,7 @@ class BlockStages::Pass {
     record.fields = fields_;
     LokiRow row =
         row_of(record, objects_.empty() ? LokiLabels::Members::kOmit : LokiLabels::Members::kAdd);
+    if (erases_nulls_) row.labels.erase_nulls();
     for (const Input& input : inputs) add_member(input, position, row.labels);
     return row;
   }
@@ -530,7 +563,8 @@ class BlockStages::Pass {
     Outcome outcome;
     values_.clear();
     for (const Input& argument : arguments) {
-      if (argument.is_null(position)) return outcome;
+      if (argument.is_null(position) || (erases_nulls_ && argument.at(position) == "null"))
+        return outcome;
       values_.push_back(argument.at(position));
     }
     outcome.passes = stage.decide(values_, outcome.number);
@@ -618,7 +652,7 @@ class BlockStages::Pass {
     TRY(load(inputs, block_, rows));
     const bool sets_number = plan_.output_.measures_bytes || next_ < plan_.unwrap_until_;
     const bool are_labels =
-        next_ == plan_.stages_.size() && objects_.empty() && !may_collide(inputs);
+        next_ == plan_.stages_.size() && objects_.empty() && !erases_nulls_ && !may_collide(inputs);
     const auto compute = [&](std::size_t position) {
       if (are_labels) return visit(inputs, position);
       LokiRow row = row_of(inputs, position);
@@ -720,6 +754,7 @@ class BlockStages::Pass {
   const std::span<Line> lines_;
   const Visitor visit_;
   std::string_view origin_;
+  bool erases_nulls_ = false;
   // The position of the next stage, and the inputs that replace the stages before it.
   std::size_t next_ = 0;
   std::vector<Input> inputs_;
@@ -739,6 +774,7 @@ BlockStages::BlockStages(std::span<const LokiStage> stages, Output output,
   for (std::size_t i = 0; i < stages.size(); ++i) {
     const LokiStage& stage = stages[i];
     for (const std::string& label : stage.labels) use(label, i);
+    for (const std::string& member : stage.members) use(member, i);
     if (stage.reads_line || (stage.changes_line && output_.measures_bytes)) line_until_ = i + 1;
     if (stage.kind == LokiStage::Kind::kKeep) keep_until_ = i + 1;
     if (stage.kind == LokiStage::Kind::kUnwrap) unwrap_until_ = i + 1;

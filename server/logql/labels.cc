@@ -13,12 +13,14 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/time.h"
 #include "storage/format/level.h"
 #include "storage/format/record_origin.h"
 #include "storage/query/indexed_attributes.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/member_labels.h"
+#include "storage/text/units.h"
 
 namespace lignum::server::logql {
 
@@ -38,9 +40,11 @@ LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory, const
                        Members members)
     : memory_(&memory),
       uses_(uses),
-      bytes_(record.value.size()),
+      bytes_(record.value.size() + record.origin.size()),
       is_level_stated_(RecordOrigin::decode(record.origin).is_level_stated),
-      stream_name_(record.stream) {
+      stream_name_(record.stream),
+      origin_(record.origin),
+      time_(record.event_time) {
   if (bytes_ > 0 && !reserve(0)) return;
   add("stream", record.stream, LokiLabel::Origin::kStream);
   if (record.level) add("level", level_name(*record.level), LokiLabel::Origin::kRecord);
@@ -167,7 +171,10 @@ std::string LokiLabels::claim(std::string name, std::string_view value) {
   }
   for (const LokiLabel* known = find(name);
        known != nullptr && known->origin != LokiLabel::Origin::kParsed; known = find(name)) {
-    if (!query::may_continue(name.size())) break;
+    if (!query::may_continue(name.size() + origin_.size())) break;
+    // A member does not collide with the field that it has become.
+    if (known->value == value && name != "stream" && name != "level" && origin().format != '-')
+      break;
     name += kExtractedSuffix;
   }
   return name;
@@ -182,9 +189,45 @@ void LokiLabels::set_extracted(std::string_view found, std::string_view value) {
 }
 
 void LokiLabels::set_wanted(std::string_view label, std::optional<std::string_view> value) {
+  // In `json user="user.id"`, the field of that name is the member itself.
+  if (origin().format == RecordOrigin::kJson && get(label).starts_with('{')) erase(label);
   if (!value && find(label) != nullptr) return;
   const std::string name = claim(std::string(label), value.value_or(""));
   if (value || name == label) set(name, std::string(value.value_or("")));
+}
+
+std::optional<std::string> LokiLabels::stored_member(std::string_view name,
+                                                     std::string_view line) const {
+  if (!query::may_continue(origin_.size() + line.size())) return std::nullopt;
+  const RecordOrigin from = origin();
+  const auto is = [name](std::string_view member) {
+    return !member.empty() && label_name(member) == name;
+  };
+  if (is(from.message)) return std::string(line);
+  if (is(from.level)) return std::string(from.level_text);
+  if (is(from.time) && has_rfc3339(time_))
+    return rfc3339(WallTime(time_ * kMillisecond), Zone::kUtc);
+  // If the name was in use, the member has the suffix.
+  const LokiLabel* field = find(std::string(name).append(kExtractedSuffix));
+  if (field == nullptr && name != "stream" && !is_level_label(name)) field = find(name);
+  if (name == "level" && !is_level_stated_) field = find(kOtherLevel);
+  return field == nullptr ? std::nullopt : std::optional(field->value);
+}
+
+void LokiLabels::restore_members(std::string_view line) {
+  const RecordOrigin from = origin();
+  for (const std::string_view member : {from.message, from.time, from.level, kLevelHeader}) {
+    const std::string name = label_name(member);
+    if (member.empty() || !wants(name)) continue;
+    if (const auto value = stored_member(name, line)) set_extracted(name, *value);
+  }
+}
+
+void LokiLabels::erase_nulls() {
+  for (std::size_t i = labels_.size(); i-- > 0;) {
+    if (labels_[i].origin == LokiLabel::Origin::kRecord && labels_[i].value == "null")
+      erase(labels_[i].name);
+  }
 }
 
 void LokiLabels::set_error(std::string_view kind, std::string details) {

@@ -17,7 +17,9 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/record_origin.h"
 #include "storage/query/member_labels.h"
 
 namespace lignum::server::logql {
@@ -126,6 +128,20 @@ class LokiLabels {
   // The same for a label that the query names. It replaces the result of an earlier stage, and is
   // empty if the line has no value for it.
   void set_wanted(std::string_view label, std::optional<std::string_view> value);
+
+  // Tells whether Lignum has parsed the line already. The format is none once a stage has replaced
+  // the line, which must call forget_origin().
+  [[nodiscard]] RecordOrigin origin() const { return RecordOrigin::decode(origin_); }
+  void forget_origin() { origin_.clear(); }
+  // Returns the member of such a line that has this label, from the part of the record that it has
+  // become. `line` is the message.
+  [[nodiscard]] std::optional<std::string> stored_member(std::string_view name,
+                                                         std::string_view line) const;
+  // Extracts the members of such a line that have not become fields.
+  void restore_members(std::string_view line);
+  // Removes the fields that stand for a null, of which `| json` makes no label.
+  void erase_nulls();
+
   // Sets kErrorLabel and kErrorDetailsLabel.
   void set_error(std::string_view kind, std::string details);
   // Sets the error for a line that exceeds kMemberNameBytesMax.
@@ -172,6 +188,8 @@ class LokiLabels {
   std::size_t bytes_ = 0;
   bool is_level_stated_ = false;
   std::string stream_name_;
+  std::string origin_;
+  TimeMs time_ = 0;
 };
 
 }  // namespace lignum::server::logql

@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <ranges>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -24,6 +25,7 @@
 #include "server/logql/lexer.h"
 #include "server/logql/stages.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/record_origin.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
@@ -231,17 +233,45 @@ std::string_view value_at(std::string_view text, const Step& step) {
 
 using Paths = std::vector<std::pair<std::string, std::vector<Step>>>;
 
-void add_paths(const Paths& paths, LokiRow& row) {
-  if (row.line.empty()) return;
-  if (row.line.find_first_of("{[\"") != 0) return set_json_error(row.labels);
-  for (const auto& [label, path] : paths) {
-    std::string_view value = row.line;
-    for (const Step& step : path) {
-      if (!query::may_continue(value.size())) return;
-      value = value_at(value, step);
-    }
-    row.labels.set_wanted(label, value.empty() ? std::nullopt : std::optional(value_text(value)));
+std::optional<std::string> text_at(std::string_view value, std::span<const Step> path) {
+  for (const Step& step : path) {
+    if (!query::may_continue(value.size())) return std::nullopt;
+    value = value_at(value, step);
   }
+  return value.empty() ? std::nullopt : std::optional(value_text(value));
+}
+
+void add_paths(const Paths& paths, LokiRow& row) {
+  const RecordOrigin origin = row.labels.origin();
+  // A parameter can replace the field that the next one reads.
+  std::optional<LokiLabels> stored;
+  if (origin.format != RecordOrigin::kJson) {
+    if (row.line.empty()) return;
+    if (row.line.find_first_of("{[\"") != 0) return set_json_error(row.labels);
+  } else if (!origin.message.empty()) {
+    stored = row.labels;
+  }
+  for (const auto& [label, path] : paths) {
+    auto value = text_at(row.line, path);
+    if (!value && stored) {
+      value = stored->stored_member(label_name(path.front().member), row.line);
+      if (value && path.size() > 1) value = text_at(*value, std::span(path).subspan(1));
+    }
+    row.labels.set_wanted(label, value);
+  }
+}
+
+void add_json(const Paths& paths, LokiRow& row) {
+  const bool is_parsed = row.labels.origin().format == RecordOrigin::kJson;
+  if (is_parsed) row.labels.erase_nulls();
+  if (!paths.empty()) return add_paths(paths, row);
+  // The message of a parsed line is JSON too if a shipper such as Filebeat has wrapped it.
+  std::size_t name_bytes = 0;
+  const bool is_valid = add_members(row.line, "", 0, row.labels, name_bytes);
+  if (name_bytes > kMemberNameBytesMax) return row.labels.set_member_names_error();
+  if (is_parsed && !row.labels.origin().message.empty())
+    return row.labels.restore_members(row.line);
+  if (!is_valid) set_json_error(row.labels);
 }
 
 // ---------------------------------------------------------------- logfmt
@@ -301,6 +331,13 @@ std::string_view word_in_names(std::string_view text, std::string_view label) {
 }
 
 void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
+  if (const RecordOrigin origin = row.labels.origin();
+      origin.format == RecordOrigin::kLogfmt && !origin.message.empty()) {
+    if (wanted.empty()) row.labels.restore_members(row.line);
+    for (const auto& [label, name] : wanted)
+      row.labels.set_wanted(label, row.labels.stored_member(name, row.line));
+    return;
+  }
   for (const auto& [label, name] : wanted) row.labels.set_wanted(label, std::nullopt);
   std::string_view rest = row.line;
   for (std::string buffer; seek_pair(rest);) {
@@ -347,7 +384,8 @@ std::optional<std::string> unescaped(std::string_view text) {
 }
 
 Result<LokiStage> json_stage(const Wanted& wanted) {
-  LokiStage stage{.kind = LokiStage::Kind::kJson, .reads_line = true};
+  LokiStage stage{
+      .kind = LokiStage::Kind::kJson, .reads_line = true, .format = RecordOrigin::kJson};
   Paths paths;
   for (const auto& [label, text] : wanted) {
     auto path = read_path(text);
@@ -361,19 +399,12 @@ Result<LokiStage> json_stage(const Wanted& wanted) {
       if (step.member.empty() || step.member.contains('.')) stage.kind = LokiStage::Kind::kOther;
       joined += (joined.empty() ? "" : ".") + step.member;
     }
+    stage.members.push_back(label_name(path->front().member));
     stage.paths.emplace_back(label, std::move(joined));
     paths.emplace_back(label, *std::move(path));
   }
   stage.run = [paths = std::move(paths)](LokiRow& row) {
-    if (!paths.empty()) {
-      add_paths(paths, row);
-    } else if (std::size_t name_bytes = 0; !add_members(row.line, "", 0, row.labels, name_bytes)) {
-      if (name_bytes > kMemberNameBytesMax) {
-        row.labels.set_member_names_error();
-      } else {
-        set_json_error(row.labels);
-      }
-    }
+    add_json(paths, row);
     return true;
   };
   return stage;
@@ -417,14 +448,17 @@ std::string_view logfmt_pairs(std::string_view text, std::string_view label) {
 
 LokiStage logfmt_stage(Wanted wanted, LogfmtRules rules) {
   const bool is_plain = wanted.empty() && !rules.strict && !rules.keep_empty;
-  for (auto& [label, source] : wanted) source = label_name(source);
+  std::vector<std::string> members;
+  for (auto& [label, source] : wanted) source = members.emplace_back(label_name(source));
   const auto run = [wanted = std::move(wanted), rules](LokiRow& row) {
     add_pairs(wanted, rules, row);
     return true;
   };
   return {.run = run,
           .kind = is_plain ? LokiStage::Kind::kLogfmt : LokiStage::Kind::kOther,
-          .reads_line = true};
+          .reads_line = true,
+          .format = RecordOrigin::kLogfmt,
+          .members = std::move(members)};
 }
 
 Result<LokiStage> pattern_stage(std::string_view pattern) {
@@ -474,11 +508,13 @@ LokiStage unpack_stage() {
       }
       return row.labels.reserve(found.capacity() * sizeof(Wanted::value_type)).has_value();
     });
-    if (!valid && !row.line.empty()) set_json_error(row.labels);
+    if (!valid && !row.line.empty() && row.labels.origin().format != RecordOrigin::kJson)
+      set_json_error(row.labels);
     // Another JSON object was not packed, and stays as it is.
     if (!valid || !entry) return true;
     for (const auto& [name, value] : found) row.labels.set_extracted(name, value);
     row.line = *std::move(entry);
+    row.labels.forget_origin();
     return true;
   };
   return {.run = unpack, .reads_line = true, .changes_line = true};

@@ -93,6 +93,7 @@ Result<LokiStage> read_line_format(LogqlLexer& in) {
     auto line = format.render(row.line, row.labels, row.formatted_bytes);
     if (line) {
       row.line = *std::move(line);
+      row.labels.forget_origin();
     } else {
       set_template_error(line.error(), row);
     }

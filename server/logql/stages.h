@@ -75,6 +75,10 @@ struct LokiStage {
   bool derives_labels = false;
   // For kJson. A dot separates the names in a path, which have none themselves.
   Wanted paths = {};
+  // For `json` and `logfmt`: the RecordOrigin::format of the records that are parsed already, and
+  // the members that the parameters read.
+  char format = 0;
+  std::vector<std::string> members = {};
   // Set for `pattern`.
   std::shared_ptr<const query::CapturePattern> pattern = nullptr;
   // An optional shortcut for `run` of a filter, given a value for each of `labels`, none of which

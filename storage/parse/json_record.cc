@@ -12,6 +12,7 @@
 
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 #include "storage/parse/line_parser.h"
@@ -54,6 +55,8 @@ class Reader {
 
   [[nodiscard]] std::string_view name_of(const JsonMember& member) {
     if (member.name == kLevelHeader) return "level_";
+    if (member.name.starts_with(kOriginPrefix))
+      return record_.keep("extracted_" + std::string(member.name));
     return member.unescaped_name ? record_.keep(*member.unescaped_name) : member.name;
   }
 
@@ -114,7 +117,13 @@ JsonRecord to_json_record(std::span<const JsonMember> members, const FieldMappin
     const JsonMember& member = members[i];
     if (i == roles.message) {
       record.message = reader.message_of(member);
-    } else if (i != roles.level_member && i != roles.time_member) {
+      record.origin.message = reader.name_of(member);
+    } else if (i == roles.time_member) {
+      record.origin.time = reader.name_of(member);
+    } else if (i == roles.level_member) {
+      record.origin.level = member.name == kLevelHeader ? kLevelHeader : reader.name_of(member);
+      record.origin.level_text = reader.value_of(member);
+    } else {
       FieldView& field = record.fields.emplace_back();
       field.name = reader.name_of(member);
       field.value = reader.value_of(member);

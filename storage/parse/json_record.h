@@ -15,6 +15,7 @@
 #include "raft/base/time.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_origin.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/json_members.h"
 
@@ -31,6 +32,8 @@ struct JsonRecord {
   std::vector<FieldView> fields;
   // Set if the level or time member could not be interpreted; that member becomes a field.
   std::optional<MappingWarning> mapping_warning;
+  // The names of the members that have not become fields.
+  RecordOrigin origin = {.format = RecordOrigin::kJson};
   // The texts that differ from how they are written, such as strings with escapes.
   std::vector<std::unique_ptr<const std::string>> decoded;
 

@@ -119,6 +119,7 @@ class BulkRecords {
     storage::JsonRecord read;
     if (const auto members = storage::checked_members(document)) {
       read = storage::to_json_record(*members, mapping_);
+      sent.record.origin = read.origin.encode();
     } else {
       records_.add_field(ingest::kParseErrorField, members.error().message(), fields);
     }

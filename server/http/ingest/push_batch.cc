@@ -15,6 +15,7 @@
 #include "server/base/stream_validation.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/line_parser.h"
 #include "storage/text/stream_template.h"
 
@@ -27,7 +28,8 @@ std::size_t memory_of(const Record& record) {
   const bool has_large_fields = bytes - record.value.size() > kRecordBytesMax / 8;
   const std::size_t copies = bytes < kRecordBytesMax / 2 ? 2 : has_large_fields ? 9 : 3;
   // A growing vector has capacity for up to twice its elements.
-  return 2 * sizeof(PushRecord) + record.fields.capacity() * sizeof(Field) + copies * bytes;
+  return 2 * sizeof(PushRecord) + record.fields.capacity() * sizeof(Field) +
+         copies * (bytes + record.origin.size());
 }
 
 void PushBatchBuilder::add_field(std::string_view name, std::string value,
@@ -52,6 +54,7 @@ void PushBatchBuilder::add(PushRecord record) {
   if (full() || !charge_.add(bytes - charged)) return;
   for (Field& field : record.record.fields) {
     if (field.name == kLevelHeader) field.name += '_';
+    if (field.name.starts_with(kOriginPrefix)) field.name.insert(0, "extracted_");
   }
   batch_.repeatable = batch_.repeatable && record.time_ns;
   batch_.records.push_back(std::move(record));

@@ -67,6 +67,8 @@ class RandomLogql {
       const std::string other_value = expand(pick({"#", "#", R"({"b":%,"extracted":1,M})"}));
       std::vector<std::string> fields(random_.below(3));
       for (std::string& field : fields) field = expand("K");
+      const std::string origin = pick(
+          {"", "", "", "s-", "-j", "-j,b", "-j,m,t,level,2", "sj,m,a,b,3", "-l,a,,level,x", "-l"});
       for (std::uint64_t left = repeats_min + random_.below(12); left > 0; --left) {
         fixture::TestRecord& record = records.emplace_back();
         record.time = static_cast<TimeMs>(first_second + random_.below(seconds)) * 1000;
@@ -75,6 +77,7 @@ class RandomLogql {
           record.headers.push_back({.key = "level", .value = pick({"9", "17", "18"})});
         for (const std::string& field : fields)
           record.headers.push_back({.key = field, .value = with_values(pick({"#", other_value}))});
+        if (!origin.empty()) record.headers.push_back({.key = "__origin:" + origin, .value = ""});
       }
     }
     return records;
