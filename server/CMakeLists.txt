@@ -227,7 +227,7 @@ lignum_library(lignum_syslog_formats
     syslog/message_parser.cc
     syslog/message_queue.cc
   PUBLIC lignum_client lignum_formats lignum_ingest lignum_wire
-  PRIVATE lignum_text fmt::fmt)
+  PRIVATE lignum_parse lignum_text fmt::fmt)
 
 # Receives syslog over UDP, TCP and TLS.
 lignum_library(lignum_syslog FRONT_END

@@ -149,6 +149,7 @@ lignum_library(lignum_parse
     parse/json_record.cc
     parse/line_format.cc
     parse/line_parser.cc
+    parse/trace_kind.cc
   PUBLIC lignum_base lignum_formats lignum_text Boost::json
   PRIVATE fmt::fmt PkgConfig::RE2)
 

@@ -24,6 +24,7 @@
 #include "raft/base/time.h"
 #include "server/syslog/event_time.h"
 #include "storage/format/level.h"
+#include "storage/parse/trace_kind.h"
 #include "storage/text/encoding.h"
 #include "storage/text/time_parser.h"
 
@@ -654,6 +655,10 @@ Record parse_message(std::string_view message, const ParseOptions& options) {
   if (priority) {
     record.level = level_from_syslog(static_cast<std::uint8_t>(*priority % kSeverities));
     add("facility", kFacilityNames.at(*priority / kSeverities));
+  }
+  if (!record.level &&
+      storage::trace_kind(parsed ? parts.text : message) != storage::TraceKind::kNone) {
+    record.level = Level::kError;
   }
   add("sender", options.sender);
   if (!time || time != reading.time) add("timestamp", parts.timestamp.written);

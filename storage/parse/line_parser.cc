@@ -22,6 +22,7 @@
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
 #include "storage/parse/line_format.h"
+#include "storage/parse/trace_kind.h"
 #include "storage/text/time_parser.h"
 
 namespace lignum::storage {
@@ -214,10 +215,19 @@ class LineReader {
       if (!info_.level) read_status(line);
       if (!info_.level) read_after_thread(head);
     }
+    if (is_crash(line)) info_.level = Level::kError;
     return info_;
   }
 
  private:
+  // A sender that starts a record at each timestamp joins a crash to whichever line precedes it.
+  // That line's level must not get the crash dropped or sampled.
+  [[nodiscard]] bool is_crash(std::string_view text) const {
+    if (!info_.level) return trace_kind(text) != TraceKind::kNone;
+    return *info_.level < Level::kWarn && text.contains('\n') &&
+           trace_kind(text) == TraceKind::kUncaught;
+  }
+
   void set(std::optional<Level> level) {
     if (!info_.level) info_.level = level;
   }

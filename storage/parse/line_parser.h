@@ -29,7 +29,8 @@ struct LineInfo {
   std::optional<WallTime> time;
 };
 
-// Returns the level and time that `line` states. Only the first line of multiline text is parsed.
+// Returns the level and time that `line` states. Only the first line of multiline text is parsed,
+// except that a stack trace can make it an error (trace_kind.h).
 // The line may also be a JSON object or name=value pairs (logfmt), to which `options` apply.
 [[nodiscard]] LineInfo parse_level_and_time(std::string_view line,
                                             const FieldMappingOptions& options);

@@ -148,7 +148,7 @@ TEST_F(FollowLines, UnwrapsContainerLogFormat) {
               ElementsAre("error {\"level\":\"error\",\"msg\":\"payment refused\"}"));
   EXPECT_THAT(shown(read(MultilineAssembler::kRecordEndsAfter)),
               ElementsAre("error ERROR a long line that the runtime has cut",
-                          "- Traceback (most recent call last):\nValueError: no amount"));
+                          "error Traceback (most recent call last):\nValueError: no amount"));
 }
 
 TEST_F(FollowLines, RestartBetweenPartsNeitherLosesNorRepeats) {
