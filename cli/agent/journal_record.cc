@@ -250,10 +250,10 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
                                     const Field& position, ingest::RecordSplitter& parts) {
   Record record = read_message(entry, options.input);
   const auto priority = priority_of(entry);
-  // journald assigns this priority to every line of standard output, so a level in the line takes
-  // precedence.
+  // journald and Docker assign this priority to every line of standard output, so a level in the
+  // line takes precedence.
   const bool is_default =
-      priority == Level::kInfo && entry.value("_TRANSPORT") == "stdout" && record.level;
+      priority == Level::kInfo && record.level && !source_of_line(entry).empty();
   if (priority && !is_default) record.level = priority;
   if (!record.level) record.level = options.input.level;
   record.time = time_of(entry);
