@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "net/ingest/item_reader.h"
 #include "raft/base/error.h"
@@ -25,14 +26,15 @@ namespace lignum::cli {
 enum class LineRelation : std::uint8_t {
   kStarts,     // begins a new record
   kContinues,  // belongs to the record
-  kPerhaps,    // belongs to the record only if the next line does, too
+  kPerhaps,    // is in doubt: belongs to the record only if a later line continues it
+  kFollows,    // begins a trace, and only the whole trace shows whether it belongs to the record
 };
 
-// Recognizes indented lines and their closing bracket, the stack traces of Java, Python, Go and
-// .NET, and the lines that PostgreSQL adds to a message, such as DETAIL and STATEMENT.
+// Recognizes indented lines and their closing bracket, the stack traces of Java, Python, Go,
+// Node.js, .NET and Rust, and the lines that PostgreSQL adds to a message, such as DETAIL.
 //
-// A trace belongs to the preceding line, which is usually the log message. A trace that follows
-// another trace starts a new record. The caller passes the lines of one file in order.
+// The caller passes the lines of one file in order. If a line starts a record or a trace while
+// others are in doubt, the caller calls reset() and passes all of these lines again.
 class StackTrace {
  public:
   struct Options {
@@ -41,37 +43,42 @@ class StackTrace {
   };
   explicit StackTrace(Options options) : options_(options) {}
 
-  // Classifies the next line of the file. kPerhaps is never returned twice in a row.
+  // Classifies the next line of the file.
   [[nodiscard]] LineRelation judge(std::string_view line);
+  // Makes the next line start a record.
+  void reset() { *this = StackTrace(options_); }
 
  private:
-  enum class State : std::uint8_t {
-    kNone,
-    kFrames,         // Java, .NET and other indented lines
-    kExceptionText,  // between the name of a Java or .NET exception and its first frame
-    kPython,         // in a traceback: a line that is not indented is its last one
-    kPythonEnded,    // after that line
-    kPythonLinked,   // after "During handling of the above exception ..."
-    kGo,
-  };
+  // The part of a record that the last line belongs to. A Transition combines these bits.
+  using States = std::uint16_t;
+  static constexpr States kClosed = 1U << 0U;       // no line can continue the record
+  static constexpr States kMessage = 1U << 1U;      // an ordinary line
+  static constexpr States kName = 1U << 2U;         // a class or function, if a frame follows
+  static constexpr States kSource = 1U << 3U;       // the source code that Node.js quotes
+  static constexpr States kBeforeText = 1U << 4U;   // the next line is the error, in any form
+  static constexpr States kText = 1U << 5U;         // the text of an exception, before its frames
+  static constexpr States kFrames = 1U << 6U;       // frames that begin with "at"
+  static constexpr States kPythonIntro = 1U << 7U;  // a line that announces a traceback
+  static constexpr States kPython = 1U << 8U;       // the frames of a traceback
+  static constexpr States kPythonText = 1U << 9U;   // the text of an exception, after its frames
+  static constexpr States kDumpText = 1U << 10U;    // the reason for a dump
+  static constexpr States kDump = 1U << 11U;        // a dump of goroutines or threads
+  struct Transition;
+  struct Grammar;
+  [[nodiscard]] static std::vector<Transition> continuations();
+  [[nodiscard]] static std::vector<Transition> beginnings();
 
-  [[nodiscard]] LineRelation judge_blank();
-  [[nodiscard]] bool continues(std::string_view line, bool after_blank);
-  [[nodiscard]] bool continues_state(std::string_view line);
-  void begin_exception();
-  [[nodiscard]] bool continues_exception_text(std::string_view line);
+  [[nodiscard]] LineRelation advance(std::string_view line);
+  [[nodiscard]] LineRelation judge_unknown(std::string_view line);
   [[nodiscard]] bool continues_postgres(std::string_view line);
 
   Options options_;
-  State state_ = State::kNone;
-  bool after_blank_ = false;
-  bool after_object_ = false;
+  States state_ = kClosed;
+  bool in_doubt_ = false;
+  // True if the record has an indented line.
+  bool indented_ = false;
   // Set while the record is a message of PostgreSQL: its process ID, or 0 if the prefix has none.
   std::optional<std::uint32_t> postgres_pid_;
-  // The beginning of the record's first line.
-  std::string head_;
-  // The number of further lines that kExceptionText accepts.
-  int text_lines_left_ = 0;
 };
 
 // The rule that groups lines into records. `record_starts` is needed only for kPattern.
@@ -110,11 +117,13 @@ struct JoinedLines {
 // Joins the lines of one program into records.
 //
 // A record is complete only when the next one starts, so the owner calls end() after an idle
-// period. Holds at most one record and the following line. A record ends at kJoinedBytesMax, and
-// its next line starts another record.
+// period. Holds at most one record, the trace that follows it, and kDoubtfulLinesMax lines. A
+// record ends at kJoinedBytesMax, and its next line starts another record.
 class LineJoiner {
  public:
   static constexpr std::size_t kJoinedBytesMax = std::size_t{1} << 20;
+  // If more lines are in doubt, they do not belong to the record.
+  static constexpr std::size_t kDoubtfulLinesMax = 100;
 
   explicit LineJoiner(JoinRule rule);
 
@@ -126,21 +135,24 @@ class LineJoiner {
   [[nodiscard]] std::optional<JoinedLines> next();
   // Returns JoinedLines::begin of the record that end() would complete, if there is one.
   [[nodiscard]] std::optional<std::uint64_t> held_from() const {
-    return has_record_ ? std::optional(record_.begin) : std::nullopt;
+    if (message_) return message_->begin;
+    return record_ ? std::optional(record_->begin) : std::nullopt;
   }
 
  private:
   [[nodiscard]] LineRelation judge(std::string_view line);
-  void join(const JoinedLines& line);
+  void reject_doubtful();
+  void attach_trace();
+  void complete_record();
 
   JoinRule rule_;
   StackTrace trace_;
+  // The record before record_, if that began with LineRelation::kFollows.
+  std::optional<JoinedLines> message_;
   // The record that the next line may continue.
-  JoinedLines record_;
-  bool has_record_ = false;
-  // A following line that belongs to the record only if the next line does.
-  JoinedLines doubtful_;
-  bool has_doubtful_ = false;
+  std::optional<JoinedLines> record_;
+  // The lines after record_ that are in doubt.
+  std::vector<JoinedLines> doubtful_;
   std::deque<JoinedLines> complete_;
 };
 

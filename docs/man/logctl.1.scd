@@ -152,7 +152,7 @@ record is on disk.
 *-o*, *--output* *json*
 	Print an acknowledgement for each record, with its line number.
 *--multiline* _auto|off_
-	With *auto*, join indented lines and Java, Python, Go and .NET stack traces to the preceding line.
+	With *auto*, join indented lines and logged stack traces to the preceding line, and make a crash one record.
 	Default: off.
 *--record-starts* _PATTERN_
 	Start a new record at each line that matches this RE2 pattern; other lines continue the record.

@@ -61,16 +61,18 @@ TEST(Join, JoinsSpringBootTraceAfterBlankLine) {
       "\tat shop.Cart.pay(Cart.java:42)";
   EXPECT_THAT(records(error + "\n\n" + error), ElementsAre(error, "", error));
   EXPECT_THAT(records("{}\n\na.BException", {.kind = JoinRule::Kind::kAuto, .objects = true}),
-              ElementsAre("{}", "\na.BException"));
+              ElementsAre("{}", "", "a.BException"));
 }
 
-TEST(Join, JoinsTheTextOfAnExceptionUpToTheNextHeader) {
+TEST(Join, JoinsTheTextOfAnExceptionIfFramesFollowIt) {
   const std::string text = "java.sql.SQLException: no table:\nselect id\n\nfrom orders";
   const std::string bare = "10:00:00.123 [main] ERROR shop.Db - failed\n" + text;
   const std::string full = bare + "\n\tat a.B.c(B.java:1)\nCaused by: " + text + "\n\t... 2 more";
   EXPECT_THAT(records(full + "\nplain"), ElementsAre(full, "plain"));
   for (const char* next : {"INFO next", "2026-11-23 10:00:01 next", "Nov 23 10:00:01 web1 next"}) {
-    EXPECT_THAT(records(bare + "\n" + next), ElementsAre(bare, next));
+    const std::string other = fmt::format("{}\n\tat a.B.c(B.java:1)", next);
+    EXPECT_THAT(records("a.BException: no\nplain\n" + other),
+                ElementsAre("a.BException: no", "plain", other));
   }
   EXPECT_THAT(records("failed\na.BException: no\nnext"),
               ElementsAre("failed\na.BException: no", "next"));
@@ -169,6 +171,28 @@ TEST(Join, JoinsDotNetTrace) {
   EXPECT_THAT(records(trace + "\ninfo: next"), ElementsAre(trace, "info: next"));
 }
 
+TEST(Join, JoinsGoFunctionsWithoutArguments) {
+  const std::string trace =
+      "ERROR no\nmain.(*Cart).Save\n\t/a/cart.go:8\nmain.main\n\t/a/main.go:3";
+  EXPECT_THAT(records(trace + "\ncart.txt"), ElementsAre(trace, "cart.txt"));
+}
+
+TEST(Join, JoinsTracebackToDebugLineOnlyIfThatReportsACaughtFailure) {
+  const std::string start = "\nTraceback (most recent call last):\n  File \"a.py\", line 1, in ";
+  EXPECT_EQ(records("DEBUG lookup failed" + start + "f\nOSError").size(), 1U);
+  EXPECT_EQ(records("DEBUG lookup failed" + start + "<module>\nOSError").size(), 2U);
+  EXPECT_EQ(records("DEBUG cache miss" + start + "f\nOSError").size(), 2U);
+}
+
+TEST(Join, ReleasesRecordWhenTooManyLinesAreInDoubt) {
+  LineJoiner joiner({.kind = JoinRule::Kind::kAuto});
+  joiner.add({.text = "Error: no"});
+  for (std::size_t i = 0; i < LineJoiner::kDoubtfulLinesMax; ++i) joiner.add({.text = "plain"});
+  EXPECT_FALSE(joiner.next());
+  joiner.add({.text = "plain"});
+  EXPECT_EQ(joiner.next().value_or(JoinedLines{}).text, "Error: no");
+}
+
 TEST(Join, KeepsOrdinaryLinesSeparate) {
   EXPECT_THAT(records("DEBUG a\n INFO b\n WARN c"), ElementsAre("DEBUG a", " INFO b", " WARN c"));
   EXPECT_THAT(records("one\n\ntwo: three.four (five)\ncom.shop.Cart: saved\nsix"),
@@ -243,8 +267,9 @@ std::vector<std::string> taken(MultilineAssembler& lines) {
 TEST(MultilineAssembler, JoinsContainerStdoutAndStderrSeparately) {
   MultilineAssembler lines(kContainers);
   std::uint64_t at = 0;
-  for (const std::string_view text : {"o+ {\"a\":", "e Traceback (most recent call last):", "o 1}",
-                                      "o x", "e   File \"a.py\"", "e ValueError", "e y", "o z"}) {
+  for (const std::string_view text :
+       {"o+ {\"a\":", "e Traceback (most recent call last):", "o 1}", "o x", "e   File \"a.py\"",
+        "e ValueError", "e INFO y", "o z"}) {
     lines.add({.text = container_line(text), .begin = at, .end = at + 1}, {});
     ++at;
   }
@@ -254,7 +279,7 @@ TEST(MultilineAssembler, JoinsContainerStdoutAndStderrSeparately) {
                                         "ValueError",
                                         "6 x"));
   lines.end({});
-  EXPECT_THAT(taken(lines), ElementsAre("7 y", "8 z"));
+  EXPECT_THAT(taken(lines), ElementsAre("7 INFO y", "8 z"));
 }
 
 TEST(MultilineAssembler, PartialLineWaitsForLastPart) {
