@@ -54,35 +54,23 @@ constexpr std::array<std::string_view, 12> kMonths = {
 constexpr std::array<std::string_view, 7> kWeekdays = {
     "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"};
 
-// Abbreviations with the same meaning everywhere, in minutes.
+// The abbreviations of the time zone database, in minutes. Those without an offset are ambiguous:
+// China or Chicago, India or Israel, London or Dhaka, Halifax or Riyadh, Samoa or Singapore.
 using ZoneName = std::pair<std::string_view, std::optional<int>>;
-constexpr std::array<ZoneName, 25> kZones = {{{"UTC", 0},
-                                              {"GMT", 0},
-                                              {"WET", 0},
-                                              {"WEST", 60},
-                                              {"CET", 60},
-                                              {"CEST", 120},
-                                              {"EET", 120},
-                                              {"EEST", 180},
-                                              {"MSK", 180},
-                                              {"EST", -300},
-                                              {"EDT", -240},
-                                              {"CDT", -300},
-                                              {"MST", -420},
-                                              {"MDT", -360},
-                                              {"PST", -480},
-                                              {"PDT", -420},
-                                              {"JST", 540},
-                                              {"KST", 540},
-                                              {"AEST", 600},
-                                              {"AEDT", 660},
-                                              {"NZST", 720},
-                                              {"NZDT", 780},
-                                              // Ambiguous: China or Chicago, India or Israel,
-                                              // London or Dhaka.
-                                              {"CST", std::nullopt},
-                                              {"IST", std::nullopt},
-                                              {"BST", std::nullopt}}};
+constexpr auto kZones = std::to_array<ZoneName>({
+    {"UTC", 0},    {"GMT", 0},     {"WET", 0},     {"WEST", 60},  {"CET", 60},   {"CEST", 120},
+    {"EET", 120},  {"EEST", 180},  {"MSK", 180},   {"EST", -300}, {"EDT", -240}, {"CDT", -300},
+    {"MST", -420}, {"MDT", -360},  {"PST", -480},  {"PDT", -420}, {"JST", 540},  {"KST", 540},
+    {"AEST", 600}, {"AEDT", 660},  {"NZST", 720},  {"NZDT", 780}, {"ACST", 570}, {"ACDT", 630},
+    {"AWST", 480}, {"AKST", -540}, {"AKDT", -480}, {"HST", -600}, {"HDT", -540}, {"NST", -210},
+    {"NDT", -150}, {"ADT", -180},  {"HKT", 480},   {"PKT", 300},  {"IDT", 180},  {"WIB", 420},
+    {"WITA", 480}, {"WIT", 540},   {"ChST", 600},  {"SAST", 120}, {"WAT", 60},   {"CAT", 120},
+    {"EAT", 180},  {"MET", 60},    {"MEST", 120},  {"CST", {}},   {"IST", {}},   {"BST", {}},
+    {"AST", {}},   {"SST", {}},
+});
+// These are also words with which a message may begin.
+constexpr auto kWordZones =
+    std::to_array<std::string_view>({"ADT", "AST", "CAT", "EAT", "MET", "SST", "WIT"});
 
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
@@ -245,10 +233,13 @@ class Scanner {
       return;
     }
     if (!apart && take_offset()) return;
-    if (apart && (is_digit(peek(3)) || peek(3) == ':') && take_offset()) return;
+    const bool has_sign = peek() == '+' || peek() == '-';
+    if (has_sign && (is_digit(peek(3)) || peek(3) == ':' || ends_zone(3)) && take_offset()) return;
     for (const auto& [zone, offset] : kZones) {
       const std::size_t size = zone.size();
-      if (!text_.substr(at_).starts_with(zone) || is_letter(peek(size))) continue;
+      if (peek() != zone.front() || !text_.substr(at_).starts_with(zone) || is_letter(peek(size)))
+        continue;
+      if (std::ranges::count(kWordZones, zone) != 0 && !ends_zone(size)) continue;
       const std::string_view name = text_.substr(at_, size);
       at_ += size;
       if (offset != 0) {
@@ -261,13 +252,23 @@ class Scanner {
     at_ = before;
   }
 
+  // Tells "-03" from "-03 degrees". True if what follows the next `bytes` is not a sentence, or is
+  // the rest of PostgreSQL's header, which ends like "LOG:  ".
+  [[nodiscard]] bool ends_zone(std::size_t bytes) const {
+    const std::string_view rest = text_.substr(std::min(at_ + bytes, text_.size()));
+    return rest.empty() || rest.starts_with(']') || rest.starts_with(",,") ||
+           rest.starts_with(",\"") || rest.starts_with(" [") || rest.contains(":  ");
+  }
+
   bool take_offset() {
     const std::size_t before = at_;
     const bool west = peek() == '-';
     if (!west && peek() != '+') return false;
     ++at_;
     const auto hours = number({.high = 23});
-    const bool colon = skip(':');
+    // On Amazon RDS, a colon and the client's address follow the zone: +08:10.0.0.7(5432)
+    const bool has_minutes = is_digit(peek(2)) && !is_digit(peek(3)) && peek(3) != '.';
+    const bool colon = peek() == ':' && (has_minutes || !ends_zone(0)) && skip(':');
     const auto minutes = number({.high = 59});
     if (!hours || (colon && !minutes) || is_digit(peek())) {
       at_ = before;

@@ -113,8 +113,8 @@ TEST(SyslogParser, ReadsCiscoFormats) {
       {"<189>7: *Mar  1 00:01:02.003: %SYS-5-RESTART: x", "",
        "host=10.0.0.1 app=SYS msgid=SYS-5-RESTART timestamp=*Mar  1 00:01:02.003 sequence=7 | "
        "%SYS-5-RESTART: x"},
-      {"<189>7: .Dec  9 10:00:00 SAST: %A-5-B: x", "",
-       "host=10.0.0.1 app=A msgid=A-5-B timestamp=.Dec  9 10:00:00 SAST sequence=7 | %A-5-B: x"},
+      {"<189>7: .Dec  9 10:00:00 SGT: %A-5-B: x", "",
+       "host=10.0.0.1 app=A msgid=A-5-B timestamp=.Dec  9 10:00:00 SGT sequence=7 | %A-5-B: x"},
       {"<189>7: 1w2d: %A-5-B: x", "",
        "host=10.0.0.1 app=A msgid=A-5-B timestamp=1w2d sequence=7 | %A-5-B: x"},
       {"<189>7: 00:00:46: %A-5-B: x", "",
@@ -223,7 +223,7 @@ TEST(SyslogParser, ArrivalSettlesYearAndZone) {
     EXPECT_TRUE(age == "10 kept" || age == "10") << timestamp << ": " << age;
   }
   for (const char* const timestamp : {"Jul  1 14:00:00 CET", "Jul  1 22:00:00 EST",
-                                      "Jul  1 07:00:00 UTC", "Jul  1 14:00:00 SAST"}) {
+                                      "Jul  1 07:00:00 UTC", "Jul  1 20:00:00 SGT"}) {
     EXPECT_EQ(age_of(timestamp, "2026-07-01T12:00:10Z"), "10 kept") << timestamp;
   }
 }
