@@ -34,6 +34,10 @@ constexpr auto kSpringNames = std::to_array<std::string_view>({"thread", "logger
 constexpr auto kPostgresNames = std::to_array<std::string_view>({"pid", "user", "database"});
 
 constexpr std::string_view kAccessMarker = "] \"";
+// A line of HAProxy need not have a request, so only the month of its time is distinctive.
+constexpr auto kMonthMarkers =
+    std::to_array<std::string_view>({"/Jan/", "/Feb/", "/Mar/", "/Apr/", "/May/", "/Jun/", "/Jul/",
+                                     "/Aug/", "/Sep/", "/Oct/", "/Nov/", "/Dec/"});
 constexpr std::string_view kSpringMarker = "--- [";
 constexpr std::string_view kPostgresMarker = ":  ";
 
@@ -54,6 +58,26 @@ bool is_numeral(std::string_view word) {
 
 bool is_uppercase_word(std::string_view word) {
   return !word.empty() && std::ranges::all_of(word, is_uppercase);
+}
+
+// True for IP addresses, times and hexadecimal IDs, but not for shop.example:443.
+bool is_all_numbers(std::string_view text) {
+  if (!is_numeral(text)) return false;
+  while (!text.empty()) {
+    const std::string_view word(text.begin(), std::ranges::find_if_not(text, is_in_plain_word));
+    if (!has_decimal(word) && word.find_first_not_of("abcdef") != kNowhere) return false;
+    text.remove_prefix(std::min(word.size() + 1, text.size()));
+  }
+  return true;
+}
+
+bool is_level_word(std::string_view word) {
+  word = strip(word, " :");
+  return word.size() >= 3 && !has_decimal(word) && level_from_word(word).has_value();
+}
+
+std::string_view before_any(std::string_view text, std::string_view ends) {
+  return text.substr(0, text.find_first_of(ends));
 }
 
 // Returns the position of the first `wanted` that no backslash escapes.
@@ -115,46 +139,132 @@ class LineCursor {
   std::string_view rest_;
 };
 
+std::size_t logger_header_bytes(std::string_view line) {
+  constexpr int kPartsMax = 8;
+  LineCursor in(line);
+  if (!in.numeral() && !has_decimal(in.bracketed().value_or(""))) return 0;
+  bool has_level = false;
+  for (int part = 0; part < kPartsMax; ++part) {
+    LineCursor next = in;
+    const auto group = next.bracketed();
+    const std::string_view word = group ? *group : next.word();
+    // Logback and Python write a dash after the name of the logger.
+    const bool is_name = group || word == "-" || word == "|" || next.rest().starts_with("- ");
+    if (!has_level && (is_name || is_uppercase_word(strip(word, ":"))) && is_level_word(word)) {
+      has_level = true;
+    } else if (!is_name && (has_level || !is_numeral(word))) {
+      break;
+    }
+    in = next;
+    if (has_level && word == "-") break;
+  }
+  return has_level ? line.size() - in.rest().size() : 0;
+}
+
 void add_line_field(FormattedLine& line, std::string_view name, std::string_view value) {
   if (!value.empty() && value != "-") line.fields.push_back({.name = name, .value = value});
 }
 
+void add_cut_field(FormattedLine& line, FieldView source, std::string_view value) {
+  line.sources.push_back(source);
+  add_line_field(line, source.name, value);
+}
+
 // ---------------------------------------------------------------- access logs
 
-// The words before the time: the client, its identity (RFC 1413) and the user.
-bool read_access_client(LineCursor& in, FormattedLine& line) {
-  std::string_view client = in.word();
-  const std::string_view identity = in.word();
-  std::string_view user = in.word();
-  if (!in.rest().starts_with('[')) {
-    const std::string_view fourth = in.word();
-    if (identity == "-") {
-      user = {user.begin(), fourth.end()};
-    } else if (user == "-") {
-      // Apache's vhost_combined begins with the name of the server.
-      client = identity;
-      user = fourth;
-    } else {
-      return false;
-    }
-  } else if (identity != "-" && !is_numeral(client)) {
-    return false;
+// An ingest rule may have replaced a value, which must not cost the line its other fields.
+bool is_numeral_or_mask(std::string_view word) { return is_numeral(word) || word.contains("***"); }
+
+bool has_month(std::string_view time) {
+  return std::ranges::any_of(kMonthMarkers, [time](auto month) { return time.contains(month); });
+}
+
+// Removes what syslog or Docker Compose has put before a line, such as
+// "<190>Nov 23 10:00:00 web1 nginx: ". No rule looks past a "-", which a user name follows.
+std::string_view without_relay_header(std::string_view text) {
+  const bool has_priority = text.starts_with('<');
+  if (has_priority) text.remove_prefix(before_any(text, " ").find('>') + 1);
+  LineCursor in(text);
+  if (!in.numeral()) {
+    LineCursor date = in;
+    if (!is_level_word(date.word()) && date.numeral() && date.numeral()) in = date;
   }
-  add_line_field(line, "client_ip", client);
-  add_line_field(line, "user", user);
-  return !client.contains('=') && !client.contains('"');
+  // The host is optional.
+  for (int part = 0; part < 2; ++part) {
+    const std::string_view word = in.word();
+    if (word == "-" || word == "unix:" || word.starts_with('[') || is_level_word(word)) break;
+    if (word == "|" || (word.ends_with(':') && !word.ends_with("::"))) return in.rest();
+  }
+  // RFC 5424: version, time, host, program, process, message ID and structured data.
+  in = LineCursor(text);
+  if (!has_priority || !in.numeral() || !in.numeral()) return text;
+  for (int part = 0; part < 4; ++part) in.word();
+  return in.bracketed() || in.word() == "-" ? in.rest() : text;
+}
+
+// Adds the first address of a list, without its port.
+void add_client(std::string_view list, FormattedLine& line) {
+  constexpr int kIpv6Colons = 7;
+  std::string_view address = before_any(list, ", ");
+  const auto colons = std::ranges::count(address, ':');
+  if (address.starts_with('[')) {
+    address = before_any(address.substr(1), "]");
+  } else if (colons == 1 || line.format == LineFormat::kHaproxy) {
+    address = address.substr(0, address.rfind(':'));
+  } else if (colons > 1 && colons != kIpv6Colons && !address.contains("::")) {
+    address = {};  // a logger's time
+  }
+  const bool is_date = is_all_numbers(address) && address.find_first_of("-/") != kNowhere;
+  add_cut_field(line, {.name = "client_ip", .value = list},
+                is_date || address.contains('=') ? "" : address);
+}
+
+// Reads what precedes the time: [SERVER] CLIENT[, PROXY...] - USER. The visitor chooses the user
+// name, which can imitate all of that, so only the words before the first "-" decide.
+bool read_access_client(std::string_view head, FormattedLine& line) {
+  const std::size_t dash = head.find(" - ");
+  LineCursor in(head.substr(0, dash));
+  if (in.rest().contains('"')) return false;
+  const std::string_view first = in.list();
+  const std::string_view second = in.list();
+  // Without a dash, the second word is the identity of RFC 1413.
+  const std::string_view user = dash == kNowhere ? in.word() : head.substr(dash + 3);
+  if (!in.rest().empty() || (dash == kNowhere && !is_numeral_or_mask(first))) return false;
+  const auto is_address = [](std::string_view list) {
+    return list.starts_with("***") || is_all_numbers(before_any(list, " "));
+  };
+  const bool has_server = dash != kNowhere && !second.empty() && !first.contains(' ') &&
+                          (is_address(second) || !is_address(first));
+  const std::string_view client = has_server ? second : first;
+  if (is_level_word(second.empty() ? first : second)) return false;
+  // A second dash may belong to a logger's header: "app - 10.0.0.1 - -".
+  if (!user.contains(" - ") || is_address(client)) add_client(client, line);
+  if (!user.contains(" - ") && user != "\"\"") add_line_field(line, "user", user);
+  return true;
 }
 
 // A server also logs what is not HTTP, such as a TLS handshake. Such a line still has a status.
+// `request` includes its closing quote, unless a limit on the length of lines has cut it.
 void read_request_line(std::string_view request, FormattedLine& line) {
+  const bool is_whole = request.ends_with('"');
+  if (is_whole) request.remove_suffix(1);
   const std::size_t protocol = request.rfind(" HTTP/");
-  if (protocol == kNowhere) return;
-  LineCursor in(request.substr(0, protocol));
-  add_line_field(line, "method", in.word());
-  const std::size_t query = in.rest().find('?');
-  add_line_field(line, "path", in.rest().substr(0, query));
-  if (query != kNowhere) add_line_field(line, "query_string", in.rest().substr(query + 1));
-  add_line_field(line, "protocol", request.substr(protocol + 1));
+  LineCursor in(strip_right(request.substr(0, protocol), " "));
+  const std::string_view method = in.word();
+  const std::string_view url = before_any(in.rest(), "?");
+  const bool has_query = url.size() < in.rest().size();
+  // HAProxy logs the scheme and the host of every request in HTTP/2.
+  const bool is_absolute = url.starts_with("http://") || url.starts_with("https://");
+  const bool is_plausible = is_uppercase_word(method) && (is_absolute || url.starts_with('/'));
+  if (protocol == kNowhere && (!is_plausible || in.rest().contains(' '))) return;
+  add_line_field(line, "method", method);
+  if (!is_whole && !has_query) return;
+  const std::size_t path = is_absolute ? url.find('/', url.find("//") + 2) : kNowhere;
+  if (is_absolute) line.sources.push_back({.name = "path", .value = url});
+  add_line_field(line, "path", path == kNowhere ? url : url.substr(path));
+  if (!is_whole) return;
+  if (has_query) add_line_field(line, "query_string", in.rest().substr(url.size() + 1));
+  if (protocol != kNowhere) add_line_field(line, "protocol", request.substr(protocol + 1));
 }
 
 // 412 0.005 [shop-cart-80] [] 10.1.0.7:8080 12 0.004 200 5f0c8e...
@@ -169,31 +279,157 @@ void read_ingress_fields(LineCursor in, FormattedLine& line) {
   for (const std::string_view name : kUpstreamNames) add_line_field(line, name, in.list());
 }
 
-// 10.0.0.1 - ada [19/Dec/2026:10:00:00 +0000] "GET /cart HTTP/1.1" 200 12 "-" "curl/8.0"
-std::optional<FormattedLine> parse_access_line(std::string_view text) {
-  if (!text.contains(kAccessMarker)) return std::nullopt;
-  FormattedLine line;
-  LineCursor in(text);
-  if (!read_access_client(in, line) || !has_decimal(in.bracketed().value_or("")))
-    return std::nullopt;
-  const auto request = in.quoted();
-  const std::string_view status = in.word();
-  const std::string_view bytes = in.word();
-  if (!request || !is_numeral(status) || (bytes != "-" && !is_numeral(bytes))) return std::nullopt;
-  read_request_line(*request, line);
-  add_line_field(line, "status", status);
-  add_line_field(line, "bytes", bytes);
-  // Many sites append values of their own, which must not cost them the standard ones.
+// What follows the status: 12 "-" "curl/8.0". Returns the length of the rest. Many sites append
+// values of their own, which must not cost them the standard ones.
+std::size_t read_combined_fields(LineCursor in, FormattedLine& line) {
+  if (const std::string_view bytes = in.word(); is_numeral(bytes))
+    add_line_field(line, "bytes", bytes);
+  const std::string_view headers = in.rest();
   const auto referer = in.quoted();
   const auto agent = in.quoted();
-  if (!referer || !agent) return line;
-  add_line_field(line, "referer", *referer);
-  add_line_field(line, "user_agent", *agent);
-  if (const auto forwarded = in.quoted()) {
-    add_line_field(line, "forwarded_for", *forwarded);
-  } else {
-    read_ingress_fields(in, line);
+  if (referer && agent) {
+    add_line_field(line, "referer", *referer);
+    add_line_field(line, "user_agent", *agent);
+    if (const auto forwarded = in.quoted()) {
+      add_line_field(line, "forwarded_for", *forwarded);
+    } else {
+      read_ingress_fields(in, line);
+    }
   }
+  // A header has no certain end if it is cut, or has \" in it: gunicorn does not escape
+  // backslashes.
+  if (headers.substr(0, headers.size() - in.rest().size()).contains("\\\"")) return 0;
+  return in.rest().starts_with('"') && !in.quoted() ? 0 : in.rest().size();
+}
+
+// The same for Envoy: UF 0 91 3 - "203.0.113.7" "curl/8.0" "5ecb" "shop" "10.1.0.7:80"
+std::size_t read_envoy_fields(LineCursor in, FormattedLine& line) {
+  constexpr int kQuotes = 10;
+  in.word();
+  // Istio inserts the details of a failure, which end with a quoted value.
+  const bool is_istio = !in.numeral();
+  if (is_istio) in = LineCursor(in.rest().substr(before_any(in.rest(), "\"").size()));
+  if (is_istio && (!in.quoted() || !in.numeral())) return 0;
+  const std::string_view bytes = in.word();
+  if (!in.numeral() || in.word().empty() || !in.rest().starts_with('"')) return 0;
+  add_line_field(line, "bytes", bytes);
+  // Envoy does not escape quotes, so one in a header makes the later headers ambiguous.
+  const bool is_plain =
+      std::ranges::count(in.rest(), '"') == kQuotes && !in.rest().contains("\\\"");
+  LineCursor last(strip_left(in.rest().substr(in.rest().rfind('"') + 1), " "));
+  const std::string_view forwarded = in.quoted().value_or("");
+  add_line_field(line, "forwarded_for", forwarded);
+  if (is_plain) {
+    add_line_field(line, "user_agent", in.quoted().value_or(""));
+    add_line_field(line, "request_id", in.quoted().value_or(""));
+    in.quoted();
+    add_line_field(line, "upstream_addr", in.quoted().value_or(""));
+  }
+  // Only Istio logs the peer, after the cluster and two local addresses.
+  for (int part = 0; is_istio && part < 3; ++part) last.word();
+  add_client(is_istio ? last.word() : forwarded, line);
+  return last.rest().size();
+}
+
+// 10.0.0.1 - ada [19/Dec/2026:10:00:00 +0000] "GET /cart HTTP/1.1" 200 12 "-" "curl/8.0"
+// Envoy and Django begin with the time. `text` is the end of a line of `line_bytes`.
+std::optional<FormattedLine> parse_access_line(std::string_view text, std::size_t line_bytes) {
+  const std::size_t marker = text.find(kAccessMarker);
+  if (marker == kNowhere) return std::nullopt;
+  const std::size_t bracket = std::min(text.rfind('[', marker), marker);
+  const std::string_view head = text.substr(0, bracket == 0 ? 0 : bracket - 1);
+  const std::string_view rest = text.substr(marker + kAccessMarker.size());
+  FormattedLine line;
+  line.opaque_end = line_bytes;
+  // Some servers do not escape the user name, which can then contain a whole request. Only the
+  // client is certain in that case.
+  const std::string_view more = rest.substr(0, rest.rfind(" HTTP/") + 1);
+  for (std::size_t at = 0; bracket != 0 && (at = more.find(kAccessMarker, at)) != kNowhere;) {
+    at += kAccessMarker.size();
+    if (more[at] == ' ') continue;
+    const std::size_t dash = text.substr(0, marker).find(" - ");
+    if (dash == kNowhere || !read_access_client(text.substr(0, dash + 3), line))
+      return std::nullopt;
+    return line;
+  }
+  const std::string_view time = strip_left(text.substr(bracket, marker - bracket), "[");
+  if (!has_decimal(time)) return std::nullopt;
+  if (bracket != 0 && (text[bracket - 1] != ' ' || !read_access_client(head, line)))
+    return std::nullopt;
+  // "10:00:00 - ERROR - cannot parse 10.0.0.1 - - [..." is a logger's message, unless it is a
+  // request with an odd user name. A template does not tell a time from an address, so claim
+  // neither.
+  if (head.find(" - ") != head.rfind(" - ") && logger_header_bytes(head) != 0) return line;
+  line.time = time;
+  // Those servers do not escape the URL either, but they reject a space in it.
+  const std::size_t url = before_any(rest, " ").size() + 1;
+  const std::size_t space = std::min(rest.find(' ', url), rest.size());
+  const std::size_t quote =
+      find_unescaped(rest, '"', rest.substr(space).starts_with(" HTTP/") ? space : 0);
+  const std::string_view request = quote == kNowhere ? rest : rest.substr(0, quote + 1);
+  LineCursor in(strip_left(rest.substr(request.size()), " "));
+  const std::string_view status = in.word();
+  if (!is_numeral_or_mask(status) && status != "-" && !status.empty()) return std::nullopt;
+  read_request_line(request, line);
+  const bool is_cut = in.rest().empty();
+  const bool is_typical =
+      head.contains(" - ") && (!is_cut || has_month(time) || request.contains(" /"));
+  if (!is_typical && !request.contains(" HTTP/")) return std::nullopt;
+  // A visitor can make a line so long that syslog cuts it. It must not turn into plain text then.
+  if (is_cut) return line;
+  add_line_field(line, "status", status);
+  const bool is_envoy = bracket == 0 && !LineCursor(in).numeral();
+  line.opaque_end -= is_envoy ? read_envoy_fields(in, line) : read_combined_fields(in, line);
+  return line;
+}
+
+// 10.0.0.1:4711 [19/Dec/2026:10:00:00.902] web app/s1 0/0/0/3/3 200 12 - - ---- 1/1/0/0/0 0/0
+// {curl/8.0} "GET /cart HTTP/1.1". In TCP mode, there are no status, cookies, headers or request.
+std::optional<FormattedLine> parse_haproxy_line(std::string_view text, std::size_t line_bytes) {
+  LineCursor in(text);
+  const std::string_view client = in.word();
+  const std::string_view time = in.bracketed().value_or("");
+  if (!is_numeral(time) || !is_numeral_or_mask(client) || !has_month(time)) return std::nullopt;
+  const std::string_view frontend = in.word();
+  const std::string_view server = in.word();
+  if (frontend.starts_with('"') || !in.numeral()) return std::nullopt;
+  const std::string_view first = in.word();
+  const std::string_view second = in.word();
+  if (!is_numeral_or_mask(first)) return std::nullopt;
+  const bool is_http = is_numeral_or_mask(second);
+  FormattedLine line;
+  line.format = LineFormat::kHaproxy;
+  line.time = time;
+  add_client(client, line);
+  add_line_field(line, "upstream_name", server);
+  // The status is -1 if there was no response. With `option logasap`, +12 is only a lower bound.
+  if (is_http && !first.starts_with('-')) add_line_field(line, "status", first);
+  const std::string_view bytes = is_http ? second : first;
+  if (!bytes.starts_with('+')) add_line_field(line, "bytes", bytes);
+  if (!is_http) return line;
+  line.opaque_end = line_bytes;
+  // HAProxy escapes the quotes in headers and in the URL, but not those in captured cookies.
+  const std::size_t quote = in.rest().find(" \"");
+  if (quote == kNowhere) return line;
+  const std::string_view rest = in.rest().substr(quote + 2);
+  if (!in.rest().starts_with("- - ") && rest.contains(" \"")) return line;
+  const std::string_view request = rest.substr(0, before_any(rest, "\"").size() + 1);
+  read_request_line(request, line);
+  line.opaque_end -= rest.size() - request.size();
+  return line;
+}
+
+// 2026/12/19 10:00:00 [error] 7#7: *1 open() "/srv/a" failed, client: 10.0.0.1, referrer: "..."
+// nginx escapes nothing here, so the line has no reliable fields after its first quoted value.
+std::optional<FormattedLine> parse_nginx_error(std::string_view text, std::size_t line_bytes) {
+  LineCursor in(text);
+  if (!in.numeral() || !in.numeral() || !in.bracketed()) return std::nullopt;
+  FormattedLine line;
+  line.format = LineFormat::kNginxError;
+  line.header_bytes = line_bytes - in.rest().size();
+  if (!in.word().contains('#') || !in.rest().starts_with('*')) return std::nullopt;
+  line.opaque_begin = line_bytes - text.size() + std::min(text.find(" \""), text.size());
+  line.opaque_end = line_bytes;
   return line;
 }
 
@@ -255,18 +491,6 @@ std::string_view without_cef_escapes(std::string_view value, std::string& buffer
 
 // ---------------------------------------------------------------- Spring Boot and PostgreSQL
 
-// True for the trace and span IDs that Spring Boot 3.2 writes after the thread, or their blank.
-bool is_correlation(std::string_view text) {
-  if (strip(text, " ").empty()) return true;
-  if (!is_numeral(text)) return false;
-  while (!text.empty()) {
-    const std::string_view word(text.begin(), std::ranges::find_if_not(text, is_in_plain_word));
-    if (!has_decimal(word) && word.find_first_not_of("abcdef") != kNowhere) return false;
-    text.remove_prefix(std::min(word.size() + 1, text.size()));
-  }
-  return true;
-}
-
 // What follows the time:  INFO 1 --- [shop] [nio-8080-exec-1] c.e.shop.Cart    : text
 std::optional<FormattedLine> parse_spring_line(std::string_view text, LineCursor in) {
   if (!is_uppercase_word(in.word())) return std::nullopt;
@@ -285,7 +509,9 @@ std::optional<FormattedLine> parse_spring_line(std::string_view text, LineCursor
   std::string_view thread = groups.bracketed().value_or("");
   // Since version 3.2, the name of the application precedes the thread.
   while (const auto group = groups.bracketed()) {
-    if (!groups.rest().empty() || !is_correlation(*group)) thread = *group;
+    // The trace and span IDs, or their blank, follow it.
+    const bool is_correlation = is_all_numbers(*group) || strip(*group, " ").empty();
+    if (!groups.rest().empty() || !is_correlation) thread = *group;
   }
   if (!groups.rest().empty()) return std::nullopt;
   FormattedLine line;
@@ -296,37 +522,62 @@ std::optional<FormattedLine> parse_spring_line(std::string_view text, LineCursor
   return line;
 }
 
+// Reads ada@shop, which may be a part of the word, or user=ada,db=shop as pgBadger wants it.
+bool read_postgres_session(std::string_view word, FormattedLine& line) {
+  const auto add = [&](std::string_view name, std::string_view value) {
+    add_cut_field(line, {.name = name, .value = word}, value);
+  };
+  if ((word.starts_with("user=") && word.contains(",db=")) ||
+      (word.starts_with("db=") && word.contains(",user="))) {
+    const bool is_user_first = word.starts_with('u');
+    add("user", before_any(word.substr(is_user_first ? 5 : word.find(",user=") + 6), ",[]"));
+    add("database", before_any(word.substr(is_user_first ? word.find(",db=") + 4 : 3), ",[]"));
+    return true;
+  }
+  // The name of a user may be an email address. The brackets exclude [unknown].
+  const std::size_t at = word.rfind('@');
+  if (at == kNowhere || word.contains('=')) return false;
+  add("user", word.substr(0, at).substr(word.find_last_of(":[]", at) + 1));
+  add("database", before_any(word.substr(at + 1), ":/[]("));
+  return true;
+}
+
 // What follows the time: UTC [1234] ada@shop ERROR:  text
-// The log_line_prefix is PostgreSQL's default '%m [%p] ', or Debian's '%m [%p] %q%u@%d '.
+// The log_line_prefix may be any that has the process ID in its first brackets with a number.
 std::optional<FormattedLine> parse_postgres_line(std::string_view text, LineCursor in) {
-  if (!in.rest().starts_with('[')) in.word();
-  const std::string_view pid = in.bracketed().value_or("");
-  const std::size_t colon = is_numeral(pid) ? in.rest().find(kPostgresMarker) : kNowhere;
+  const std::size_t colon = in.rest().find(kPostgresMarker);
   if (colon == kNowhere) return std::nullopt;
-  LineCursor words(in.rest().substr(0, colon));
-  const std::string_view session = words.rest().contains('@') ? words.word() : "";
-  if (!is_uppercase_word(words.rest())) return std::nullopt;
+  const std::size_t label = in.rest().substr(0, colon).find_last_of(" ]") + 1;
+  if (!is_uppercase_word(strip_left(in.rest().substr(label, colon - label), ":")))
+    return std::nullopt;
   FormattedLine line;
   line.format = LineFormat::kPostgres;
   line.header_bytes = text.size() - in.rest().size() + colon + kPostgresMarker.size();
-  add_line_field(line, "pid", pid);
-  if (session.empty() || session == "[unknown]@[unknown]") return line;
-  // The name of a user may be an email address.
-  const std::size_t at = session.rfind('@');
-  add_line_field(line, "user", session.substr(0, at));
-  add_line_field(line, "database", session.substr(at + 1));
-  return line;
+  bool has_pid = false;
+  bool has_session = false;
+  for (LineCursor words(in.rest().substr(0, label)); !words.rest().empty();) {
+    const std::string_view word = words.word();
+    // An application that quotes an error of its database has a level or a colon before it.
+    if (is_level_word(strip(word, "[]")) || (word.ends_with(':') && !word.contains(']')))
+      return std::nullopt;
+    const std::string_view pid = before_any(word.substr(word.rfind('[') + 1), "]");
+    if (!has_pid && word.contains('[') && is_all_numbers(pid)) {
+      has_pid = true;
+      // Older versions of Debian add the number of the line: [1234-1]
+      add_cut_field(line, {.name = "pid", .value = pid}, before_any(pid, "-"));
+    }
+    if (has_session || !read_postgres_session(word, line)) continue;
+    has_session = true;
+    line.opaque_begin = static_cast<std::size_t>(word.data() - text.data());
+    line.opaque_end = line.opaque_begin + word.size();
+  }
+  return has_pid ? std::optional(line) : std::nullopt;
 }
 
 std::string_view first_line_of(std::string_view text) {
   text = text.substr(0, text.find('\n'));
   if (text.ends_with('\r')) text.remove_suffix(1);
   return text;
-}
-
-bool is_level_word(std::string_view word) {
-  word = strip(word, " :");
-  return word.size() >= 3 && !has_decimal(word) && level_from_word(word).has_value();
 }
 
 }  // namespace
@@ -336,6 +587,15 @@ std::string_view FormattedLine::find(std::string_view name) const {
     if (field.name == name) return field.value;
   }
   return {};
+}
+
+bool FormattedLine::hides_pair(std::string_view name, std::size_t position) const {
+  // Rules select requests by these names, so a malformed request must not leave them to a pair.
+  const bool is_reserved =
+      name == "client_ip" || name == "method" || name == "path" || name == "status";
+  // "WHERE user=7" says nothing about the user who ran the statement.
+  return !find(name).empty() || (is_reserved && is_request()) ||
+         (position >= opaque_begin && position < opaque_end);
 }
 
 bool FormattedLine::any_field(FunctionRef<bool(std::string_view, std::string_view)> accept) const {
@@ -360,7 +620,11 @@ std::optional<FormattedLine> parse_line_format(std::string_view text) {
   // Most other lines cost only these two searches for a byte.
   if (text.contains('[')) {
     const std::string_view first = first_line_of(text);
-    if (auto line = parse_access_line(first)) return line;
+    // HAProxy and nginx's errors come first, because a visitor can put an access line into them.
+    const std::string_view own = without_relay_header(first);
+    if (auto line = parse_haproxy_line(own, first.size())) return line;
+    if (auto line = parse_nginx_error(own, first.size())) return line;
+    if (auto line = parse_access_line(own, first.size())) return line;
     if (LineCursor in(first); in.numeral()) {
       in.numeral();
       if (auto line = parse_spring_line(first, in)) return line;
@@ -377,6 +641,7 @@ std::vector<std::string_view> format_markers(std::string_view name) {
     if (std::ranges::find(names, name) != names.end()) markers.push_back(marker);
   };
   add(kAccessNames, kAccessMarker);
+  for (const std::string_view month : kMonthMarkers) add(kAccessNames, month);
   add(kUpstreamNames, kAccessMarker);
   add(kCefNames, kCefMarker);
   add(kSpringNames, kSpringMarker);
@@ -385,27 +650,8 @@ std::vector<std::string_view> format_markers(std::string_view name) {
 }
 
 std::size_t header_bytes(std::string_view line) {
-  constexpr int kPartsMax = 8;
-  if (const auto formatted = parse_line_format(line)) return formatted->header_bytes;
-  line = first_line_of(line);
-  LineCursor in(line);
-  if (!in.numeral() && !has_decimal(in.bracketed().value_or(""))) return 0;
-  bool has_level = false;
-  for (int part = 0; part < kPartsMax; ++part) {
-    LineCursor next = in;
-    const auto group = next.bracketed();
-    const std::string_view word = group ? *group : next.word();
-    // Logback and Python write a dash after the name of the logger.
-    const bool is_name = group || word == "-" || word == "|" || next.rest().starts_with("- ");
-    if (!has_level && (is_name || is_uppercase_word(strip(word, ":"))) && is_level_word(word)) {
-      has_level = true;
-    } else if (!is_name && (has_level || !is_numeral(word))) {
-      break;
-    }
-    in = next;
-    if (has_level && word == "-") break;
-  }
-  return has_level ? line.size() - in.rest().size() : 0;
+  const auto formatted = parse_line_format(line);
+  return formatted ? formatted->header_bytes : logger_header_bytes(first_line_of(line));
 }
 
 }  // namespace lignum::storage

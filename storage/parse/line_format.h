@@ -11,7 +11,7 @@
 // - Except for CEF, the result is the same if a variable (storage/columns/value_splitter.h) is
 //   replaced by "0". A search therefore parses each template once, instead of each line. No rule
 //   may depend on the length or the value of a word with a digit, or on the punctuation in a
-//   number.
+//   number. The only exceptions are listed in FormattedLine::sources.
 //
 // All functions are pure, and take linear time. The caller removes color codes first.
 
@@ -28,8 +28,10 @@
 namespace lignum::storage {
 
 enum class LineFormat : std::uint8_t {
-  kAccess,  // the common and combined log formats, and the extensions of nginx and ingress-nginx
-  kCef,     // ArcSight's Common Event Format
+  kAccess,  // the common log format and its variants, including that of Envoy
+  kHaproxy,
+  kNginxError,
+  kCef,  // ArcSight's Common Event Format
   kSpringBoot,
   kPostgres,
 };
@@ -40,13 +42,27 @@ inline constexpr std::string_view kCefMarker = "CEF:";
 // Points into the parsed line.
 struct FormattedLine {
   LineFormat format = LineFormat::kAccess;
-  // Where the free text of Spring Boot or PostgreSQL begins. 0 for the other formats.
+  // Where the free text begins. 0 for the formats that have none.
   std::size_t header_bytes = 0;
   // The fields that have a fixed position, as they are written. No value is empty or "-".
   boost::container::static_vector<FieldView, 20> fields;
   // The pairs of CEF.
   std::string_view extension;
+  // Some fields are cut from a longer text at punctuation that a variable of the kind kClock or
+  // kUuid can hide, as in ::1:8080. These are their names and those texts. If such a text has such
+  // a variable, the template shows neither the value of the field nor whether it has one.
+  boost::container::static_vector<FieldView, 3> sources;
+  // The time of a request.
+  std::string_view time;
+  // The part in which name=value is not a logfmt pair, usually because a visitor can write there.
+  std::size_t opaque_begin = 0;
+  std::size_t opaque_end = 0;
 
+  [[nodiscard]] bool is_request() const {
+    return format == LineFormat::kAccess || format == LineFormat::kHaproxy;
+  }
+  // True if a logfmt pair that begins at this position of the line is not a field.
+  [[nodiscard]] bool hides_pair(std::string_view name, std::size_t position) const;
   // Returns the value of an element of `fields`, or an empty view.
   [[nodiscard]] std::string_view find(std::string_view name) const;
   // Calls `accept` for all fields, including the extension, until it returns true, and returns

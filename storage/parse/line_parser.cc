@@ -23,6 +23,7 @@
 #include "storage/parse/level_parser.h"
 #include "storage/parse/line_format.h"
 #include "storage/parse/trace_kind.h"
+#include "storage/text/encoding.h"
 #include "storage/text/time_parser.h"
 
 namespace lignum::storage {
@@ -171,6 +172,13 @@ std::optional<Level> level_of(std::string_view word) {
   return level_from_word(word);
 }
 
+// A 4xx status is the client's fault, and any scanner causes thousands of them.
+std::optional<Level> level_of_status(const FormattedLine& line) {
+  const std::string_view status = line.find("status");
+  if (status.size() != 3 || status == "***") return std::nullopt;
+  return status.starts_with('5') ? Level::kError : Level::kInfo;
+}
+
 // Removes the value at the front of `text`, and returns it without its quotes.
 std::string_view take_value(std::string_view& text) {
   const std::size_t quote = text.starts_with('"') ? 1 : 0;
@@ -208,11 +216,12 @@ class LineReader {
   explicit LineReader(const FieldMappingOptions& options) : options_(options) {}
 
   LineInfo read(std::string_view line) {
+    const auto formatted = parse_line_format(line);
     read_priority(line);
-    if (!to_json_record(line)) {
+    const bool is_request = formatted && read_request(line, *formatted);
+    if (!is_request && !to_json_record(line)) {
       const std::string_view head = line.substr(0, std::min(line.find('\n'), kHeadBytes));
       if (!read_special(head) && !read_timed(head)) read_untimed(head);
-      if (!info_.level) read_status(line);
       if (!info_.level) read_after_thread(head);
     }
     if (is_crash(line)) info_.level = Level::kError;
@@ -288,6 +297,7 @@ class LineReader {
       set(to_timestamp(*written, options_.now));
       rest.remove_prefix(written->length);
       read_after_time(rest, written->microsecond != 0);
+      if (!info_.level && (written->offset || !written->zone.empty())) read_postgres_label(rest);
       return true;
     }
     if (read_access(head)) return true;
@@ -323,16 +333,34 @@ class LineReader {
     return written.has_value();
   }
 
+  // PostgreSQL's log_line_prefix can put anything between the time and "ERROR:  ".
+  void read_postgres_label(std::string_view rest) {
+    const std::size_t colon = rest.find(":  ");
+    if (colon == std::string_view::npos) return;
+    const std::string_view prefix = rest.substr(0, colon);
+    const std::string_view label =
+        prefix.substr(prefix.find_last_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ") + 1);
+    set(label == "LOG" ? Level::kInfo : level_from_name(ascii_lowercase(label)));
+  }
+
   void read_after_thread(std::string_view head) {
     if (!head.contains("] ")) return;
     if (const auto match = patterns().java_thread.match(head)) set(level_of(match->group(1)));
   }
 
-  // A 4xx status is the client's fault, and any scanner causes thousands of them.
-  void read_status(std::string_view line) {
-    const auto formatted = parse_line_format(line);
-    const std::string_view status = formatted ? formatted->find("status") : "";
-    if (status.size() == 3) set(status.starts_with('5') ? Level::kError : Level::kInfo);
+  // The general rules must not see an access line: they would take a user name for a level.
+  bool read_request(std::string_view line, const FormattedLine& request) {
+    // Without a client or a time, the line may be a logger's message that quotes a request.
+    if (!request.is_request() || (request.find("client_ip").empty() && !leading_time(request.time)))
+      return false;
+    if (const auto level = level_of_status(request);
+        level && info_.level.value_or(Level::kInfo) == Level::kInfo)
+      info_.level = level;
+    // HAProxy's own time has no zone, but that of a syslog header may have one.
+    auto written = leading_time(line);
+    if (!written || !written->offset) written = leading_time(request.time);
+    if (written && written->has_time_of_day) set(to_timestamp(*written, options_.now));
+    return true;
   }
 
   // ERROR: text, or a level before the time: INFO  [2026-12-19 10:00:00,123] text
@@ -359,6 +387,11 @@ LineInfo parse_level_and_time(std::string_view line, const FieldMappingOptions& 
   if (!may_have_colors(line.substr(0, kColoredBytes))) return LineReader(options).read(line);
   const std::string plain = without_colors(line);
   return LineReader(options).read(plain);
+}
+
+Level level_with_status(Level severity, std::string_view line) {
+  const auto formatted = severity == Level::kInfo ? parse_line_format(line) : std::nullopt;
+  return formatted.and_then(level_of_status).value_or(severity);
 }
 
 std::size_t parser_bytes(std::string_view line) {

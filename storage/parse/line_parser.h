@@ -35,6 +35,10 @@ struct LineInfo {
 [[nodiscard]] LineInfo parse_level_and_time(std::string_view line,
                                             const FieldMappingOptions& options);
 
+// Returns the level of a line that has this syslog severity. nginx and HAProxy send all requests as
+// info, so in that case the status decides, as it does in a file.
+[[nodiscard]] Level level_with_status(Level severity, std::string_view line);
+
 // An upper bound for the temporary memory that is needed to parse a line as JSON or logfmt, here or
 // with json_members.h.
 [[nodiscard]] std::size_t parser_bytes(std::string_view line);

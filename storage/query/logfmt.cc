@@ -104,9 +104,9 @@ bool any_message_field(std::string_view message, FunctionRef<bool(const LogfmtPa
   });
   // The extension of CEF resembles logfmt, but its values may contain spaces.
   if (found || line->format == storage::LineFormat::kCef) return found;
-  // "WHERE user=7" says nothing about the user who ran the statement.
   return any_plain_pair(message, [&](const LogfmtPair& pair) {
-    return line->find(pair.name).empty() && accept(pair);
+    const auto position = static_cast<std::size_t>(pair.name.data() - message.data());
+    return !line->hides_pair(pair.name, position) && accept(pair);
   });
 }
 

@@ -30,7 +30,7 @@ void check_values(std::string_view text, const FormattedLine& line) {
     const auto begin = static_cast<std::size_t>(value.data() - text.data());
     const std::size_t end = begin + value.size();
     CHECK(begin <= end && end <= text.size());
-    CHECK(begin == 0 || !columns::is_alphanumeric(text[begin - 1]));
+    CHECK(begin == 0 || value.starts_with('/') || !columns::is_alphanumeric(text[begin - 1]));
     CHECK(end == text.size() || !columns::is_alphanumeric(text[end]));
     return false;
   });
@@ -57,9 +57,23 @@ void fuzz_one(Bytes bytes) {
   const auto same = storage::parse_line_format(sample);
   CHECK(line.has_value() == same.has_value());
   if (!line || !same) return;
-  CHECK(line->fields.size() == same->fields.size());
-  for (const FieldView& field : line->fields)
-    CHECK(sample_of(field.value) == same->find(field.name));
+  CHECK(line->format == same->format);
+  CHECK(sample_of(text.substr(0, line->opaque_begin)).size() == same->opaque_begin);
+  CHECK(sample_of(text.substr(0, line->opaque_end)).size() == same->opaque_end);
+  columns::ValueSplitter splitter;
+  CHECK(splitter.split(text));
+  const auto is_exempt = [&](std::string_view name) {
+    const auto source = std::ranges::find(same->sources, name, &FieldView::name);
+    if (source == same->sources.end() || source->value.empty()) return false;
+    const std::string_view piece = splitter.template_text().substr(
+        static_cast<std::size_t>(source->value.data() - sample.data()), source->value.size());
+    return piece.contains(static_cast<char>(columns::VariableKind::kClock)) ||
+           piece.contains(static_cast<char>(columns::VariableKind::kUuid));
+  };
+  for (const auto& fields : {line->fields, same->fields}) {
+    for (const FieldView& field : fields)
+      CHECK(is_exempt(field.name) || sample_of(line->find(field.name)) == same->find(field.name));
+  }
 }
 
 }  // namespace lignum::fuzz

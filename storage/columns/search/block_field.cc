@@ -128,19 +128,15 @@ TemplatePiece piece_between(const Template& whole, std::size_t begin, std::size_
           .skipped = static_cast<std::uint32_t>(variable_at(begin) - whole.variables.begin())};
 }
 
-TemplatePiece selected_piece(const Template& whole, std::string_view name,
-                             query::PairSelector find) {
+std::string sample_line(const Template& whole) {
   std::string sample(whole.text);
   for (const Template::Variable& variable : whole.variables) sample[variable.position] = '0';
-  const std::string_view part = find(sample, name);
-  if (part.empty()) return {};
-  const auto begin = static_cast<std::size_t>(part.data() - sample.data());
-  return piece_between(whole, begin, begin + part.size());
+  return sample;
 }
 
-std::string_view format_value(std::string_view sample, std::string_view name) {
-  const auto line = storage::parse_line_format(sample);
-  return line ? line->find(name) : std::string_view();
+bool hides_punctuation(char placeholder) {
+  return placeholder == static_cast<char>(VariableKind::kClock) ||
+         placeholder == static_cast<char>(VariableKind::kUuid);
 }
 
 TemplatePiece piece_with_pairs(const Template& whole, std::string_view name) {
@@ -249,20 +245,32 @@ FieldPiece piece_with_field(const Template& whole, std::string_view name,
   const FieldPiece all{.piece = TemplatePiece::of(whole)};
   if (text.starts_with(static_cast<char>(VariableKind::kVerbatim)) || text.contains('\x1b'))
     return all;
-  if (find != nullptr) return {.piece = selected_piece(whole, name, find)};
+  const std::string sample = sample_line(whole);
+  const auto piece_of = [&](std::string_view part) {
+    if (part.empty()) return TemplatePiece();
+    const auto begin = static_cast<std::size_t>(part.data() - sample.data());
+    return piece_between(whole, begin, begin + part.size());
+  };
+  if (find != nullptr) return {.piece = piece_of(find(sample, name))};
   // Keys of CEF such as cs1 are variables, so its templates do not show where a value ends.
   if (text.contains(storage::kCefMarker)) return all;
-  const auto has_marker = [markers = storage::format_markers(name)](std::string_view part) {
-    return std::ranges::any_of(markers,
-                               [part](std::string_view marker) { return part.contains(marker); });
-  };
-  if (has_marker(text)) {
-    const TemplatePiece value = selected_piece(whole, name, format_value);
-    if (!value.text.empty()) return {.piece = value, .is_value = true};
+  const auto line = storage::parse_line_format(sample);
+  if (line) {
+    for (const FieldView& source : line->sources) {
+      if (source.name == name &&
+          std::ranges::any_of(piece_of(source.value).text, hides_punctuation))
+        return all;
+    }
+    if (const std::string_view value = line->find(name); !value.empty())
+      return {.piece = piece_of(value), .is_value = true};
   }
   const TemplatePiece pairs = piece_with_pairs(whole, name);
-  // Without the text before them, the pairs could pass for a line in a known format.
-  return has_marker(pairs.text) ? all : FieldPiece{.piece = pairs};
+  if (pairs.text.empty()) return {.piece = pairs};
+  // Without the rest of the line, a hidden pair would count, and the pairs could pass for a line in
+  // a known format.
+  if (line && (pairs.begin < line->opaque_end || line->hides_pair(name, pairs.begin))) return all;
+  const std::string_view alone = std::string_view(sample).substr(pairs.begin, pairs.text.size());
+  return storage::parse_line_format(alone) ? all : FieldPiece{.piece = pairs};
 }
 
 }  // namespace lignum::columns

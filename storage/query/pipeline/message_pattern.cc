@@ -35,7 +35,7 @@ constexpr char kWildcard = '\xfe';
 // A last token that stands for the rest of the message.
 constexpr char kRest = '\xfd';
 // Begins a first token that has the status of a request. Templates with different first tokens
-// never share a pattern.
+// never share a pattern. The token ends with kAdjacent if the line has the status first.
 constexpr char kStatus = '\xfc';
 
 // RE2's \s.
@@ -327,14 +327,15 @@ std::string message_template(std::string_view message) {
 LineTemplate line_template(std::string_view line) {
   constexpr std::size_t kStatusBytes = 3;
   const auto formatted = storage::parse_line_format(line);
-  if (formatted && formatted->format == storage::LineFormat::kAccess) {
+  if (formatted && formatted->is_request()) {
+    const bool is_haproxy = formatted->format == storage::LineFormat::kHaproxy;
     const std::string_view status = formatted->find("status");
     const std::string_view path = formatted->find("path");
     const std::string_view method = formatted->find("method");
     if (method.empty() || path.empty() || status.size() != kStatusBytes ||
-        !parse_integer<unsigned>(status))
+        !parse_integer<unsigned>(status) || (!is_haproxy && formatted->find("protocol").empty()))
       return {.encoded = message_template(line), .is_request = true};
-    return {.encoded = kStatus + std::string(status) + kSpaced +
+    return {.encoded = kStatus + std::string(status) + (is_haproxy ? kAdjacent : kSpaced) +
                        message_template({method.begin(), path.end()}),
             .is_request = true};
   }
@@ -399,6 +400,10 @@ std::string PatternClusterer::regex(std::size_t pattern, bool has_header) const 
   const std::string_view status = take_status(encoded);
   const bool continues = encoded.contains(kRest);
   // Without the flag, a query would ignore case if the pattern has no capital letter.
+  if (!status.empty() && patterns_.at(pattern)[status.size() + 1] == kAdjacent) {
+    return fmt::format(R"((?-i)^.*\] \S+ \S+ \S+ {} .* \x22{}{})", regex_of_tokens(status),
+                       regex_of_tokens(encoded), continues ? "" : R"([?\s\x22])");
+  }
   if (!status.empty()) {
     // The status follows the quote that ends the request; ingress-nginx writes a length after a
     // later one. A long template may end between a backslash and its quote.

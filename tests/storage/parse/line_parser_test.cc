@@ -69,8 +69,15 @@ TEST_F(LineParserTest, WebServersAndProxies) {
       {"[2026-12-19 10:00:06 +0000] [7] [INFO] Booting worker with pid: 7", "info",
        "2026-12-19T10:00:06Z"},
       {"INFO:     127.0.0.1:50000 - \"GET / HTTP/1.1\" 200 OK", "info", ""},
-      {"[19/Dec/2026 10:00:07] \"GET /admin/ HTTP/1.1\" 302 0", "", "2026-12-19T10:00:07Z"},
+      {"[19/Dec/2026 10:00:07] \"GET /admin/ HTTP/1.1\" 302 0", "info", "2026-12-19T10:00:07Z"},
+      {R"(2026-12-19 10:00:08,000 - ERROR - bad: ::1 - - [1/Dec] "GET / HTTP/1.1" 200 5)", "error",
+       "2026-12-19T10:00:08Z"},
   });
+}
+
+TEST_F(LineParserTest, StartOfASentenceIsNotAZone) {
+  check({{"2026-12-19 10:00:00 -10 degrees", "", "2026-12-19T10:00:00Z"},
+         {"2026-12-19 10:00:00 CAT scan done", "", "2026-12-19T10:00:00Z"}});
 }
 
 TEST_F(LineParserTest, Databases) {

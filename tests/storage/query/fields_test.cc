@@ -83,7 +83,7 @@ TEST(LineFormats, SpringBootHasThreadAndLoggerInEveryVersion) {
   }
 }
 
-TEST(LineFormats, PostgresHasTheSessionOnlyWithDebiansPrefix) {
+TEST(LineFormats, PostgresHasTheSessionIfItsPrefixDoes) {
   EXPECT_EQ(listed_fields("2026-11-23 10:00:00.123 UTC [42] a@b.c@shop STATEMENT:  WHERE user=7"),
             "pid=42;user=a@b.c;database=shop;");
   EXPECT_EQ(listed_fields("2026-11-23 10:00:00.123 +03 [42] LOG:  ready"), "pid=42;");
@@ -92,7 +92,9 @@ TEST(LineFormats, PostgresHasTheSessionOnlyWithDebiansPrefix) {
 
 TEST(LineFormats, SimilarLinesArePlainText) {
   for (const std::string_view line :
-       {R"(::1 - - [23/Nov/2026:10:00:00 +0000] "GET / HTTP/1.1" 200)",
+       {R"(10:00:00 ERROR cannot parse ::1 - - [23/Nov/2026] "GET / HTTP/1.1" 200 5)",
+        R"(2026-11-23 10:00:00,123 - a - ERROR - x: ::1 - - [23/Nov/2026] "GET / HTTP/1.1" 200 5)",
+        "2026-11-23 10:00:00 [42] WARN query failed: ERROR:  x",
         R"(copied the file [1 of 2] "a.txt" 200 5)", "CEF:0|Acme|Wall",
         R"(got " CEF:0|a|b|c|d|e|f|")", "2026-11-23 10:00:00 INFO 1 --- [main] no logger here : x",
         "2026-11-23 10:00:00 [42] ERROR: x"}) {

@@ -139,6 +139,18 @@ TEST(PatternsStage, ReducesRequestToMethodPathAndStatus) {
   expect_exact_queries(with_messages(lines));
 }
 
+TEST(PatternsStage, QueryFindsAStatusBeforeTheRequest) {
+  std::vector<std::string> lines;
+  for (const char* result : {"200 503", "200 7", "503 200"}) {
+    lines.push_back(fmt::format(
+        R"(::1:80 [23/Nov/2026:10:00:00.1] w w/s 0/0 {} - - ---- 1/1 0/0 "GET /a HTTP/1.1")",
+        result));
+  }
+  EXPECT_THAT(patterns_of(lines), ElementsAre("2|GET /a 200", "1|GET /a 503"));
+  lines.emplace_back(R"(::1 - - [23/Nov/2026:10:00:00] "GET /a HTTP/1.1" 200 5)");
+  expect_exact_queries(with_messages(lines));
+}
+
 TEST(PatternsStage, QueryDoesNotTakeALaterNumberForTheStatus) {
   expect_exact_queries(with_messages(
       {R"(::1 - - [23/Nov/2026:10:00:00] "GET /a HTTP/1.1" 200 5 "-" "curl" 404 0.005 [web] [])",
