@@ -29,6 +29,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
+#include "storage/parse/line_parser.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::cli {
@@ -254,7 +255,8 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
   // line takes precedence.
   const bool is_default =
       priority == Level::kInfo && record.level && !source_of_line(entry).empty();
-  if (priority && !is_default) record.level = priority;
+  if (priority && !is_default)
+    record.level = storage::level_with_status(*priority, entry.value("MESSAGE"));
   if (!record.level) record.level = options.input.level;
   record.time = time_of(entry);
   add_fields(source_of(entry), options.input, record);

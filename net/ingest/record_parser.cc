@@ -95,7 +95,8 @@ Result<std::string_view> strip_priority(std::string_view item, Record& record) {
     const char* const last = item.data() + end;
     const auto [rest, error] = std::from_chars(item.data() + 1, last, priority);
     if (error == std::errc{} && rest == last && priority <= kPriorityMax) {
-      record.level = level_from_syslog(static_cast<std::uint8_t>(priority % 8));
+      record.level = storage::level_with_status(
+          level_from_syslog(static_cast<std::uint8_t>(priority % 8)), item);
       record.fields.push_back({.name = "facility", .value = std::to_string(priority / 8)});
       return item.substr(end + 1);
     }

@@ -24,6 +24,7 @@
 #include "raft/base/time.h"
 #include "server/syslog/event_time.h"
 #include "storage/format/level.h"
+#include "storage/parse/line_parser.h"
 #include "storage/parse/trace_kind.h"
 #include "storage/text/encoding.h"
 #include "storage/text/time_parser.h"
@@ -653,7 +654,8 @@ Record parse_message(std::string_view message, const ParseOptions& options) {
   add("msgid", parts.msgid);
   record.level = parts.level;
   if (priority) {
-    record.level = level_from_syslog(static_cast<std::uint8_t>(*priority % kSeverities));
+    record.level = storage::level_with_status(
+        level_from_syslog(static_cast<std::uint8_t>(*priority % kSeverities)), parts.text);
     add("facility", kFacilityNames.at(*priority / kSeverities));
   }
   if (!record.level &&
