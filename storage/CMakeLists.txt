@@ -159,6 +159,7 @@ lignum_library(lignum_query
     query/capture_pattern.cc
     query/condition.cc
     query/count_aggregation.cc
+    query/exact_matching.cc
     query/exec/aggregator.cc
     query/exec/count_sink.cc
     query/exec/distinct_sketch.cc

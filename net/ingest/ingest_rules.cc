@@ -52,7 +52,7 @@ Result<void> check_rule_form(const query::Pipeline& pipeline, bool drop) {
 }
 
 Result<IngestRules::Rule> compile_rule(const IngestRule& definition) {
-  TRY_ASSIGN(pipeline, query::Pipeline::parse(definition.query));
+  TRY_ASSIGN(pipeline, query::Pipeline::parse_rule(definition.query));
   TRY(check_rule_form(pipeline, definition.drop));
   IngestRules::Rule rule{.definition = definition, .pipeline = std::move(pipeline)};
   for (const query::StageSpec& stage : rule.pipeline.stages()) {
@@ -96,7 +96,7 @@ bool IngestRule::applies_to(std::string_view stream) const {
 }
 
 Result<void> check_ingest_rule(std::string_view query, bool drop) {
-  TRY_ASSIGN(pipeline, query::Pipeline::parse(query));
+  TRY_ASSIGN(pipeline, query::Pipeline::parse_rule(query));
   return check_rule_form(pipeline, drop);
 }
 

@@ -20,7 +20,6 @@
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
 #include "net/ingest/removed_members.h"
-#include "net/ingest/service_fields.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -30,6 +29,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/condition.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/mask.h"
 #include "storage/query/match_cancellation.h"
@@ -209,30 +209,14 @@ bool has_negated_term(const query::Node& node) {
          std::ranges::any_of(node.children, has_negated_term);
 }
 
-// With kServiceNameAlias, a record has two service names, and the filter may mean either. So either
-// suffices to hide a secret, or to be exempt from a drop.
-bool filter_selects(const IngestRules::Rule& rule, const ReadRecord& view) {
-  const auto& filter = rule.pipeline.filter();
-  const bool matches = filter.matches(view);
-  const bool may_harm =
-      matches ? rule.definition.drop && has_negated_term(filter.root()) : rule.hides();
-  if (!may_harm) return matches;
-  const auto alias = std::ranges::find(view.fields, kServiceNameAlias, &FieldView::name);
-  if (alias == view.fields.end()) return matches;
-  std::vector<FieldView> fields = {{.name = kServiceNameLabel, .value = alias->value}};
-  fields.insert(fields.end(), view.fields.begin(), view.fields.end());
-  ReadRecord guessed = view;
-  guessed.fields = fields;
-  return filter.matches(guessed);
-}
-
 bool rule_matches(const IngestRules::Rule& rule, const ReadRecord& view, FragmentState* fragments) {
-  if (fragments == nullptr) return filter_selects(rule, view);
+  const query::Node& filter = rule.pipeline.filter().root();
+  if (fragments == nullptr) return query::matches_exactly(filter, view);
   // The first fragment may be stored already, so it alone decides whether the line is dropped.
   if (rule.definition.drop && fragments->has_begun) return false;
   // A fragment cannot show that the line lacks something. Truncated JSON has no fields at all.
-  if (rule.definition.drop && has_negated_term(rule.pipeline.filter().root())) return false;
-  if (filter_selects(rule, view)) fragments->matched.insert(rule.definition.name);
+  if (rule.definition.drop && has_negated_term(filter)) return false;
+  if (query::matches_exactly(filter, view)) fragments->matched.insert(rule.definition.name);
   return fragments->matched.contains(rule.definition.name);
 }
 

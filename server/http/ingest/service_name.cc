@@ -12,7 +12,6 @@
 
 #include "net/client/client.h"
 #include "net/ingest/record_builder.h"
-#include "net/ingest/service_fields.h"
 #include "storage/format/record_batch.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
@@ -24,8 +23,9 @@ namespace lignum::server::http {
 
 namespace {
 
-using ingest::kServiceNameAlias;
-using ingest::kServiceNameLabel;
+constexpr std::string_view kServiceNameLabel = "service_name";
+// For a line that has a service_name of its own. LogQL spells this name as the same label.
+constexpr std::string_view kServiceNameAlias = "service-name";
 
 constexpr std::string_view kUnknownService = "unknown_service";
 // Loki refuses longer labels. Every part of a long record repeats the copy.

@@ -27,6 +27,7 @@
 #include "storage/parse/level_parser.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/decimal_sum.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
@@ -84,12 +85,14 @@ class AssigningMap final : public RecordMap {
 
   Result<void> change(Row row, ReadRecord& record, Arena& arena) override {
     const RowText text = value(row);
+    if (rename_ != nullptr)
+      source_ = stage().is_in_rule ? name_in_record(rename_->source, record) : rename_->source;
     std::vector<FieldView> assigned;
     if (text && target_ == kTimeName) set_time(*text, record);
     if (text && (target_ != kTimeName || is_table())) assigned = new_fields(*text, record);
     // The old cell may not have the type of the column that replaces it.
     if (is_table() && set_ == nullptr) TRY(remove(target_, record, arena));
-    if (rename_ != nullptr && (text || is_table())) TRY(remove(rename_->source, record, arena));
+    if (rename_ != nullptr && (text || is_table())) TRY(remove(source_, record, arena));
     if (text && is_msg(target_)) {
       TRY_ASSIGN(line, line_with_message(record, *text, arena));
       assigned.front().value = line;
@@ -250,7 +253,7 @@ class AssigningMap final : public RecordMap {
                                                   const ReadRecord& record) const {
     std::vector<FieldView> fields;
     for (const FieldView& field : record.fields) {
-      if (rename_ != nullptr && field.name == rename_->source && !is_parsed())
+      if (rename_ != nullptr && field.name == source_ && !is_parsed())
         fields.push_back({.name = target_, .value = field.value, .null_value = field.null_value});
     }
     // The message and the key come before the fields of the same name.
@@ -279,6 +282,8 @@ class AssigningMap final : public RecordMap {
   const RenameSpec* const rename_;
   const MathSpec* const math_;
   const std::string& target_;
+  // The field that the running change() renames.
+  std::string source_;
   Tally total_;
   // These describe the last apply().
   Selection rows_;

@@ -18,6 +18,7 @@
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/count_aggregation.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
 #include "storage/query/exec/state_codec.h"
@@ -72,19 +73,32 @@ std::vector<std::string> queried_names(const std::optional<Query>& query) {
   return names;
 }
 
-FieldReader::FieldReader(std::vector<std::string> names, const Columns& input)
-    : names_(std::move(names)), is_table_(!input.empty()), seen_(names_.size()) {}
+FieldReader::FieldReader(std::vector<std::string> names, const StageSpec& stage)
+    : names_(std::move(names)),
+      is_table_(!stage.input.empty()),
+      is_in_rule_(stage.is_in_rule),
+      seen_(names_.size()) {}
+
+Result<std::string_view> FieldReader::name_in(RowBlock& block, std::size_t field,
+                                              Selection rows) const {
+  if (!is_in_rule_ || is_record_attribute(names_[field])) return names_[field];
+  CHECK(rows.size() == 1);
+  TRY_ASSIGN(record, block.record(rows.front()));
+  return block.arena().copy(name_in_record(names_[field], record));
+}
 
 Result<Vector> FieldReader::text(RowBlock& block, std::size_t field, Selection rows) {
   if (is_table_) return block.text(names_[field], rows);
-  TRY_ASSIGN(values, stage_text(block, names_[field], rows));
+  TRY_ASSIGN(name, name_in(block, field, rows));
+  TRY_ASSIGN(values, stage_text(block, name, rows));
   note(field, rows, values.entries.size() > 1);
   return values;
 }
 
 Result<NumberVector> FieldReader::numbers(RowBlock& block, std::size_t field, Selection rows) {
   if (is_table_) return block.numbers(names_[field], rows);
-  TRY_ASSIGN(values, stage_numbers(block, names_[field], rows));
+  TRY_ASSIGN(name, name_in(block, field, rows));
+  TRY_ASSIGN(values, stage_numbers(block, name, rows));
   const auto is_present = [](NumberVector::Kind kind) {
     return kind != NumberVector::Kind::kAbsent;
   };
@@ -111,6 +125,11 @@ Result<NumberVector> FieldReader::numbers(RowBlock& block, std::size_t field, Se
 }
 
 Result<Selection> FieldReader::filter(RowBlock& block, const Query& query, Selection rows) {
+  if (is_in_rule_) {
+    CHECK(rows.size() == 1);
+    TRY_ASSIGN(record, block.record(rows.front()));
+    return matches_exactly(query.root(), record) ? rows : Selection();
+  }
   TRY_ASSIGN(found, block.filter(query.root(), rows));
   TRY(check_work(rows.size()));
   for (std::size_t i = 0; i < names_.size(); ++i) {

@@ -34,8 +34,8 @@ using Cells = std::vector<std::optional<std::string>>;
 // Reads the same fields from many blocks, and remembers which of them occurred. Used by one thread.
 class FieldReader {
  public:
-  // `input` describes the rows.
-  FieldReader(std::vector<std::string> names, const Columns& input);
+  // The rows are the input of `stage`.
+  FieldReader(std::vector<std::string> names, const StageSpec& stage);
 
   // Return the values of the field with this index in `names`, as a stage sees them.
   [[nodiscard]] Result<Vector> text(RowBlock& block, std::size_t field, Selection rows);
@@ -60,8 +60,13 @@ class FieldReader {
   void note(std::size_t field, Selection rows, bool occurs);
 
  private:
+  // In an ingest rule, returns name_in_record() for its one row.
+  [[nodiscard]] Result<std::string_view> name_in(RowBlock& block, std::size_t field,
+                                                 Selection rows) const;
+
   std::vector<std::string> names_;
   bool is_table_;
+  bool is_in_rule_;
   bool has_read_ = false;
   std::vector<bool> seen_;
 };

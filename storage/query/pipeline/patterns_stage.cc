@@ -109,11 +109,10 @@ std::optional<Level> level_in_tag(std::int64_t tag) {
 class PatternsStage final : public Collector {
  public:
   PatternsStage(const StageSpec& stage, const PipelineOptions& options)
-      : stage_(stage),
-        source_(std::get<PatternsSpec>(stage.operation).source),
+      : source_(std::get<PatternsSpec>(stage.operation).source),
         interval_(std::get<PatternsSpec>(stage.operation).interval),
         bytes_max_(options.bytes_max),
-        reader_({source_}, stage.input),
+        reader_({source_}, stage),
         builder_(stage.output) {}
 
   Result<void> add(RowBlock& block, Selection rows, std::size_t bytes_max) override {
@@ -313,7 +312,6 @@ class PatternsStage final : public Collector {
     return fmt::format(R"({}:~"{}")", query::quoted(source_), regex);
   }
 
-  const StageSpec& stage_;
   const std::string& source_;
   const std::optional<Duration> interval_;
   const std::size_t bytes_max_;

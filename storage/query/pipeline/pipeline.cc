@@ -64,6 +64,15 @@ Result<Pipeline> Pipeline::parse(std::string_view text) {
   return Pipeline(std::move(filter), std::move(stages), stage_text);
 }
 
+Result<Pipeline> Pipeline::parse_rule(std::string_view text) {
+  TRY_ASSIGN(rule, parse(text));
+  for (StageSpec& stage : std::exchange(rule.stages_, {})) {
+    stage.is_in_rule = true;
+    rule.stages_.push_back(stage);
+  }
+  return rule;
+}
+
 std::size_t Pipeline::memory_bound(std::string_view text) {
   text = text.substr(0, Query::kBytesMax);
   const auto count = [text](char c) {

@@ -30,6 +30,10 @@ class Pipeline {
   // Accepts every query of Query::parse(), followed by any number of stages. kInvalidArgument gives
   // the position of a syntax error and an example.
   [[nodiscard]] static Result<Pipeline> parse(std::string_view text);
+  // Like parse(), for an ingest rule, whose result is stored instead of its input. Names and
+  // conditions follow exact_matching.h, a parser loses no text and replaces no field, and
+  // `fields -NAME` also masks the values of that name within the remaining texts.
+  [[nodiscard]] static Result<Pipeline> parse_rule(std::string_view text);
   // Returns the byte position of the '|' before the first stage, or text.size() if there is none.
   // Validates only the filter, with the errors of parse().
   [[nodiscard]] static Result<std::size_t> find_stages(std::string_view text);

@@ -110,7 +110,9 @@ class DropFieldsMap final : public RecordMap {
   Result<void> change(Row /*row*/, ReadRecord& record, Arena& arena) override {
     TRY(check_work(record.fields.size_bytes() * spec_.names.size()));
     TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size()));
-    const auto stays = [this](const FieldView& field) { return !drops(field.name); };
+    const auto stays = [this](const FieldView& field) {
+      return !drops(field.name) && !(stage().is_in_rule && drops(label_name(field.name)));
+    };
     record.fields = {fields.begin(),
                      std::ranges::copy_if(record.fields, fields.begin(), stays).out};
     if (drops_line_) record.value = {};

@@ -51,7 +51,7 @@ class RowOperator {
  protected:
   // The report mentions those of `needed` that no record has had.
   RowOperator(const StageSpec& stage, std::vector<std::string> needed)
-      : stage_(stage), reader_(std::move(needed), stage.input) {}
+      : stage_(stage), reader_(std::move(needed), stage) {}
 
   [[nodiscard]] const StageSpec& stage() const { return stage_; }
   [[nodiscard]] FieldReader& reader() { return reader_; }

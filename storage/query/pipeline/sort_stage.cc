@@ -213,7 +213,7 @@ class SortStage final : public Collector {
         rows_max_(spec_.limit.value_or(SortSpec::kDefaultRows)),
         bytes_max_(options.bytes_max),
         is_table_(!stage.input.empty()),
-        reader_(key_names(), stage.input) {}
+        reader_(key_names(), stage) {}
 
   Result<void> add(RowBlock& block, Selection rows, std::size_t bytes_max) override {
     if (rows.empty()) return {};

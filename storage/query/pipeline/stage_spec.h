@@ -198,6 +198,8 @@ struct StageSpec {
   FeatureLevel feature_level = kFirstFeatureLevel;
   // The byte position of its '|' in the text that was parsed.
   std::size_t position = 0;
+  // The stage comes from Pipeline::parse_rule(), and receives one record at a time.
+  bool is_in_rule = false;
 
   // True if the stage returns nothing until its input has ended.
   [[nodiscard]] bool collects() const {

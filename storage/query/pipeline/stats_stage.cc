@@ -82,7 +82,7 @@ std::size_t index_of_field(const std::vector<AggregatedField>& fields, const Agg
   return static_cast<std::size_t>(std::ranges::find_if(fields, serves) - fields.begin());
 }
 
-std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec, const Columns& input) {
+std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec, const StageSpec& stage) {
   using enum Aggregate::Function;
   std::vector<AggregatedField> fields;
   for (const Aggregate& aggregate : spec.aggregates) {
@@ -91,7 +91,7 @@ std::vector<AggregatedField> aggregated_fields(const StatsSpec& spec, const Colu
     if (index == fields.size()) {
       fields.push_back({.call = &aggregate,
                         .operand = operand_of(aggregate),
-                        .condition_reader = FieldReader(queried_names(aggregate.condition), input),
+                        .condition_reader = FieldReader(queried_names(aggregate.condition), stage),
                         .measure = {.edge = edge_of(aggregate)}});
     }
     Aggregator::Measure& measure = fields[index].measure;
@@ -147,8 +147,8 @@ class StatsStage final : public Collector {
         bytes_max_(options.bytes_max),
         resolution_(options.resolution),
         buckets_(spec_.interval.value_or(Duration::zero()), options.zone),
-        fields_(aggregated_fields(spec_, stage.input)),
-        reader_(names_to_read(), stage.input),
+        fields_(aggregated_fields(spec_, stage)),
+        reader_(names_to_read(), stage),
         groups_(make_aggregator(spec_, fields_)),
         builder_(stage.output) {}
 

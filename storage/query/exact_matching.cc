@@ -1,0 +1,79 @@
+#include "storage/query/exact_matching.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/query/matching.h"
+
+namespace lignum::query {
+
+namespace {
+
+// Stored fields come before the members of the message.
+std::optional<std::string> name_with_label(std::string_view label, const ReadRecord& record) {
+  std::optional<std::string> found;
+  if (!label.contains('_')) return found;
+  each_value(record, [&](std::string_view name, std::string_view /*value*/) {
+    // A character has up to four bytes. Longer names, which can be huge, need no conversion.
+    const bool may_fit = name.size() + 1 >= label.size() && name.size() <= 4 * label.size();
+    if (!found && may_fit && label_name(name) == label) found = name;
+  });
+  return found;
+}
+
+// Returns the value of a label that LogQL derives from the record if no field has its name.
+std::optional<std::string_view> derived_label(std::string_view label, const ReadRecord& record) {
+  if (label == "stream") return record.stream;
+  if (label == "detected_level") return record.level ? level_name(*record.level) : "unknown";
+  return std::nullopt;
+}
+
+bool field_matches(const std::string& name, const Condition& condition, const ReadRecord& record) {
+  const Node comparison{.kind = Node::Kind::kField, .name = name, .condition = condition};
+  if (name == "msg" || name == "message" || name == kLineName) return matches(comparison, record);
+  ReadRecord stored = record;
+  stored.value = {};
+  if (value_of(name, stored)) return matches(comparison, stored);
+  if (matches(comparison, record)) return true;
+  if (const auto derived = derived_label(name, record)) return condition.holds(*derived);
+  const std::optional<std::string> other = name_with_label(name, record);
+  return other && *other != name && field_matches(*other, condition, record);
+}
+
+}  // namespace
+
+bool matches_exactly(const Node& node, const ReadRecord& record) {
+  const auto holds = [&record](const Node& child) { return matches_exactly(child, record); };
+  switch (node.kind) {
+    case Node::Kind::kAll:
+      return std::ranges::all_of(node.children, holds);
+    case Node::Kind::kAny:
+      return std::ranges::any_of(node.children, holds);
+    case Node::Kind::kNot:
+      return !holds(node.children.front());
+    case Node::Kind::kField:
+      return field_matches(node.name, node.condition, record);
+    case Node::Kind::kText:
+      // The parser adds a search for a pair as the fallback of `level=error` and `path: /healthz`.
+      if (node.condition.matches_escaped_text() && !node.condition.is_substring_search())
+        return false;
+      break;
+    case Node::Kind::kLevels:
+    case Node::Kind::kTime:
+      break;
+  }
+  return matches(node, record);
+}
+
+std::string name_in_record(std::string_view name, const ReadRecord& record) {
+  if (!name.contains('_') || value_of(name, record)) return std::string(name);
+  return name_with_label(name, record).value_or(std::string(name));
+}
+
+}  // namespace lignum::query

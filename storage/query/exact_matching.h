@@ -1,0 +1,27 @@
+#pragma once
+
+// Evaluates a query for an ingest rule. A search matches generously, because its reader can ignore
+// a line too many. What a rule drops or changes cannot be recovered, so it compares only fields.
+// The functions are pure.
+
+#include <string>
+#include <string_view>
+
+#include "storage/format/decoded_record.h"
+#include "storage/query/condition.h"
+
+namespace lignum::query {
+
+// Like matches() of matching.h, with three differences:
+//
+// - A comparison such as path=/healthz never falls back to the text "/admin?path=/healthz".
+// - A stored field hides the member of the same name in a JSON message. A line that mentions
+//   another namespace is thus not taken for one from that namespace.
+// - A name may be spelled as the label that Grafana shows: k8s_pod_name for k8s.pod.name.
+[[nodiscard]] bool matches_exactly(const Node& node, const ReadRecord& record);
+
+// Returns `name`, unless the record lacks it and has a field or member whose label it is. The
+// result is then the name of the first such value.
+[[nodiscard]] std::string name_in_record(std::string_view name, const ReadRecord& record);
+
+}  // namespace lignum::query
