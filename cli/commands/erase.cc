@@ -137,6 +137,8 @@ class ErasePass {
   [[nodiscard]] std::uint64_t matches() const { return matches_; }
   [[nodiscard]] std::uint64_t shown() const { return shown_; }
   [[nodiscard]] std::uint64_t erased() const { return erased_; }
+  // The matches that are not EraseMatch::is_exact.
+  [[nodiscard]] std::uint64_t text_matches() const { return text_matches_; }
   // Set if matching records may remain. The reasons have been printed.
   [[nodiscard]] std::optional<Errc> failure() const { return failure_; }
   // True if one of those reasons may be gone in another run.
@@ -185,19 +187,21 @@ class ErasePass {
                      records_text(unerasable_), stream_)});
   }
 
-  void on_match(std::span<const EraseTarget> targets, const std::function<std::string()>& show) {
+  void on_match(const EraseMatch& match) {
+    const std::span<const EraseTarget> targets = match.targets;
     if (compacted_.contains(stream_)) {
       unerasable_ += targets.size();
       return;
     }
     matches_ += targets.size();
+    if (!match.is_exact) text_matches_ += targets.size();
     if (mode_ == Mode::kErase) {
       for (const EraseTarget& each : targets) pending_[each.shard].push_back(each.position);
       pending_count_ += targets.size();
       if (pending_count_ >= kPendingErasuresMax) flush();
     } else if (shown_ < kExamplesMax) {
       shown_ += targets.size();
-      session_.terminal.data(show());
+      session_.terminal.data(match.show());
     }
   }
 
@@ -259,6 +263,7 @@ class ErasePass {
   std::map<ShardNumber, std::vector<RecordPosition>> pending_;
   std::size_t pending_count_ = 0;
   std::uint64_t matches_ = 0;
+  std::uint64_t text_matches_ = 0;
   std::uint64_t shown_ = 0;
   std::uint64_t erased_ = 0;
   std::optional<Errc> failure_;
@@ -317,6 +322,13 @@ Outcome run_erase(Session& session, const EraseOptions& options) {
   if (preview.matches() > preview.shown()) {
     session.terminal.status(
         fmt::format("-- only the first {} records are shown --", preview.shown()));
+  }
+  if (preview.text_matches() > 0) {
+    session.terminal.notice(fmt::format(
+        "-- {} of the {} {} only as text, not by a field; to compare only the field, quote its "
+        "name, as in --query '\"id\"=7' --",
+        grouped(preview.text_matches()), records_text(preview.matches()),
+        preview.text_matches() == 1 ? "matches" : "match"));
   }
   const std::string streams = fmt::format("{}", fmt::join(options.records.streams, " "));
   // The second search may get further than one that has failed.

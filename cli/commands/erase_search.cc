@@ -25,6 +25,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/condition.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/json_normalization.h"
 #include "storage/query/matching.h"
 #include "storage/query/query.h"
@@ -124,6 +125,7 @@ class PartJoiner {
     if (mark.is_last) split.count = mark.ordinal;
     split.selected =
         split.selected || (in_range && holds_with_terms(search_.wanted.root(), content.terms));
+    split.is_exact = split.is_exact || query::matches_exactly(search_.wanted.root(), record);
     const std::size_t bytes =
         kOverheadBytes + id.size() + content.edges.size() + kTermBytes * content.terms.size();
     split.bytes += bytes;
@@ -163,6 +165,7 @@ class PartJoiner {
     std::size_t bytes = 0;
     // A part is in the range, and matches the query by itself.
     bool selected = false;
+    bool is_exact = false;
 
     [[nodiscard]] bool is_complete() const {
       return count > 0 && contents.size() == count && contents.rbegin()->first == count;
@@ -197,14 +200,15 @@ class PartJoiner {
     if (!holds_with_terms(search_.wanted.root(), terms)) return;
     if (!split.is_complete()) ++incomplete_;
     if (search_.text && !part_has_text && !contains_in_any_form(joined, *search_.text)) return;
-    search_.on_match(split.parts, [&] {
+    const auto show = [&] {
       const EraseTarget& first = split.parts.front();
       const std::string_view start = split.contents.begin()->second.edges;
       return fmt::format("{}/{} from offset {}, in {} parts: {}...\n",
                          search_.where.streams.front(), first.shard.value(),
                          first.position.offset.value(), split.parts.size(),
                          visible(start.substr(0, utf8_boundary(start, kShownBytes))));
-    });
+    };
+    search_.on_match({.targets = split.parts, .is_exact = split.is_exact, .show = show});
   }
 
   const EraseSearch& search_;
@@ -292,7 +296,9 @@ Result<void> search_to_erase(Session& session, const EraseSearch& search) {
       auto& range = parts.try_emplace(record.shard, target.position, target.position).first->second;
       range.second = target.position;
     } else {
-      search.on_match({&target, 1}, [&] { return print_record(record, print); });
+      search.on_match({.targets = {&target, 1},
+                       .is_exact = query::matches_exactly(search.wanted.root(), record),
+                       .show = [&] { return print_record(record, print); }});
     }
   }));
   if (parts.empty() || session.interrupted.load()) return {};

@@ -23,15 +23,22 @@ struct EraseTarget {
   RecordPosition position;
 };
 
+// A record, or the parts of a split record.
+struct EraseMatch {
+  std::span<const EraseTarget> targets;
+  // False if the record lacks a field that the query compares, and only mentions it in its text.
+  bool is_exact = true;
+  // Returns the line for the preview.
+  std::function<std::string()> show;
+};
+
 struct EraseSearch {
   // One stream or shard and the range to read, without a filter.
   TailOptions where;
   const query::Query& wanted;
   // If set, a record must also contain these bytes.
   const std::optional<std::string>& text;
-  // Receives a record, or the parts of a split record. `show` returns its line for the preview.
-  std::function<void(std::span<const EraseTarget>, const std::function<std::string()>& show)>
-      on_match;
+  std::function<void(const EraseMatch&)> on_match;
   std::function<void(const Gap&)> on_gap;
 };
 
