@@ -356,7 +356,8 @@ ReadRecord RuleRunner::view_of(const Record& record, const Options& options) {
           .key = record.key.transform([](const auto& key) { return Bytes(key); }),
           .value = record.value,
           .level = record.level,
-          .fields = fields_};
+          .fields = fields_,
+          .origin = record.origin};
 }
 
 Result<Record> RuleRunner::run_stages(std::size_t rule, const ReadRecord& view,
@@ -382,7 +383,8 @@ Result<Record> RuleRunner::run_stages(std::size_t rule, const ReadRecord& view,
   Record result{.time = row->event_time == view.event_time ? record.time : row->event_time,
                 .key = key_after(rules_->all()[rule], record, options),
                 .value = {row->value.begin(), row->value.end()},
-                .level = row->level};
+                .level = row->level,
+                .origin = std::string(row->origin)};
   result.fields.reserve(row->fields.size() + record.fields.size() - view.fields.size());
   for (const FieldView& field : row->fields) {
     // A parser has found a level that it does not know. The name is reserved in a stored record.

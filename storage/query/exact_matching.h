@@ -12,6 +12,9 @@
 
 namespace lignum::query {
 
+// A parser in a rule appends this to a name that the record already uses, as LogQL's parsers do.
+inline constexpr std::string_view kExtractedSuffix = "_extracted";
+
 // Like matches() of matching.h, with three differences:
 //
 // - A comparison such as path=/healthz never falls back to the text "/admin?path=/healthz".

@@ -93,6 +93,15 @@ bool any_logfmt_pair(std::string_view message,
   return any_plain_pair(uncolored(message, buffer), accept);
 }
 
+bool has_only_pairs(std::string_view line) {
+  std::string buffer;
+  while (true) {
+    const bool has_line_break = take_while(line, separates_tokens).contains('\n');
+    if (line.empty()) return true;
+    if (has_line_break || !take_pair(line, buffer)) return false;
+  }
+}
+
 bool any_message_field(std::string_view message, FunctionRef<bool(const LogfmtPair&)> accept) {
   if (message.starts_with('{')) return false;
   std::string buffer;

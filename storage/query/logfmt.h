@@ -24,7 +24,10 @@ struct LogfmtPair {
 bool any_logfmt_pair(std::string_view message,
                      const std::function<bool(const LogfmtPair&)>& accept);
 
-// The same for all fields of a message that is not JSON: first those of its format
+// True if any_logfmt_pair() covers every token of a line without colors.
+[[nodiscard]] bool has_only_pairs(std::string_view line);
+
+// Like any_logfmt_pair(), for all fields of a message that is not JSON: first those of its format
 // (storage/parse/line_format.h), and then the pairs with other names.
 bool any_message_field(std::string_view message, FunctionRef<bool(const LogfmtPair&)> accept);
 

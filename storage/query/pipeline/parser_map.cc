@@ -6,6 +6,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -13,10 +15,14 @@
 #include <vector>
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
+#include "storage/format/level.h"
+#include "storage/format/record_origin.h"
+#include "storage/parse/json_members.h"
 #include "storage/parse/line_format.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/row_block.h"
@@ -33,9 +39,29 @@
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::query {
+
+namespace {
+
+// The order of preference is that of storage/parse/field_mapping.cc.
+const FieldView* message_among(std::span<const FieldView> fields) {
+  for (const std::string_view name : {"message", "msg"}) {
+    const auto found = std::ranges::find(fields, name, &FieldView::name);
+    if (found != fields.end() && found->value != "null") return &*found;
+  }
+  return nullptr;
+}
+
+// True if the fields that a parser has found in `text` leave no word of it out.
+bool is_covered(const ParseSpec::Format& format, std::string_view text) {
+  if (std::holds_alternative<ParseSpec::Json>(format)) return strip_left(text).starts_with('{');
+  return std::holds_alternative<ParseSpec::Logfmt>(format) && has_only_pairs(text);
+}
+
+}  // namespace
 
 ParserMap::ParserMap(const StageSpec& stage, const ParseSpec& spec)
     : RecordMap(stage, {spec.source}),
@@ -96,6 +122,7 @@ Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
   if (!text) return {};
   TRY_ASSIGN(output, parse(*text, arena));
   count(row, output);
+  if (stage().is_in_rule && !only_adds()) return merge(output, record, arena);
   if (!only_adds()) return assign(output.fields, record, arena);
   TRY(check_work(output.fields.size() * record.fields.size()));
   TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + output.fields.size()));
@@ -104,6 +131,47 @@ Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
   };
   const auto added = std::ranges::copy(record.fields, fields.begin()).out;
   record.fields = {fields.begin(), std::ranges::copy_if(output.fields, added, is_new).out};
+  return {};
+}
+
+Result<void> ParserMap::merge(const Output& output, ReadRecord& record, Arena& arena) const {
+  const RecordOrigin received = RecordOrigin::decode(record.origin);
+  RecordOrigin origin{.is_level_stated = received.is_level_stated || !received.level.empty(),
+                      .format = std::holds_alternative<ParseSpec::Json>(spec_.format)
+                                    ? RecordOrigin::kJson
+                                    : RecordOrigin::kLogfmt};
+  // A member may replace the line only if all the rest of that line becomes fields.
+  const bool covers_line = output.is_complete && spec_.source == kLineName;
+  const FieldView* const message = covers_line ? message_among(output.fields) : nullptr;
+  std::map<std::string_view, std::string_view> existing;
+  for (const FieldView& field : record.fields) existing.emplace(field.name, field.value);
+  TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + output.fields.size()));
+  auto end = std::ranges::copy(record.fields, fields.begin()).out;
+  for (const FieldView& field : output.fields) {
+    if (&field == message) continue;
+    if (field.name == kLevelName && origin.level.empty()) {
+      const std::optional<Level> level = level_from_name(field.value);
+      if (level && (!origin.is_level_stated || level == record.level)) {
+        record.level = level;
+        origin.level = field.name;
+        origin.level_text = field.value;
+        continue;
+      }
+    }
+    const auto other = existing.find(field.name);
+    if (other != existing.end() && other->second == field.value) continue;
+    const bool is_taken = other != existing.end() || (sets_message(field) && message == nullptr) ||
+                          (field.name == kLevelName && origin.is_level_stated);
+    TRY_ASSIGN(
+        name, is_taken ? arena.copy(std::string(field.name).append(kExtractedSuffix)) : field.name);
+    *end++ = {.name = name, .value = field.value};
+  }
+  record.fields = {fields.begin(), end};
+  if (message == nullptr) return {};
+  record.value = std::as_bytes(std::span(message->value));
+  origin.message = message->name;
+  TRY_ASSIGN(encoded, arena.copy(origin.encode()));
+  record.origin = encoded;
   return {};
 }
 
@@ -130,7 +198,9 @@ Result<ParserMap::Output> ParserMap::parse(std::string_view text, Arena& arena) 
   TRY(check_work(2 * text.size() + found_bytes_));
   if (found_bytes_ == 0) return Output();
   TRY_ASSIGN(fields, copy_to(arena, found_));
-  return Output{.fields = fields, .is_truncated = found_bytes_ > kFoundBytesMax};
+  return Output{.fields = fields,
+                .is_truncated = found_bytes_ > kFoundBytesMax,
+                .is_complete = stage().is_in_rule && is_covered(spec_.format, text)};
 }
 
 bool ParserMap::add(FieldView field) {
@@ -169,7 +239,14 @@ Result<void> ParserMap::find_pairs(std::string_view text, Arena& arena) {
     }
   } else if (const std::size_t begin = text.find('{'); begin != std::string_view::npos) {
     // Many loggers write a time and a level before the object.
-    each_json_scalar(text.substr(begin), visit);
+    text.remove_prefix(begin);
+    if (!stage().is_in_rule) {
+      each_json_scalar(text, visit);
+    } else if (const auto members = storage::checked_members(text)) {
+      // Nested values stay whole, as with `logctl append --json`. Their scalars alone would not
+      // tell which belong to the same element of an array, and would omit an empty one.
+      for (const storage::JsonMember& member : *members) visit(member.name, member.text());
+    }
   }
   return status;
 }

@@ -31,6 +31,8 @@ class ParserMap final : public RecordMap {
   struct Output {
     std::span<const FieldView> fields;
     bool is_truncated = false;
+    // Only in an ingest rule: the text has nothing besides these fields.
+    bool is_complete = false;
   };
 
   ParserMap(const StageSpec& stage, const ParseSpec& spec);
@@ -74,6 +76,8 @@ class ParserMap final : public RecordMap {
   }
   // Defined in parsed_rows.cc.
   Result<std::unique_ptr<RowBlock>> wrap(RowBlock& block, Selection rows) override;
+  // Takes the place of assign() in an ingest rule, where the record must lose nothing.
+  [[nodiscard]] Result<void> merge(const Output& output, ReadRecord& record, Arena& arena) const;
   // These fill found_.
   [[nodiscard]] Result<void> find_pairs(std::string_view text, Arena& arena);
   [[nodiscard]] Result<void> find_groups(const re2::RE2& pattern, std::string_view text,
