@@ -135,7 +135,6 @@ lignum_library(lignum_ingest
     ingest/record_builder.cc
     ingest/record_json.cc
     ingest/ingest_rules.cc
-    ingest/removed_members.cc
     ingest/rule_runner.cc
   PUBLIC lignum_client lignum_parse lignum_pipeline lignum_query lignum_wire Boost::json
   PRIVATE lignum_text fmt::fmt)

@@ -171,6 +171,8 @@ lignum_library(lignum_query
     query/exec/row_block.cc
     query/logfmt.cc
     query/mask.cc
+    query/secret_scanner.cc
+    query/written_pair.cc
     query/match_cancellation.cc
     query/parser.cc
     query/phrase.cc

@@ -44,8 +44,6 @@
 #include "raft/base/time.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record_fields.h"
-#include "storage/query/mask.h"
-#include "storage/query/matching.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -251,7 +249,7 @@ class RuleTrial {
   using RuleOutcome = ingest::RuleRunner::Outcome;
   static constexpr std::size_t kExamplesMax = 10;
 
-  // `fields -NAME` removes only a stored field, and not the text from which it was parsed.
+  // `fields -NAME` cannot recognize a copy of the value that lacks the name.
   void note_leftovers(const ingest::IngestRules::Rule& rule, const ReadRecord& stored,
                       const ReadRecord& result) {
     if (rule.removed.empty()) return;
@@ -265,11 +263,6 @@ class RuleTrial {
         leftovers_.emplace(rule.definition.name, field.name);
       }
     }
-    query::each_value(result, [&](std::string_view name, std::string_view value) {
-      if (rule.removes(name) && !value.empty() && value != query::Mask::kReplacement) {
-        leftovers_.emplace(rule.definition.name, name);
-      }
-    });
   }
 
   [[nodiscard]] std::string line_of(const ReadRecord& record) const {

@@ -59,12 +59,12 @@ class IngestRules {
   struct Rule {
     IngestRule definition;
     query::Pipeline pipeline;
-    // The patterns of its `mask` stages, and the names of its `fields -NAME` stages.
+    // One mask for each stage `mask` or `fields -NAME`, and the names in the latter.
     std::vector<std::shared_ptr<const query::Mask>> masks = {};
     std::vector<query::Condition> removed = {};
 
     // True if the rule keeps a part of a record from being stored, which may be a secret.
-    [[nodiscard]] bool hides() const { return !masks.empty() || !removed.empty(); }
+    [[nodiscard]] bool hides() const { return !masks.empty(); }
     [[nodiscard]] bool removes(std::string_view field) const;
   };
 

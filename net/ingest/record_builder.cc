@@ -212,8 +212,7 @@ Result<RecordBuilder::Taken> RecordBuilder::take_exported(const Item& item,
       return common.name == field.name && common.value == field.value;
     };
     if (field.name == kNanosHeader || std::ranges::any_of(options_.fields, is_same)) continue;
-    field.value =
-        field.value.starts_with('{') ? mask.json(field.value) : mask.field(field.name, field.value);
+    field.value = mask.field(field.name, field.value);
     field.name = mask.text(field.name);
   }
   return taken;

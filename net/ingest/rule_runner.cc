@@ -19,7 +19,6 @@
 #include "net/ingest/ingest_rules.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
-#include "net/ingest/removed_members.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -37,6 +36,7 @@
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/stage.h"
 #include "storage/query/record_source.h"
+#include "storage/query/secret_scanner.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::ingest {
@@ -118,7 +118,7 @@ void restore_protected(const Record& received, const RuleRunner::Options& option
 // Returns a mask with the same bound on its time as the stage. Check `memory` after using it.
 query::Mask bounded_mask(const query::Mask& mask, net::MemoryMeter& memory) {
   return mask.with_check(
-      [&memory](const auto& /*pattern*/, std::size_t /*text_bytes*/, std::size_t bytes) {
+      [&memory](const auto* /*pattern*/, std::size_t /*text_bytes*/, std::size_t bytes) {
         return memory.scratch(bytes).has_value();
       });
 }
@@ -132,7 +132,7 @@ std::optional<std::vector<std::byte>> key_after(const IngestRules::Rule& rule, c
   std::string key(as_chars(*record.key));
   for (const auto& mask : rule.masks) {
     const query::Mask bounded = bounded_mask(*mask, net::MemoryMeter::unlimited());
-    key = bounded.field("key", bounded.json(key));
+    key = bounded.field("key", key);
   }
   return to_bytes(key);
 }
@@ -273,7 +273,7 @@ std::vector<std::string> RuleRunner::hold_back(Record& record, const Options& op
   std::size_t cut = utf8_boundary(
       text, text.size() - std::min(text.size(), query::FragmentMasker::kOverlapBytes));
   struct Match {
-    query::Mask::Range range;
+    query::Secret range;
     const IngestRules::Rule* rule = nullptr;
   };
   std::vector<Match> matches;
@@ -282,7 +282,7 @@ std::vector<std::string> RuleRunner::hold_back(Record& record, const Options& op
     const IngestRules::Rule& rule = rules_->all()[index];
     for (const auto& mask : rule.masks) {
       has_masks = true;
-      for (const query::Mask::Range& range : bounded_mask(*mask, *memory_).find(text)) {
+      for (const query::Secret& range : bounded_mask(*mask, *memory_).find(text)) {
         if (range.match_end > cut) matches.push_back({.range = range, .rule = &rule});
       }
     }
@@ -394,7 +394,6 @@ Result<Record> RuleRunner::run_stages(std::size_t rule, const ReadRecord& view,
                              .value = std::string(field.value),
                              .null_value = field.null_value});
   }
-  TRY(mask_removed_members(rules_->all()[rule], result, *memory_));
   restore_protected(record, options, result);
   // An idle executor keeps the memory of its last record.
   if (!is_small) executor.reset();

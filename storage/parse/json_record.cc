@@ -26,27 +26,6 @@ bool has(std::span<const JsonMember> members, std::string_view name) {
   return std::ranges::find(members, name, &JsonMember::name) != members.end();
 }
 
-// The bytes of a list such as [99,97,102,233]; nothing for other lists.
-std::optional<std::string> byte_list(std::string_view written) {
-  written = written.substr(1, written.size() - 2);
-  std::string bytes;
-  while (!written.empty()) {
-    unsigned byte = 0;
-    const std::size_t comma = std::min(written.find(','), written.size());
-    std::string_view number = written.substr(0, comma);
-    number.remove_prefix(std::min(number.find_first_not_of(' '), number.size()));
-    const auto [rest, error] = std::from_chars(number.data(), number.data() + number.size(), byte);
-    if (error != std::errc{} || byte > 0xFF) return std::nullopt;
-    if (std::string_view(rest, number.data() + number.size()).find_first_not_of(' ') !=
-        std::string_view::npos) {
-      return std::nullopt;
-    }
-    bytes += static_cast<char>(byte);
-    written.remove_prefix(std::min(comma + 1, written.size()));
-  }
-  return bytes;
-}
-
 class Reader {
  public:
   // `record` keeps the texts that have to be decoded.
@@ -104,6 +83,26 @@ class Reader {
 };
 
 }  // namespace
+
+std::optional<std::string> byte_list(std::string_view written) {
+  written = written.substr(1, written.size() - 2);
+  std::string bytes;
+  while (!written.empty()) {
+    unsigned byte = 0;
+    const std::size_t comma = std::min(written.find(','), written.size());
+    std::string_view number = written.substr(0, comma);
+    number.remove_prefix(std::min(number.find_first_not_of(' '), number.size()));
+    const auto [rest, error] = std::from_chars(number.data(), number.data() + number.size(), byte);
+    if (error != std::errc{} || byte > 0xFF) return std::nullopt;
+    if (std::string_view(rest, number.data() + number.size()).find_first_not_of(' ') !=
+        std::string_view::npos) {
+      return std::nullopt;
+    }
+    bytes += static_cast<char>(byte);
+    written.remove_prefix(std::min(comma + 1, written.size()));
+  }
+  return bytes;
+}
 
 JsonRecord to_json_record(std::span<const JsonMember> members, const FieldMappingOptions& options) {
   FieldMapping roles = map_fields(members, options);

@@ -58,4 +58,7 @@ struct MessageMember {
 // Returns `line` with `message` as the value of that member, or only `message` if it has none.
 [[nodiscard]] std::string with_message(std::string_view line, std::string_view message);
 
+// Returns the bytes of a JSON array such as [99,97,102,233], or nothing for another array.
+[[nodiscard]] std::optional<std::string> byte_list(std::string_view written);
+
 }  // namespace lignum::storage

@@ -599,17 +599,23 @@ bool FormattedLine::hides_pair(std::string_view name, std::size_t position) cons
 }
 
 bool FormattedLine::any_field(FunctionRef<bool(std::string_view, std::string_view)> accept) const {
+  if (format != LineFormat::kCef) return any_written_field(accept);
   std::string buffer;
+  return any_written_field([&](std::string_view name, std::string_view value) {
+    return accept(name, without_cef_escapes(value, buffer));
+  });
+}
+
+bool FormattedLine::any_written_field(
+    FunctionRef<bool(std::string_view, std::string_view)> accept) const {
   for (const FieldView& field : fields) {
-    const bool is_cef = format == LineFormat::kCef;
-    if (accept(field.name, is_cef ? without_cef_escapes(field.value, buffer) : field.value))
-      return true;
+    if (accept(field.name, field.value)) return true;
   }
   for (std::string_view key = next_cef_key(extension, 0); !key.empty();) {
     const auto begin = static_cast<std::size_t>(key.end() - extension.begin()) + 1;
     const std::string_view next = next_cef_key(extension, begin);
     const std::string_view value(key.end() + 1, next.begin());
-    if (accept(key, without_cef_escapes(strip_right(value), buffer))) return true;
+    if (accept(key, strip_right(value))) return true;
     key = next;
   }
   return false;

@@ -68,6 +68,9 @@ struct FormattedLine {
   // Calls `accept` for all fields, including the extension, until it returns true, and returns
   // whether it did. The value is valid during the call.
   bool any_field(FunctionRef<bool(std::string_view name, std::string_view value)> accept) const;
+  // The same, but the values keep the escapes of CEF, and point into the line.
+  bool any_written_field(
+      FunctionRef<bool(std::string_view name, std::string_view value)> accept) const;
 };
 
 // Returns nothing if the first line of `text` has none of the formats.

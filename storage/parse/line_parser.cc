@@ -28,18 +28,21 @@
 
 namespace lignum::storage {
 
+std::size_t color_bytes(std::string_view text) {
+  if (!text.starts_with("\x1b[")) return 0;
+  const std::size_t end = text.find_first_not_of("0123456789;:", 2);
+  return end != std::string_view::npos && text[end] == 'm' ? end + 1 : 0;
+}
+
 std::string without_colors(std::string_view text) {
-  constexpr std::string_view kStart = "\x1b[";
   std::string out;
-  while (!text.empty()) {
-    const std::size_t begin = text.find(kStart);
-    out += text.substr(0, begin);
-    if (begin == std::string_view::npos) break;
-    const std::size_t end = text.find_first_not_of("0123456789;:", begin + kStart.size());
-    const bool color = end != std::string_view::npos && text[end] == 'm';
-    if (!color) out += kStart;
-    text.remove_prefix(color ? end + 1 : begin + kStart.size());
+  for (std::size_t at = text.find('\x1b'); at != std::string_view::npos; at = text.find('\x1b')) {
+    const std::size_t color = color_bytes(text.substr(at));
+    const std::size_t kept = color == 0 ? at + 1 : at;
+    out += text.substr(0, kept);
+    text.remove_prefix(kept + color);
   }
+  out += text;
   return out;
 }
 

@@ -19,6 +19,8 @@ namespace lignum::storage {
 
 // Removes ANSI color and style sequences (ESC [ ... m). Other escape sequences are retained.
 [[nodiscard]] std::string without_colors(std::string_view text);
+// Returns the size of such a sequence at the start of `text`, or 0.
+[[nodiscard]] std::size_t color_bytes(std::string_view text);
 // A fast test: false if without_colors() would change nothing.
 [[nodiscard]] inline bool may_have_colors(std::string_view text) {
   return text.find("\x1b[") != std::string_view::npos;

@@ -106,6 +106,13 @@ std::string_view unescaped(std::string_view text, std::string& buffer) {
   return buffer;
 }
 
+std::size_t escape_bytes(std::string_view text) {
+  std::string_view rest = text;
+  return text.starts_with('\\') && (take_escape(rest) || take_code_unit(rest))
+             ? text.size() - rest.size()
+             : 0;
+}
+
 std::optional<std::string> with_strings_unescaped(std::string_view text) {
   if (!text.contains('\\')) return std::nullopt;
   // Quotes are not paired, because a stray one in prose would then hide the strings after it.

@@ -17,6 +17,8 @@ inline constexpr std::size_t kJsonDepthMax = 32;
 // Decodes the escapes of JSON (RFC 8259, section 7); any other backslash stays. Returns `text`
 // itself or a view of `buffer`.
 [[nodiscard]] std::string_view unescaped(std::string_view text, std::string& buffer);
+// Returns the size of the JSON escape at the start of `text`, or 0.
+[[nodiscard]] std::size_t escape_bytes(std::string_view text);
 
 // Returns `text` with the escapes after its first '"' decoded, or nothing if no backslash follows
 // a quote. The result contains the value of every JSON string and quoted logfmt value in `text`.

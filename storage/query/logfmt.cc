@@ -18,11 +18,6 @@ namespace {
 
 bool separates_tokens(char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; }
 
-bool is_in_names(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= '@' && c <= 'Z') || (c >= '-' && c <= '9') || c == '_' ||
-         c == '$' || static_cast<unsigned char>(c) >= 0x80;
-}
-
 // Removes the longest prefix whose bytes satisfy `belongs`, and returns it.
 template <class Belongs>
 std::string_view take_while(std::string_view& text, Belongs belongs) {
@@ -50,7 +45,7 @@ std::optional<LogfmtPair> take_pair(std::string_view& text, std::string& buffer)
       return std::nullopt;
     }
   }
-  const std::string_view name = take_while(text, is_in_names);
+  const std::string_view name = take_while(text, is_in_logfmt_names);
   if (name.empty() || !text.starts_with('=') || text.starts_with("==")) {
     take_token(text);
     return std::nullopt;

@@ -10,6 +10,12 @@
 
 namespace lignum::query {
 
+// True for the bytes of which the name of a pair consists.
+[[nodiscard]] inline bool is_in_logfmt_names(char c) {
+  return (c >= 'a' && c <= 'z') || (c >= '@' && c <= 'Z') || (c >= '-' && c <= '9') || c == '_' ||
+         c == '$' || static_cast<unsigned char>(c) >= 0x80;
+}
+
 // The views are valid during the call that receives the pair.
 struct LogfmtPair {
   std::string_view name;

@@ -5,13 +5,6 @@
 #include <re2/stringpiece.h>
 
 #include <algorithm>
-#include <boost/json/parse.hpp>
-#include <boost/json/parse_options.hpp>
-#include <boost/json/serialize.hpp>
-#include <boost/json/string.hpp>
-#include <boost/json/value.hpp>
-#include <boost/system/error_code.hpp>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -19,21 +12,22 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/parse/json_members.h"
-#include "storage/text/json_scanner.h"
+#include "storage/query/condition.h"
+#include "storage/query/exact_matching.h"
+#include "storage/query/loki_field_names.h"
+#include "storage/query/secret_scanner.h"
+#include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 #include "storage/text/regex_limit.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::query {
 
 namespace {
-
-constexpr std::string_view kJsonSpace = " \t\r\n";
 
 // Splits a valid pattern into quoted texts, escapes, character classes, opening parentheses,
 // closing ones with their repetition, {N,} and other characters.
@@ -174,135 +168,16 @@ std::shared_ptr<const re2::RE2> compile_multiline(const std::string& pattern,
   return compiled->ok() ? compiled : nullptr;
 }
 
-// Returns the characters of a JSON string, or its bytes as written if it is malformed.
-std::string unquote_leniently(std::string_view quoted) {
-  if (quoted.contains('\\')) {
-    boost::system::error_code error;
-    const boost::json::value parsed =
-        boost::json::parse({quoted.data(), quoted.size()}, error, {}, {.allow_invalid_utf8 = true});
-    if (!error) return {parsed.get_string().data(), parsed.get_string().size()};
-    if (const auto escaped = with_lone_surrogates_escaped(quoted))
-      return unquote_leniently(*escaped);
-  }
-  quoted.remove_prefix(1);
-  if (quoted.ends_with('"')) quoted.remove_suffix(1);
-  return std::string(quoted);
-}
-
-// Decodes the numbers of a list in which journald writes a value that is not UTF-8: 99,97,102,233.
-std::optional<std::string> decode_byte_numbers(std::string_view numbers) {
-  std::string bytes;
-  for (std::size_t at = numbers.find_first_not_of(", "); at != std::string_view::npos;) {
-    std::uint8_t byte = 0;
-    const auto [rest, error] =
-        std::from_chars(numbers.data() + at, numbers.data() + numbers.size(), byte);
-    if (error != std::errc{}) return std::nullopt;
-    bytes += static_cast<char>(byte);
-    at = numbers.find_first_not_of(", ", static_cast<std::size_t>(rest - numbers.data()));
-  }
-  return bytes;
+// Returns the path as a search compares it, and without the suffixes that parsers have added.
+std::string_view plain_path(std::string_view path, std::string& buffer) {
+  if (is_ascii(path) && !path.contains(kExtractedSuffix)) return path;
+  buffer = normalized(path, Case::kExact);
+  for (std::size_t at = 0; (at = buffer.find(kExtractedSuffix, at)) != std::string::npos;)
+    buffer.erase(at, kExtractedSuffix.size());
+  return buffer;
 }
 
 }  // namespace
-
-// Copies JSON text token by token, and masks its strings and numbers. It accepts any text, so that
-// the members of a truncated object are masked too.
-class Mask::JsonRewriter {
- public:
-  JsonRewriter(const Mask& mask, std::string_view text) : mask_(mask), rest_(text) {}
-
-  std::string run() && {
-    while (!rest_.empty()) {
-      const char first = rest_.front();
-      if (first == '"') {
-        rewrite_string();
-      } else if (first == '-' || (first >= '0' && first <= '9')) {
-        const std::string_view number = take(rest_.find_first_not_of("0123456789+-.eE"));
-        put_value(number, number);
-      } else if (first != '[' || !rewrite_bytes()) {
-        copy_punctuation();
-      }
-    }
-    return std::move(out_);
-  }
-
- private:
-  // Bounds the work for each element of an array.
-  static constexpr std::size_t kNameBytesMax = 256;
-  // Deeper values are masked without the names of their arrays.
-  static constexpr std::size_t kDepthMax = 64;
-
-  std::string_view take(std::size_t bytes) {
-    const std::string_view taken = rest_.substr(0, bytes);
-    rest_.remove_prefix(taken.size());
-    return taken;
-  }
-  void put(std::string_view written, std::string_view original, const std::string& masked) {
-    if (masked == original) {
-      out_ += written;
-    } else {
-      out_ += boost::json::serialize(boost::json::string(masked.data(), masked.size()));
-    }
-  }
-
-  void put_value(std::string_view written, std::string_view value) {
-    const bool is_element = colon_.empty();
-    const MemberSyntax syntax{.colon = is_element ? ":" : std::exchange(colon_, {}),
-                              .quote = written.starts_with('"') ? "\"" : ""};
-    put(written, value, mask_.member(name_, value, syntax));
-    if (!is_element) name_.clear();
-  }
-
-  void rewrite_string() {
-    std::size_t end = 1;
-    while (end < rest_.size() && rest_[end] != '"') end += rest_[end] == '\\' ? 2U : 1U;
-    const std::string_view quoted = take(end + 1);
-    const std::string text = unquote_leniently(quoted);
-    const std::size_t next = rest_.find_first_not_of(kJsonSpace);
-    if (next == std::string_view::npos || rest_[next] != ':') return put_value(quoted, text);
-    put(quoted, text, mask_.text(text));
-    name_ = text.substr(text.size() - std::min(text.size(), kNameBytesMax));
-    colon_ = take(rest_.find_first_not_of(kJsonSpace, next + 1));
-    out_ += colon_;
-  }
-
-  // Returns false unless a list of bytes follows that has to be masked.
-  bool rewrite_bytes() {
-    const std::size_t end = rest_.find_first_not_of("0123456789, ", 1);
-    if (end == std::string_view::npos || rest_[end] != ']') return false;
-    const auto bytes = decode_byte_numbers(rest_.substr(1, end - 1));
-    if (!bytes) return false;
-    const std::string masked = mask_.field(name_, *bytes);
-    if (masked == *bytes) return false;
-    take(end + 1);
-    char separator = '[';
-    for (const char byte : masked) {
-      out_ += std::exchange(separator, ',');
-      out_ += std::to_string(static_cast<unsigned char>(byte));
-    }
-    out_ += ']';
-    return true;
-  }
-
-  // The elements of an array have its name, also after an object among them.
-  void copy_punctuation() {
-    const char next = take(1).front();
-    out_ += next;
-    if (next == '[' || next == '}') colon_ = {};
-    if (next == '{' && outer_names_.size() < kDepthMax) outer_names_.push_back(name_);
-    if (next != '}' || outer_names_.empty()) return;
-    name_ = std::move(outer_names_.back());
-    outer_names_.pop_back();
-  }
-
-  const Mask& mask_;
-  std::string_view rest_;
-  std::string out_;
-  // The name of the next value, and the text between the two, which is empty in an array.
-  std::string name_;
-  std::string_view colon_;
-  std::vector<std::string> outer_names_;
-};
 
 Result<std::shared_ptr<const Mask>> Mask::compile(std::span<const std::string> patterns,
                                                   std::size_t bytes_max) {
@@ -323,6 +198,12 @@ Result<std::shared_ptr<const Mask>> Mask::compile(std::span<const std::string> p
   return mask;
 }
 
+std::shared_ptr<const Mask> Mask::of_names(std::vector<Condition> names) {
+  auto mask = std::make_shared<Mask>();
+  mask->names_ = std::move(names);
+  return mask;
+}
+
 Mask Mask::with_check(Check check) const {
   Mask copy = *this;
   copy.check_ = std::move(check);
@@ -330,12 +211,12 @@ Mask Mask::with_check(Check check) const {
 }
 
 void Mask::add_matches(const re2::RE2& pattern, const std::optional<std::string>& stops,
-                       std::string_view text, std::vector<Range>& ranges) const {
-  // A member is searched in three forms, and its vector of ranges grows by doubling.
-  constexpr std::size_t kCopies = 6;
+                       std::string_view text, std::size_t bytes, std::vector<Secret>& found) const {
+  // The text may be a copy, and the vector grows by doubling.
+  constexpr std::size_t kCopies = 4;
   const auto may_search = [&](std::size_t from) {
-    return !check_ || check_(pattern, text.size() - from,
-                             kCopies * (text.size() + ranges.size() * sizeof(Range)));
+    return !check_ || check_(&pattern, text.size() - from,
+                             kCopies * (text.size() + found.size() * sizeof(Secret)));
   };
   if (!may_search(0)) return;
   const re2::StringPiece subject(text.data(), text.size());
@@ -347,63 +228,144 @@ void Mask::add_matches(const re2::RE2& pattern, const std::optional<std::string>
     return static_cast<std::size_t>(group.data() - text.data());
   };
   RescanMeter rescans(text);
-  for (std::size_t from = 0; from < text.size() && may_search(from);) {
+  for (std::size_t from = 0; from < bytes && may_search(from);) {
     if (!pattern.Match(subject, from, text.size(), re2::RE2::UNANCHORED, groups.data(), count)) {
       return;
     }
     const std::size_t begin = offset(groups[0]);
+    if (begin >= bytes) return;
     if (check_ && stops && !rescans.add_search(from, begin, *stops)) {
-      ranges.push_back({.begin = begin,
-                        .end = text.size(),
-                        .match_begin = begin,
-                        .match_end = text.size(),
-                        .is_rest = true});
+      found.push_back({.begin = begin,
+                       .end = text.size(),
+                       .match_begin = begin,
+                       .match_end = text.size(),
+                       .is_rest = true});
       return;
     }
     const std::size_t end = begin + groups[0].size();
     const auto add = [&](const re2::StringPiece& group) {
-      ranges.push_back({.begin = offset(group),
-                        .end = offset(group) + group.size(),
-                        .match_begin = begin,
-                        .match_end = end});
+      found.push_back({.begin = offset(group),
+                       .end = offset(group) + group.size(),
+                       .match_begin = begin,
+                       .match_end = end});
     };
-    const std::size_t before = ranges.size();
+    const std::size_t before = found.size();
     for (const re2::StringPiece& group : std::span(groups).subspan(1)) {
       if (group.data() != nullptr) add(group);
     }
-    if (ranges.size() == before) add(groups[0]);
+    if (found.size() == before) add(groups[0]);
     from = std::max(end, begin + 1);
   }
 }
 
-std::vector<Mask::Range> Mask::find(std::string_view text) const {
-  std::vector<Range> ranges;
-  const bool has_other_bytes = !is_utf8(text);
-  for (const Pattern& pattern : patterns_) {
-    add_matches(*pattern.utf8, pattern.stops, text, ranges);
-    if (has_other_bytes && pattern.latin1)
-      add_matches(*pattern.latin1, pattern.stops, text, ranges);
-  }
-  return ranges;
+void Mask::add_matches(const Pattern& pattern, std::string_view text, std::size_t bytes,
+                       std::vector<Secret>& found) const {
+  add_matches(*pattern.utf8, pattern.stops, text, bytes, found);
+  if (pattern.latin1 && !is_utf8(text))
+    add_matches(*pattern.latin1, pattern.stops, text, bytes, found);
 }
 
-std::string Mask::replace(std::string_view text, std::vector<Range> ranges) {
-  std::erase_if(ranges, [](const Range& range) { return range.begin >= range.end; });
-  std::ranges::sort(ranges, {}, &Range::begin);
-  std::string masked;
-  std::size_t copied = 0;
-  for (const Range& range : ranges) {
-    // Ranges that overlap or touch share one replacement.
-    if (range.begin > copied || copied == 0) {
-      masked += text.substr(copied, range.begin - copied);
-      masked += kReplacement;
-    }
-    copied = std::max(copied, range.end);
+bool Mask::may_use(std::size_t bytes) const { return !check_ || check_(nullptr, 0, bytes); }
+
+void Mask::select_in_text(std::string_view text, std::vector<Secret>& found) const {
+  const std::size_t first = found.size();
+  for (const Pattern& pattern : patterns_) add_matches(pattern, text, text.size(), found);
+  // In msg="bad pin=7" user=ann, \S+ also matches the closing quote. Without that, the rest of the
+  // line would become a part of the message.
+  for (Secret& each : std::span(found).subspan(first)) {
+    const std::string_view secret = text.substr(each.begin, each.end - each.begin);
+    if (secret.size() > 1 && secret.find('"') == secret.size() - 1)
+      each.end = each.begin + strip_right(secret, "\\\"").size();
   }
-  masked += text.substr(copied);
-  if (std::ranges::any_of(ranges, &Range::is_rest))
-    masked += " [too many matches; the rest is masked]";
-  return masked;
+}
+
+bool Mask::has_name(std::string_view path) const {
+  const auto is_selected = [this](std::string_view name) {
+    const std::string label = label_name(name);
+    return std::ranges::any_of(names_, [&](const Condition& each) {
+      return each.holds(name) || (label != name && each.holds(label));
+    });
+  };
+  // `json from user` makes user.pin the field pin, so every end of the path is a name of the value.
+  constexpr std::size_t kPartsMax = 8;
+  std::size_t dot = path.size();
+  for (std::size_t parts = 0; parts < kPartsMax && dot > 0; ++parts) {
+    dot = path.rfind('.', dot - 1);
+    if (dot == std::string_view::npos) break;
+    if (is_selected(path.substr(dot + 1))) return true;
+  }
+  return is_selected(path);
+}
+
+void Mask::select_by_name(const NamedValue& named, std::vector<Secret>& found) const {
+  std::string buffer;
+  const std::string_view path = plain_path(named.path, buffer);
+  if (patterns_.empty()) {
+    // Names are also removed to save space, and `fields -error` must not cost a sentence its words.
+    if (named.kind != NamedValue::Kind::kProse &&
+        (has_name(path) || (path != named.path && has_name(named.path))))
+      found.push_back({.end = named.value.size(), .match_end = named.value.size()});
+    return;
+  }
+  std::string head;
+  const auto select_as = [&](std::string_view name) {
+    select_behind(head.assign(name).append("="), named, "", found);
+    select_behind(head.assign(name).append(": "), named, "", found);
+    select_behind(head.assign("\"").append(name).append("\":"), named, "\"", found);
+  };
+  select_as(named.name);
+  if (const std::string_view last = path.substr(path.rfind('.') + 1); last != named.name)
+    select_as(last);
+  if (named.colon != ":" || named.quote.empty())
+    select_behind(head.assign("\"").append(named.name).append("\"").append(named.colon), named,
+                  named.quote, found);
+  if (path != named.name) select_behind(head.assign(path).append("="), named, "", found);
+  if (!std::ranges::all_of(path, is_word_character))
+    select_behind(head.assign(label_name(path)).append("="), named, "", found);
+}
+
+void Mask::select_behind(std::string& head, const NamedValue& named, std::string_view quote,
+                         std::vector<Secret>& found) const {
+  const std::size_t name_end = head.size();
+  const std::size_t begin = name_end + quote.size();
+  const std::size_t end = begin + named.value.size();
+  const std::string& subject = head.append(quote).append(named.value).append(quote);
+  const auto matches_in = [&](const Pattern& pattern, std::string_view text) {
+    std::vector<Secret> matches;
+    add_matches(pattern, text, begin, matches);
+    std::erase_if(matches,
+                  [&](const Secret& each) { return each.end < begin || each.match_end <= begin; });
+    return matches;
+  };
+  for (const Pattern& pattern : patterns_) {
+    std::vector<Secret> matches = matches_in(pattern, subject);
+    if (matches.empty()) continue;
+    // A pattern such as \S{32,} matches any name, and must not count it toward the value.
+    std::string nameless = subject;
+    std::ranges::replace_if(
+        std::span(nameless).first(name_end),
+        [](char c) { return c != '"' && c != '@' && c != ' '; }, 'x');
+    const bool covers_name = matches.front().match_begin < name_end;
+    if (covers_name && !matches_in(pattern, nameless).empty()) continue;
+    for (Secret& each : matches) {
+      // A pattern that selects a value by its name may stop at a space or a quote within it.
+      if (covers_name && named.kind == NamedValue::Kind::kDelimited && each.begin <= begin &&
+          each.match_end < end)
+        each.end = end;
+      found.push_back({.begin = std::clamp(each.begin, begin, end) - begin,
+                       .end = std::min(each.end, end) - begin,
+                       .match_end = std::min(std::max(each.end, each.match_end), end) - begin,
+                       .is_rest = each.is_rest});
+    }
+  }
+}
+
+std::vector<Secret> Mask::find(std::string_view text) const {
+  std::vector<Secret> found = find_secrets(*this, {}, text);
+  if (const std::string_view start = strip_left(text);
+      start.starts_with('{') || start.starts_with('['))
+    select_in_text(text, found);
+  return found;
 }
 
 int Mask::instructions_max() const {
@@ -412,45 +374,10 @@ int Mask::instructions_max() const {
   return largest;
 }
 
-std::string Mask::text(std::string_view text) const { return replace(text, find(text)); }
+std::string Mask::text(std::string_view text) const { return without_secrets(text, find(text)); }
 
 std::string Mask::field(std::string_view name, std::string_view value) const {
-  // A parsed JSON line keeps an array as one field. Its objects have named members, and its strings
-  // have escapes.
-  if (value.starts_with('[') && storage::check_object(fmt::format(R"({{"":{}}})", value), {})) {
-    return member(name, JsonRewriter(*this, value).run(), {});
-  }
-  return member(name, value, {});
-}
-
-std::string Mask::member(std::string_view name, std::string_view value, MemberSyntax syntax) const {
-  std::vector<Range> ranges = find(value);
-  const auto add_in_context = [&](std::string subject, std::string_view quote) {
-    const std::size_t name_end = subject.size();
-    const std::size_t begin = name_end + quote.size();
-    const std::size_t end = begin + value.size();
-    subject.append(quote).append(value).append(quote);
-    for (Range range : find(subject)) {
-      // A pattern that selects a value by its name may stop at a space or a quote within it.
-      const bool is_named = range.match_begin < name_end && range.begin >= name_end;
-      if (is_named && range.begin <= begin && range.match_end < end) range.end = end;
-      ranges.push_back({.begin = std::clamp(range.begin, begin, end) - begin,
-                        .end = std::clamp(range.end, begin, end) - begin,
-                        .is_rest = range.is_rest});
-    }
-  };
-  add_in_context(fmt::format("{}=", name), "");
-  add_in_context(fmt::format("\"{}\"{}", name, syntax.colon), syntax.quote);
-  return replace(value, std::move(ranges));
-}
-
-std::string Mask::json(std::string_view text) const {
-  const std::size_t first = text.find_first_not_of(kJsonSpace);
-  if (first == std::string_view::npos || text[first] != '{') return this->text(text);
-  if (storage::check_object(text, {})) return JsonRewriter(*this, text).run();
-  // As text first, because the quotes of malformed JSON may cut a match in two.
-  const std::string masked = this->text(text);
-  return JsonRewriter(*this, masked).run();
+  return without_secrets(value, find_secrets(*this, name, value));
 }
 
 std::string FragmentMasker::add(const Mask& mask, std::string_view fragment, Options options) {
@@ -459,17 +386,17 @@ std::string FragmentMasker::add(const Mask& mask, std::string_view fragment, Opt
     return {};
   }
   const std::string text = std::exchange(held_, {}).append(fragment);
-  std::vector<Mask::Range> ranges = mask.find(text);
-  if (!options.continues) return Mask::replace(text, std::move(ranges));
+  std::vector<Secret> ranges = mask.find(text);
+  if (!options.continues) return without_secrets(text, std::move(ranges));
   std::size_t cut = utf8_boundary(text, text.size() - std::min(text.size(), kOverlapBytes));
-  std::ranges::sort(ranges, {}, &Mask::Range::match_begin);
-  for (const Mask::Range& range : ranges) {
+  std::ranges::sort(ranges, {}, &Secret::match_begin);
+  for (const Secret& range : ranges) {
     if (range.match_begin < cut) cut = std::max(cut, range.match_end);
   }
-  std::erase_if(ranges, [&](const Mask::Range& range) { return range.match_begin >= cut; });
+  std::erase_if(ranges, [&](const Secret& range) { return range.match_begin >= cut; });
   held_ = text.substr(cut);
   omits_rest_ = cut > 0 && held_.empty();
-  return Mask::replace(std::string_view(text).substr(0, cut), std::move(ranges));
+  return without_secrets(std::string_view(text).substr(0, cut), std::move(ranges));
 }
 
 }  // namespace lignum::query

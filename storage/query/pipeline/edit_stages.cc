@@ -23,7 +23,6 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
-#include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/decimal_sum.h"
@@ -314,9 +313,9 @@ class MaskMap final : public RecordMap {
   }
 
  private:
-  bool may_search(const re2::RE2& pattern, std::size_t text_bytes, std::size_t memory) {
+  bool may_search(const re2::RE2* pattern, std::size_t text_bytes, std::size_t memory) {
     if (status_) status_ = arena_->reserve(memory);
-    return status_ && may_capture(pattern, text_bytes);
+    return status_ && (pattern == nullptr || may_capture(*pattern, text_bytes));
   }
 
   std::string_view keep(std::string_view text, const std::string& masked) {
@@ -337,12 +336,7 @@ class MaskMap final : public RecordMap {
     const Columns& columns = stage().input;
     const auto column = std::ranges::find(columns, field.name, &Column::name);
     if (column != columns.end() && column->type != Column::Type::kText) return field;
-    const std::string_view text = field.value;
-    const bool is_object = text.starts_with('{') && storage::check_object(text, {});
-    field.value = keep(text, is_object ? mask_.json(text) : mask_.field(field.name, text));
-    // A truncated object has members too.
-    if (!is_object && text.starts_with('{'))
-      field.value = keep(field.value, mask_.json(field.value));
+    field.value = keep(field.value, mask_.field(field.name, field.value));
     if (columns.empty()) field.name = keep(field.name, mask_.text(field.name));
     return field;
   }

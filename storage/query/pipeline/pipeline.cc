@@ -18,6 +18,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/query/condition.h"
 #include "storage/query/lexer.h"
+#include "storage/query/mask.h"
 #include "storage/query/parser.h"
 #include "storage/query/pipeline/stage_parser.h"
 #include "storage/query/pipeline/stage_spec.h"
@@ -69,6 +70,10 @@ Result<Pipeline> Pipeline::parse_rule(std::string_view text) {
   for (StageSpec& stage : std::exchange(rule.stages_, {})) {
     stage.is_in_rule = true;
     rule.stages_.push_back(stage);
+    if (const auto* const removed = std::get_if<DropFieldsSpec>(&stage.operation)) {
+      stage.operation = MaskSpec{.mask = Mask::of_names(removed->names)};
+      rule.stages_.push_back(stage);
+    }
   }
   return rule;
 }

@@ -212,6 +212,23 @@ TEST(IngestRules, MasksASecretWhereverItsLineIsCut) {
   EXPECT_EQ(after_fragments(rules, {"password=" + endless, "xx", "xx"}), "password=***|next");
 }
 
+TEST(IngestRules, HidesAMemberWhereverItsLineIsCut) {
+  const std::string pad(query::FragmentMasker::kOverlapBytes, ' ');
+  const auto with = [&](const char* value) {
+    return fmt::format(R"({{"a":"{0}","password":"{1}","b":"{0}"}})", pad, value);
+  };
+  const std::string line = with("x y");
+  for (const char* rule : {kPasswordRule, "| fields -password"}) {
+    for (const std::size_t base : {pad.size(), 2 * pad.size()}) {
+      for (std::size_t cut = base + 6; cut <= base + 26; ++cut) {
+        EXPECT_TRUE(after_fragments({rule}, {line.substr(0, cut), line.substr(cut)}) ==
+                    with("***") + "|next")
+            << cut;
+      }
+    }
+  }
+}
+
 TEST(IngestRules, LimitsOnlyTheMasksThatMayTakeQuadraticTime) {
   std::string line;
   std::string masked;

@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "storage/query/condition.h"
+
 namespace lignum::query {
 namespace {
 
@@ -70,9 +72,9 @@ TEST(Mask, MasksEachJsonMemberAndKeepsTheRest) {
   for (const auto& [before, after] : std::vector<std::pair<std::string, std::string>>{
            {R"({"a":"password=x","b":1.50,"c":"\u00e4"})",
             R"({"a":"password=***","b":1.50,"c":"\u00e4"})"},
-           {R"({"a":"\u0070assword=x\"y\nnext"})", R"({"a":"password=***\nnext"})"},
+           {R"({"a":"\u0070assword=x\"y\nnext"})", R"({"a":"\u0070assword=***\nnext"})"},
            {R"({"a":{"password":["x",{"b":"c"},"y",null]},"d":"e"})",
-            R"({"a":{"password":["***",{"b":"c"},"***",null]},"d":"e"})"},
+            R"({"a":{"password":"***"},"d":"e"})"},
            {R"({"pin": 1234, "n": 1234})", R"({"pin": "***", "n": 1234})"},
            {R"({"a@b":1})", R"({"***":1})"},
            {R"({"MESSAGE":[97,64,98,32,255]})", R"({"MESSAGE":[42,42,42,32,255]})"},
@@ -81,6 +83,58 @@ TEST(Mask, MasksEachJsonMemberAndKeepsTheRest) {
            {"{ password=x", "{ password=***"},
            {"password=x", "password=***"}}) {
     EXPECT_EQ(mask.json(before), after);
+  }
+}
+
+using MaskExamples = std::vector<std::pair<std::string, std::string>>;
+
+TEST(Mask, PatternAndNameHideAValueInEveryNotation) {
+  for (const auto& [before, after] : MaskExamples{
+           {R"(password="x y" ok)", R"(password="***" ok)"},
+           {R"(INFO {"db":{"password":["x"]}} ok)", R"(INFO {"db":{"password":"***"}} ok)"},
+           {R"({"log":"{\"password\":7}\u00e4"})", R"({"log":"{\"password\":\"***\"}\u00e4"})"},
+           {R"(5" disk b="{\"password\":\"x\"}")", R"(5" disk b="{\"password\":\"***\"}")"},
+           {R"(INFO {"url":"/?password=x","a":1})", R"(INFO {"url":"/?password=***","a":1})"},
+           {R"(msg="bad password=x" a=1)", R"(msg="bad password=***" a=1)"},
+           {"{'password': 'x y', 'a': 1}", "{'password': '***', 'a': 1}"},
+           {R"({"password"=>"x", "a"=>1})", R"({"password"=>"***", "a"=>1})"},
+           {"[password] => x\n[a] => 1", "[password] => ***\n[a] => 1"},
+           {"{user:ann password:x a:1}", "{user:ann password:*** a:1}"},
+           {"run --password={noop}x now", "run --password=*** now"},
+           {"\x1b[36mpassword\x1b[0m=\x1b[1mx\x1b[0m a",
+            "\x1b[36mpassword\x1b[0m=\x1b[1m***\x1b[0m a"},
+           {R"(CEF:0|a|b|1|2|c|3|password=x\= y a=1)", "CEF:0|a|b|1|2|c|3|password=*** a=1"},
+           {"password = '" + std::string(999, 'x') + " y' a", "password = '***' a"},
+           {R"(msg="enter password:" password= a=1)", R"(msg="enter password:" password= a=1)"}}) {
+    EXPECT_EQ(mask_of({kPasswordPattern}).json(before), after);
+    EXPECT_EQ(Mask::of_names({Condition::equals("password")})->json(before), after);
+  }
+}
+
+TEST(Mask, NameDoesNotCountTowardAPatternForValues) {
+  const std::string line = R"({"@timestamp":"now","a":{"long_name":"short","to":"ann@x"}})";
+  EXPECT_EQ(mask_of({R"(\S{12,})", R"(\S+@\S+)"}).json(line),
+            R"({"@timestamp":"now","a":{"long_name":"short","to":"***"}})");
+  EXPECT_EQ(mask_of({"pin=([^&]+)"}).text("pin=1&user=ann"), "pin=***&user=ann");
+}
+
+TEST(Mask, ReplacesAnUnpairedSurrogateWhole) {
+  EXPECT_EQ(mask_of({"83"}).json(R"({"a":"x\ud83dy"})"), R"({"a":"x***y"})");
+}
+
+// Counts the bytes that are searched, which would be billions if any of these were quadratic.
+TEST(Mask, SearchesEachByteABoundedNumberOfTimes) {
+  for (const char* unit : {"a=", "a={", "a:\"", R"({"a":)", R"(["a",)", "\\", "\x1b[1m\\\\n"}) {
+    std::string line;
+    while (line.size() < 50'000) line += unit;
+    std::size_t searched = 0;
+    const Mask mask =
+        mask_of({kPasswordPattern}).with_check([&](const auto*, std::size_t bytes, std::size_t) {
+          searched += bytes;
+          return true;
+        });
+    EXPECT_FALSE(mask.json(line + R"( "password":"hunter2")").contains("hunter2")) << unit;
+    EXPECT_LT(searched, 1000 * line.size()) << unit;
   }
 }
 
