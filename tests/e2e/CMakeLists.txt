@@ -161,7 +161,8 @@ if(TARGET logd AND TARGET logctl)
         syslog.Senders syslog.SyslogNg elasticsearch.Bulk elasticsearch.Rsyslog elasticsearch.SyslogNg
         elasticsearch.PythonClient elasticsearch.NodeClients elasticsearch.JavaClient
         ingest_rules.Inputs ingest_rules.Users ingest_rules.Retries ingest_rules.Cluster
-        ingest_rules.ServiceNames ingest_rules.SlowRules ingest_rules.ParserSlots)
+        ingest_rules.ServiceNames ingest_rules.SlowRules ingest_rules.ParserSlots
+        rule_properties.Properties)
       string(REPLACE "." "_test.py;${CMAKE_RUNTIME_OUTPUT_DIRECTORY};" arguments ${test})
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${arguments}
         WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
