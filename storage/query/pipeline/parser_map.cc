@@ -136,7 +136,8 @@ Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
 
 Result<void> ParserMap::merge(const Output& output, ReadRecord& record, Arena& arena) const {
   const RecordOrigin received = RecordOrigin::decode(record.origin);
-  RecordOrigin origin{.is_level_stated = received.is_level_stated || !received.level.empty(),
+  RecordOrigin origin{.is_level_stated = received.is_level_stated ||
+                                         (!received.level.empty() && !received.message.empty()),
                       .format = std::holds_alternative<ParseSpec::Json>(spec_.format)
                                     ? RecordOrigin::kJson
                                     : RecordOrigin::kLogfmt};
@@ -167,9 +168,12 @@ Result<void> ParserMap::merge(const Output& output, ReadRecord& record, Arena& a
     *end++ = {.name = name, .value = field.value};
   }
   record.fields = {fields.begin(), end};
-  if (message == nullptr) return {};
-  record.value = std::as_bytes(std::span(message->value));
-  origin.message = message->name;
+  if (message != nullptr) {
+    record.value = std::as_bytes(std::span(message->value));
+    origin.message = message->name;
+  } else if (!covers_line || !received.message.empty() || origin.format != RecordOrigin::kJson) {
+    return {};
+  }
   TRY_ASSIGN(encoded, arena.copy(origin.encode()));
   record.origin = encoded;
   return {};
