@@ -449,10 +449,18 @@ json::object withhold_pending(const Plan& plan, json::object& rule) {
 
 // REPLACE keeps some of the members that a request omits, so they are reset explicitly. A rule file
 // of Loki cannot express all members, and must not silence an alert by removing its receivers.
+// Repeating them for another owner, however, would defeat the node's reset.
 void complete_rule(PlanStep& step, bool from_loki) {
-  for (const auto& [name, value] : step.before.value_or(json::object())) {
-    const bool keeps = from_loki && (name == "owner" || name == "notify" || name == "viewers" ||
-                                     name == "samples" || name == "max_delay");
+  if (!step.before) return;
+  const bool changes_owner =
+      step.request.contains("owner") &&
+      text_member(step.request, "owner") != text_member(*step.before, "owner");
+  if (changes_owner)
+    step.remark = "the rule starts afresh for its new owner, neither paused nor muted";
+  for (const auto& [name, value] : *step.before) {
+    const bool keeps = from_loki && !changes_owner &&
+                       (name == "owner" || name == "notify" || name == "viewers" ||
+                        name == "samples" || name == "max_delay");
     step.request.emplace(name, keeps ? value : json::value());
   }
 }

@@ -355,6 +355,15 @@ std::string advice_after(const Alerts& request, const json::value& rule) {
   return fmt::format("; 'logctl alerts test {}' shows when it would have fired", request.name());
 }
 
+// A new owner does not inherit the receivers, which must not go unnoticed until an incident.
+void warn_if_silent(Session& session, const json::object& sent, const json::value& rule) {
+  if (!sent.contains("owner") || sent.contains("notify") || !array_in(rule, "notify").empty())
+    return;
+  session.terminal.error(fmt::format(
+      "warning: '{}' has no receivers; a new owner keeps only those that --notify names",
+      cell_in(rule, "name")));
+}
+
 Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
   Alerts request = options.request;
   if (options.needs_confirmation) {
@@ -379,6 +388,7 @@ Outcome run_alerts_change(Session& session, const AlertsOptions& options) {
              !document.contains("paused")) {
     note_if_managed(session, request.metric() ? "metrics" : "alerts", request.name());
   }
+  if (request.action() == Alerts::CHANGE) warn_if_silent(session, document, *reply);
   if (document.contains("query") || document.contains("streams")) print_field_hint(session, *reply);
   if (const std::string warning = cell_in(*reply, "warning", ""); !warning.empty()) {
     session.terminal.error("warning: notifications will fail, because " + warning);
@@ -488,7 +498,7 @@ Outcome run_alerts_import(Session& session, const AlertsOptions& options) {
   TRY_ASSIGN(text, read_text_file(options.file, std::size_t{8} << 20));
   if (!text) return fail(Errc::kNotFound, fmt::format("{} does not exist", options.file));
   TRY_ASSIGN(rules, flag_value(options.file, parse_loki_rules(*text)));
-  TRY(document_of(options.request));
+  TRY_ASSIGN(flags, document_of(options.request));
   std::vector<Alerts> requests;
   std::size_t conflicts = 0;
   for (const LokiRule& rule : rules) {
@@ -509,6 +519,7 @@ Outcome run_alerts_import(Session& session, const AlertsOptions& options) {
     const Result<json::value> reply = call_alerts(session, request);
     if (!reply)
       return explain(reply.error(), {.what = "alert '" + request.name() + "'", .done = "imported"});
+    if (request.action() == Alerts::REPLACE) warn_if_silent(session, flags, *reply);
   }
   session.terminal.status(fmt::format("{} {} of {} rules",
                                       options.dry_run ? "would import" : "imported",

@@ -458,7 +458,8 @@ The flags of a rule:
 	Only for metrics: drop a series that has not grown for this long. By default, an idle
 	series is dropped only if a new one needs its place.
 *--owner* _USER_
-	The user or role whose permissions apply. Only administrators can name another.
+	The user or role whose permissions apply. Only administrators can name another. A new
+	owner resets *--notify*, *--viewers* and *--samples* unless they are given, and ends a pause or a mute.
 *--viewers* _NAMES_
 	Users and roles that may view the rule, besides those who may read all its streams.
 

@@ -28,7 +28,6 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
-#include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/alerts/alert_templates.h"
 #include "server/alerts/cluster_records.h"
@@ -78,7 +77,6 @@ class AlertService::Impl {
 
   // True if this node leads, and there are rules, or states of deleted ones.
   [[nodiscard]] bool should_evaluate() const;
-  [[nodiscard]] bool is_admin(const std::string& name) const;
   // Writes the names of rules that have begun to fail to the node's log.
   void log_failures(const RuleStates& states);
   [[nodiscard]] StateBudget::Options state_budget() const;
@@ -167,12 +165,6 @@ bool AlertService::Impl::should_evaluate() const {
   const auto rules = deps_.node.router.rules();
   return rules &&
          (!rules->rules.empty() || deps_.node.router.table()->find(kAlertsStream) != nullptr);
-}
-
-bool AlertService::Impl::is_admin(const std::string& name) const {
-  const auto users = deps_.node.router.users();
-  const auto user = users->find(name);
-  return user != users->end() && user->second.may(Permission::kAdmin, {});
 }
 
 void AlertService::Impl::log_failures(const RuleStates& states) {
@@ -272,7 +264,6 @@ void AlertService::Impl::run_evaluator() {
           .store = store_,
           .cluster = deps_.node.info.cluster_id,
           .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
-          .is_admin = [this](const std::string& owner) { return is_admin(owner); },
           .budget = state_budget(),
           .outage = outage_});
     }

@@ -316,9 +316,8 @@ void Evaluator::update_state(const schema::AlertRule& rule) {
     starts_over = resets_coverage(*known->second, rule);
     const bool has_results = !known->second->series().empty() || !known->second->error().empty();
     // Series have labels from all streams that the rule could read. They must not reach a new owner
-    // who is no administrator, or the users who may read only the streams that remain.
-    const bool hides = (before.owner() != rule.owner() && !rule.owner().empty() &&
-                        !deps_.is_admin(rule.owner())) ||
+    // and its viewers, or the users who may read only the streams that remain.
+    const bool hides = before.owner() != rule.owner() ||
                        (has_results && narrows_streams(before.query(), rule.query()));
     if (hides || !continues_alerts(before, rule)) {
       // A separate entry, so that these events remain those of the previous rule and its owner.

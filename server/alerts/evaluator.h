@@ -68,10 +68,6 @@ class Evaluator {
     std::string cluster;
     // Returns an empty grant that is charged to the owner of a rule.
     std::function<net::Grant(const std::string& owner)> memory_of;
-    // True if the user or role is an administrator.
-    std::function<bool(const std::string& owner)> is_admin = [](const std::string&) {
-      return false;
-    };
     StateBudget::Options budget = {};
     // Shared with the thread that notices if the evaluator stalls.
     std::shared_ptr<OutageAlert> outage = std::make_shared<OutageAlert>();

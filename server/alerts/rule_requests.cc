@@ -65,6 +65,22 @@ bool only_silences(const schema::AlertRule& before, schema::AlertRule after) {
   return after.SerializeAsString() == before.SerializeAsString();
 }
 
+// Returns what a new owner inherits: what the rule computes, but not who learns its results or
+// whether it runs. This lists what is kept, so that a later setting is not inherited by oversight.
+schema::AlertRule inheritable_part(const schema::AlertRule& rule) {
+  schema::AlertRule part;
+  part.set_name(rule.name());
+  part.set_owner(rule.owner());
+  *part.mutable_query() = rule.query();
+  *part.mutable_labels() = rule.labels();
+  *part.mutable_annotations() = rule.annotations();
+  part.set_expire_ms(rule.expire_ms());
+  part.set_created_us(rule.created_us());
+  part.set_changed_us(rule.changed_us());
+  part.set_started_us(rule.started_us());
+  return part;
+}
+
 // Names a part of the rule that needs kAlertExtensionsLevel. Empty if it has none.
 std::string_view extension_in(const schema::AlertRule& rule) {
   if (rule.samples() != 0) return "sending sample lines";
@@ -300,21 +316,27 @@ class RuleRequest {
     return change_rule(base, request_.json(), now_);
   }
 
-  // The viewers, receivers and samples that one owner chose must not reveal what another may read,
-  // unless the request names that owner. `before` is null for a new rule.
-  [[nodiscard]] Result<void> check_implied_owner(const schema::AlertRule& rule,
-                                                 const schema::AlertRule* before) const {
-    if (before == nullptr || rule.owner() == before->owner()) return {};
-    if (rule.viewers().empty() && rule.receivers().empty() && rule.samples() == 0) return {};
-    // A rule that could read everything gains nothing.
-    const auto previous = users_->find(before->owner());
-    if (before->owner().empty() ||
+  // Applies the request for another owner than that of `base`. The viewers and receivers that one
+  // owner chose must not learn what another may read, so only those in the request apply.
+  [[nodiscard]] Result<schema::AlertRule> transfer(const schema::AlertRule& base,
+                                                   ChangedRule changed) const {
+    TRY_ASSIGN(fresh, read_change(inheritable_part(base)));
+    schema::AlertRule& rule = changed.rule;
+    fresh.rule.set_owner(rule.owner());
+    if (wall_time(rule.muted_until_us()) <= now_) rule.clear_muted_until_us();
+    if (changed.names_owner || fresh.rule.SerializeAsString() == rule.SerializeAsString())
+      return std::move(fresh.rule);
+    // Merely editing a query must not silence an alert. A rule that can already read everything
+    // does not need the caller's permissions, and so stays with its owner.
+    const auto previous = users_->find(base.owner());
+    if (base.owner().empty() ||
         (previous != users_->end() && previous->second.may(Permission::kAdmin, {}))) {
-      return {};
+      rule.set_owner(base.owner());
+      return std::move(rule);
     }
     return fail(Errc::kInvalidArgument,
-                "owner: this change would give the rule your permissions, and its viewers or "
-                "receivers could see what you may read; name the owner, for example with --owner");
+                "owner: this change would give the rule a new owner, which resets its receivers, "
+                "viewers, samples, pause and mute; name the owner, for example with --owner");
   }
 
   // Returns the changed rule, if it is valid.
@@ -330,7 +352,10 @@ class RuleRequest {
                              !std::ranges::equal(before->query().streams(), rule.query().streams());
     if (!changed.names_owner) {
       rule.set_owner(reads_other ? principal_.default_owner(rule.query().streams()) : base.owner());
-      TRY(check_implied_owner(rule, before));
+    }
+    if (before != nullptr && rule.owner() != before->owner()) {
+      TRY_ASSIGN(transferred, transfer(base, changed));
+      rule = std::move(transferred);
     }
     // A rule that is failing can still be muted and paused.
     if (reads_other || rule.owner() != before->owner()) TRY(check_owner(rule));

@@ -2184,7 +2184,11 @@ components:
         notify: {type: [array, "null"], items: {type: string}, description: The receivers.}
         labels: {type: [object, "null"], additionalProperties: {type: string}}
         annotations: {type: [object, "null"], additionalProperties: {type: string}}
-        owner: {type: [string, "null"], description: The user whose permissions apply.}
+        owner:
+          type: [string, "null"]
+          description: >-
+            The user whose permissions apply. A new owner resets `notify`, `viewers`, `samples`, `paused` and
+            `mute`, unless the request has them.
         viewers:
           type: [array, "null"]
           items: {type: string}

@@ -106,7 +106,7 @@ class Restrictions(AlertsCase):
         self.wait_until(lambda: self.receiver.alerts("/pager", "allowed"), "the allowed rule notifies")
         self.wait_until(lambda: "delivery_failed" in self.logctl("alerts", "history", "earlier"), "the other fails")
         self.assertEqual(self.receiver.alerts("/pager", "earlier"), [])
-        self.logctl("alerts", "set", "earlier", "--owner", "bob")
+        self.logctl("alerts", "set", "earlier", "--owner", "bob", "--notify", "pager")
         self.wait_until(lambda: self.receiver.alerts("/pager", "earlier"), "it notifies for its new owner")
         self.wait_until(lambda: "[ada,bob] (was everyone)" in self.logctl("audit", "-o", "json"), "it is audited")
 

@@ -5,6 +5,7 @@
 """
 
 import json
+import random
 import subprocess
 
 from alerts_test import AlertsCase
@@ -146,9 +147,59 @@ class Team(AlertsCase):
             self.refused(2, "name the owner", "alerts", "set", name, "--query", "x")
             self.logctl("alerts", "set", name, "--above", "5")
             self.logctl("alerts", "set", name, "--query", "x", "--owner", "mallory")
-            self.logctl("alerts", "set", name, "--owner", "boss")
+            self.logctl("alerts", "set", name, "--owner", "boss", "--" + name, value)
             self.logctl("alerts", "set", name, "--query", "y")
+            [rule] = self.logctl_json("alerts", "describe", name)
+            self.assertEqual((rule["owner"], bool(rule[name])), ("boss", True))
             self.logctl("alerts", "rm", name, "--yes")
+
+    def test_transferred_rule_equals_one_that_its_new_owner_has_created(self):
+        _, old_key = self.add_user("giver")
+        self.add_user("heir", "--read", "*")
+        _, key = self.add_user("notary", "--admin")
+        pager, file = self.hook("inherited"), self.directory / "rules.yaml"
+        logql = 'sum(rate({app="a"}[5m])) > 1'
+        choices = {"viewers": ["giver"], "notify": [pager], "samples": 3, "paused": True, "mute": "1h"}
+
+        def transfer(way, name, members):
+            flags = ["--owner", members["owner"]] + ["--notify", pager] * ("notify" in members)
+            file.write_text(json.dumps({"alerts": [{"name": name, "logql": logql, **members}]} if way == "apply" else
+                                       {"groups": [{"name": "g", "rules": [{"alert": name, "expr": logql}]}]}))
+            if way == "http":
+                return self.assertEqual(self.http("PATCH", "/v1/alerts/" + name, members, key)[0], 200)
+            warning = "has no receivers" if way in ("set", "import") and "notify" not in members else ""
+            self.refused(0, warning, *{"set": ["alerts", "set", name, *flags],
+                                       "import": ["alerts", "import", file, "--replace", *flags],
+                                       "apply": ["apply", "-f", file], "loki": ["apply", "-f", file, *flags]}[way])
+
+        rng = random.Random(1)
+        for number, way in enumerate(["http", "set", "import", "apply", "loki"] * 5):
+            chosen = dict(rng.sample(list(choices.items()), rng.randint(2, 5)))
+            members = {"owner": rng.choice(["heir", "notary"]), **rng.choice([{}, {"notify": [pager]}])}
+            results = []
+            for name, first, creator in (f"given{number}", chosen, old_key), (f"own{number}", members, key):
+                self.assertEqual(self.http("POST", "/v1/alerts", {"name": name, "logql": logql, **first}, creator)[0], 200)
+                transfer(way, name, members)
+                rule = self.http("GET", "/v1/alerts/" + name, key=key)[1]
+                results.append(rule | {"name": None, "status": rule["status"]["muted_until"]})
+                self.http("DELETE", "/v1/alerts/" + name, key=key)
+            self.assertEqual(*results, (way, chosen))
+
+    def test_transferred_metric_keeps_neither_audience_nor_totals(self):
+        self.add_user("counter", "--read", "counted")
+        self.append("counted", {"msg": "x"})
+        self.logctl("metrics", "add", "hosts_seen", "counted", "host:* | stats count() by host", "--every", "1s",
+                    "--owner", "counter", "--viewers", "counter")
+
+        def counts(host):
+            self.append("counted", {"msg": "x", "host": host})
+            return host in self.logctl("metrics", "describe", "hosts_seen")
+
+        self.wait_until(lambda: counts("earlier"), "it counts")
+        self.wait_until(lambda: counts("between"), "it has counted all earlier records")
+        self.logctl("metrics", "set", "hosts_seen", "--owner", "ada")
+        self.wait_until(lambda: counts("afterwards"), "it counts again")
+        self.assertNotRegex(self.logctl("metrics", "describe", "hosts_seen"), "earlier|counter")
 
     def test_viewer_sees_no_labels_from_the_former_streams_of_a_rule(self):
         eve, _ = self.add_user("eve", "--read", "open")

@@ -160,6 +160,16 @@ class Alerts(PageCase):
         rule = wait_until(lambda: (rule := self.api("/v1/alerts/owned"))["query"] and rule, "the new query")
         self.assertEqual(rule["owner"], "reader")
 
+    def test_new_owner_gets_only_the_audience_that_is_chosen_again(self):
+        self.api("/v1/alerts", {"name": "given", "streams": ["shop*"], "notify": ["oncall"], "viewers": ["ada"],
+                                "samples": 3})
+        self.addCleanup(self.logctl, "alerts", "rm", "given", "--yes")
+        self.show("#/alerts/given")
+        self.page.act("edit")
+        self.page.submit(owner="reader", samples="3")
+        rule = wait_until(lambda: (rule := self.api("/v1/alerts/given"))["owner"] == "reader" and rule, "the owner")
+        self.assertEqual((rule["notify"], bool(rule["viewers"]), rule["samples"]), ([], False, 3))
+
     def test_rule_fires_and_is_edited_muted_paused_and_deleted(self):
         page = self.page
         self.append("web")

@@ -258,6 +258,14 @@ function fieldHints(input, signal) {
   };
 }
 
+// A new owner inherits no audience, so the form must not propose that of the previous one.
+function clearAudience(form) {
+  for (const box of form.querySelectorAll('[name=notify]')) box.checked = false;
+  form.elements.viewers.value = '';
+  form.elements.samples.value = 0;
+  showToast('Choose the receivers, viewers and sample lines again for the new owner');
+}
+
 function editRule(element, signal, {rule, receivers, isNew, incident}) {
   const backtest = makeBacktest(signal);
   const form = ruleForm(rule, {receivers, isNew, backtest});
@@ -298,6 +306,7 @@ function editRule(element, signal, {rule, receivers, isNew, incident}) {
     clearTimeout(timer);
     timer = setTimeout(test, kTypingMs);
   });
+  if (!isNew) form.elements.owner?.addEventListener('input', () => clearAudience(form), {once: true});
   handleSubmit(form, async ({name = rule.name, owner}) => {
     const values = ruleIn(form, rule);
     // During an upgrade, the leader may not know the members that are left at their defaults.
@@ -306,6 +315,7 @@ function editRule(element, signal, {rule, receivers, isNew, incident}) {
     // Unless the request names the owner, a new query makes the user the owner.
     if (owner && (owner !== rule.owner || ['streams', 'query', 'logql'].some(key => key in members)))
       members.owner = owner;
+    if (owner && owner !== rule.owner) Object.assign(members, given);
     await (isNew ? createRule(members) : call('PATCH', pathTo('alerts', name), members));
     location.hash = viewAddress('alerts', name);
   });
