@@ -188,7 +188,23 @@ Result<Reply> serve_ready(const Request& request, const Readiness& readiness, bo
   return readiness.report(logged_in ? detail : Detail::kNone, Readiness::Clock::now());
 }
 
+// Records reach a handler in two ways. Its tails get the tenant's filter here. The alert service
+// reads for an owner instead, and its stored series mix all tenants, so they cannot be filtered.
+Result<void> confine_to_tenant(const Route& route, const HandlerContext& backend,
+                               const Request& request) {
+  TRY_ASSIGN(condition, tenant_condition(request));
+  if (!condition.empty() &&
+      (route.path.starts_with("/v1/alerts") || route.handler == serve_log_metrics)) {
+    return fail(Errc::kPermissionDenied,
+                "alerts and metrics from logs read the records of all tenants, so they are not "
+                "available with the header X-Scope-OrgID");
+  }
+  backend.client.restrict_tails(std::move(condition));
+  return {};
+}
+
 HandlerResult run_handler(const Route& route, const HandlerContext& backend, Exchange& exchange) {
+  TRY(confine_to_tenant(route, backend, exchange.request()));
   HandlerResult replied = route.handler(backend, exchange);
   // A reply that was computed after an interruption would be wrong.
   if (!replied) return replied;
@@ -199,8 +215,6 @@ HandlerResult run_handler(const Route& route, const HandlerContext& backend, Exc
 
 HandlerResult handle(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
-  TRY_ASSIGN(tenants, tenant_condition(request));
-  backend.client.restrict_tails(std::move(tenants));
   const std::string_view method = method_of(request);
   std::string allowed;
   for (const Route& each : kRoutes) {
