@@ -15,6 +15,8 @@
 #include "cli/apply/definitions.h"
 #include "cli/apply/plan.h"
 #include "net/client/admin/admin_json.h"
+#include "storage/query/pipeline/pipeline.h"
+#include "storage/query/pipeline/stage_spec.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
@@ -73,6 +75,34 @@ bool share_a_stream(const json::object& one, const json::object& other) {
   return covers_any(one, other) || covers_any(other, one);
 }
 
+bool covers_streams_of(const json::object& outer, const json::object& inner) {
+  return std::ranges::all_of(elements_of(inner, "streams"),
+                             [&](const json::value& each) { return rule_covers(outer, each); });
+}
+
+// In an ingest rule, `fields` can only remove.
+bool stage_hides(const query::StageSpec& stage) {
+  return stage.name == "mask" || stage.name == "fields";
+}
+bool stage_rewrites(const query::StageSpec& stage) { return !stage_hides(stage); }
+
+// Also true if the rule is too new for this version to tell.
+bool rule_has_stage(const json::object& rule, bool (*wanted)(const query::StageSpec&)) {
+  if (rule.empty()) return false;
+  const auto pipeline = query::Pipeline::parse(text_member(rule, "query"));
+  return !pipeline || std::ranges::any_of(pipeline->stages(), wanted);
+}
+
+// Filters and patterns cannot be compared, so only more streams, and more stages or names at the
+// end of the query, surely hide as much as before.
+bool only_extends_rule(const json::object& before, const json::object& after) {
+  const std::string was = text_member(before, "query");
+  const std::string is = text_member(after, "query");
+  const auto next = is.find_first_not_of(" \n", was.size());
+  return covers_streams_of(after, before) && is.starts_with(was) &&
+         (next == std::string::npos || is[next] == '|' || is[next] == ',');
+}
+
 }  // namespace
 
 std::string stream_data_loss(const json::object& before, const json::object& after) {
@@ -108,11 +138,12 @@ std::string policy_data_loss(const json::object& before, const json::object& aft
 
 std::string ingest_rule_data_loss(const std::string& name, const json::object& before,
                                   const json::object& after, const ObjectsByName& stored) {
+  if (rule_has_stage(before, stage_hides) && !only_extends_rule(before, after))
+    return "may store the secrets that this rule has masked or removed so far";
   if (after.contains("drop")) {
-    const bool only_narrows =
-        before.contains("drop") && text_member(before, "query") == text_member(after, "query") &&
-        std::ranges::all_of(elements_of(after, "streams"),
-                            [&](const json::value& each) { return rule_covers(before, each); });
+    const bool only_narrows = before.contains("drop") &&
+                              text_member(before, "query") == text_member(after, "query") &&
+                              covers_streams_of(before, after);
     return only_narrows ? "" : "discards the matching records as they arrive";
   }
   // Rules run in the order of their names. One that sets level=debug, or no longer sets
@@ -120,8 +151,14 @@ std::string ingest_rule_data_loss(const std::string& name, const json::object& b
   for (auto later = stored.upper_bound(name); later != stored.end(); ++later) {
     const json::object& rule = later->second;
     const bool has_fed = !before.contains("drop") && share_a_stream(before, rule);
-    if (!rule.contains("drop") || (!has_fed && !share_a_stream(after, rule))) continue;
-    return fmt::format("may change which records the later rule {} discards", later->first);
+    if (!has_fed && !share_a_stream(after, rule)) continue;
+    if (rule.contains("drop"))
+      return fmt::format("may change which records the later rule {} discards", later->first);
+    // A mask can likewise depend on a parser, or miss a renamed field. Adding one mask before
+    // another is routine, and must not need a flag.
+    if (rule_has_stage(rule, stage_hides) &&
+        (rule_has_stage(before, stage_rewrites) || rule_has_stage(after, stage_rewrites)))
+      return fmt::format("may change what the later rule {} masks or removes", later->first);
   }
   return {};
 }

@@ -1,9 +1,9 @@
 #pragma once
 
-// Decides which changes of settings can delete records. Where that cannot be known, the answer is
-// yes. The arguments are canonical members (plan.h), and are empty for an object that does not
-// exist. Each function returns a phrase such as "deletes the records older than 3d", or an empty
-// string if the change is safe.
+// Decides which changes of settings can delete records or store secrets. Where that cannot be
+// known, the answer is yes. The arguments are canonical members (plan.h), and are empty for an
+// object that does not exist. Each function returns a phrase such as "deletes the records older
+// than 3d", or an empty string if the change is safe.
 
 #include <array>
 #include <boost/json/object.hpp>

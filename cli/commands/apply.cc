@@ -54,8 +54,8 @@ a rule file of Loki. 'logctl export' prints the current objects in this form:
 
 An omitted member returns to its default, except that a stream keeps its setting. Objects are
 deleted only with --prune, and streams never. A change that can delete records, such as a shorter
-retention, needs --allow-data-loss. Both ask for confirmation. After a failure, run the same command
-again to continue.
+retention, needs --allow-data-loss, and so does removing or narrowing a mask. All of these ask for
+confirmation. After a failure, run the same command again to continue.
 
 Examples:
   logctl apply -f lignum/ --dry-run
@@ -184,8 +184,8 @@ Outcome run_apply(Session& session, const ApplyOptions& options,
   const auto losses = static_cast<std::size_t>(std::ranges::count_if(
       plan.steps, [](const PlanStep& step) { return !step.data_loss.empty(); }));
   std::string summary = plan_summary(plan, false);
-  const std::string risk =
-      fmt::format("{} marked '!' can delete records", with_count(losses, "change"));
+  const std::string risk = fmt::format("{} marked '!' can delete records or store secrets",
+                                       with_count(losses, "change"));
   if (losses > 0) summary += "; " + risk;
   if (options.dry_run || options.check) {
     print_rule_hints(session, plan);
@@ -298,7 +298,7 @@ class ApplyCommand final : public Command {
     apply.add_flag("--existing", options_.plan.existing,
                    "Apply the limits of policies to existing streams too");
     apply.add_flag("--allow-data-loss", options_.allow_data_loss,
-                   "Allow changes that can delete records");
+                   "Allow changes that can delete records or remove a mask");
     apply.add_flag("-y,--yes", options_.yes, "Do not ask for confirmation");
     apply.add_option("--owner", options_.owner, "The owner of the alerts in rule files of Loki");
     apply.add_option("--notify", options_.notify, "Their receivers, separated by commas")

@@ -561,7 +561,8 @@ that form, without keys and URLs.
 *--existing*
 	Apply the retention and eviction of the policies to existing streams too.
 *--allow-data-loss*
-	Allow changes that can delete records, such as a shorter retention or a new drop rule.
+	Allow changes that can delete records, such as a shorter retention or a new drop rule,
+	and changes that remove or narrow an ingest rule with *mask* or *fields -*_NAME_.
 *-y*, *--yes*
 	Do not ask before such a change, or before deleting objects.
 *--owner* _NAME_, *--notify* _RECEIVERS_

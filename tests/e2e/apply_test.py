@@ -241,6 +241,37 @@ class Apply(NodeCase):
             {**mask, "streams": ["m1"]}, {**mask, "name": "new", "streams": ["m2"]}]}, *FORCE)
         self.assertEqual(re.findall(r"ingest rule (\w+)", output), ["new", "narrowed", "probes"])
 
+    def test_no_change_without_the_flag_stores_a_secret_that_was_hidden(self):
+        rng, flags = random.Random(4), ("--set", "masks", "--prune", "--yes")
+        streams = ["hid-a", "hid-b"]
+        record = json.dumps({"msg": "login password=secret1", "token": "secret2", "pin": "secret3"}).encode()
+        queries = [r'| mask "password=(\S+)"', r'logout | mask "password=(\S+)"', r'| mask "passwort=(\S+)"',
+                   "| fields -token", "| fields -tokens", "| fields -token, -pin", "| rename token as t", "| logfmt"]
+
+        def files(rules):
+            return {"streams": [{"name": name, "shard_count": 1} for name in streams],
+                    "ingest_rules": [{"name": name, **rule} for name, rule in rules.items() if rule]}
+
+        def stored_secrets():
+            for name in streams:
+                self.node.request(f"/v1/streams/{name}/records", record, headers)
+            return {(name, secret) for name in streams for secret in re.findall(
+                r"secret\d", str(self.node.request(f"/v1/streams/{name}/records?last=1", None, headers)))}
+
+        key = re.search(r":(lgn_[^@]+)@", self.logctl("users", "add", "hider", "--read", "hid*", "--write", "hid*"))[1]
+        headers = {"Authorization": f"Bearer {key}", "Content-Type": "application/json"}
+        for names, query in (["hid-a"], "| fields -a"), (["hid*"], "| fields -a, -b"), (["hid*"], '| fields -a, -b | mask "z"'):
+            rules = {"hid1": {"streams": names, "query": query}}
+            self.apply(files(rules), *flags)
+        for _ in range(60):
+            before = stored_secrets()
+            rule = {"streams": rng.choice([["hid*"], ["hid-a"], streams]), "query": rng.choice(queries)}
+            rules[rng.choice(["hid1", "hid2"])] = rng.choice([rule, rule, None])
+            done = self.run_logctl("apply", "-f", self.files(files(rules)), *flags)
+            self.assertLessEqual(stored_secrets(), before, done.stdout)
+            self.assertEqual(done.returncode, 2 if "\n! " in done.stdout else 0, done.stderr)
+            self.apply(files(rules), *flags, "--allow-data-loss")
+
     def test_drop_rule_is_pruned_before_the_rule_that_exempts_records(self):
         self.apply({"ingest_rules": [{"name": "keep", "streams": ["pay"], "query": "payment | set keep=yes"},
                                      {"name": "rest", "streams": ["pay"], "query": "-keep:*", "drop": True}]},
