@@ -11,6 +11,7 @@ import csv
 import io
 import json
 import pathlib
+import random
 import sys
 import tempfile
 import time
@@ -861,6 +862,30 @@ def check_link_has_absolute_times_and_columns(page):
     page.run("localStorage.columns = JSON.stringify(['zone'])")
     page.show(page.run("new URL(copied).hash"))
     page.expect("[isLive(), texts('#rows .cell'), loadList('columns')]", [False, ["a"], ["zone"]])
+
+
+def check_links_show_the_records_in_view_whatever_their_age(page):
+    rng = random.Random(1)
+    # The two views may differ by a fraction of a row at their edges.
+    in_view = """(margin => rows.filter(({element}) => element?.isConnected &&
+        element.getBoundingClientRect().top >= list.getBoundingClientRect().top + margin &&
+        element.getBoundingClientRect().bottom <= list.getBoundingClientRect().bottom - margin).map(row => row.record.msg))"""
+    for n, (count, ages) in enumerate([(5, (3600, 9000)), (9, (-600, 3_000_000)), (200, (0, 9000)), (1500, (0, 60))]):
+        append(page.node, f"aged{n}", [{"msg": f"line {i}", "time": int(time.time() - rng.randint(*ages)) * 1000}
+                                       for i in range(count)])
+        page.show(f"#streams=aged{n}&q=line")
+        page.run("window.copied = []; navigator.clipboard.writeText = text => copied.push(new URL(text).hash)")
+        page.click("#share")
+        seen = page.run(f"{in_view}(20)")
+        page.run("choose(rows.at(-2))")
+        page.click("#copy-link")
+        search, record = page.run("copied")
+        page.show(search)
+        page.expect(f"[{len(seen)} > 3, {json.dumps(seen)}.filter(msg => !{in_view}(-20).includes(msg))]", [True, []])
+        page.show(record)
+        page.expect_texts("#detail-message", [f"line {count - 2}"])
+    page.show(f"#streams=shop&at=gone/0/0{PAST}")
+    page.expect_text("request failed")
 
 
 def check_queries_of_the_browser_are_uploaded(page):

@@ -16,7 +16,7 @@ import {
 import {recordRecentQuery} from './searches.js';
 import {
   changed, filterTerms, hasResult, isByEventTime, isEmptySelection, isLive, isStopped, recordQuery,
-  setDenied, setQueryError, setStopped, state,
+  setDenied, setQueryError, setStopped, startsAtSince, state,
 } from './state.js';
 import {isTierChosen} from './streams.js';
 import {findWords} from './words.js';
@@ -228,7 +228,8 @@ function justAfter(time) {
 }
 
 export async function readOlder() {
-  if (isStopped || reach.top || state.since || isFull(following ? kRowsMax : kRowsReadMax)) return;
+  if (isStopped || reach.top || isFull(following ? kRowsMax : kRowsReadMax)) return;
+  if (startsAtSince()) return;
   const present = () => (isStale ? [] : rows.filter(row => row.record));
   const oldest = present()[0]?.record;
   const parameters = {query: recordQuery(), reverse: 'true', limit: kPage};
@@ -281,7 +282,7 @@ export async function readNewer() {
     const cursor = await readPage(parameters, signal, read => {
       found += read.length;
       // A cursor does not encode `since`.
-      const matching = read.filter(({record}) => !state.since || timeOf(record) >= state.since);
+      const matching = read.filter(({record}) => !startsAtSince() || timeOf(record) >= state.since);
       if (matching.length && !signal.aborted) appendRows(matching, kRowsReadMax);
     });
     if (signal.aborted) return '';
@@ -326,6 +327,11 @@ async function showAround() {
     return record?.offset === Number(offset) ? '' : 'end';
   });
   if (signal.aborted) return;
+  // The range is still of use if this record is gone, or in a stream that the user may not read.
+  if (state.since && (reach.bottom || !record)) {
+    state.at = null;
+    return show();
+  }
   if (reach.bottom) return showToast('This record no longer exists');
   if (!record) return;
   reach.since = record.append_time;
@@ -340,7 +346,7 @@ async function showAround() {
     if (cursor === reach.cursor) break; // The request has failed.
   }
   if (!row || signal.aborted) return;
-  choose(row);
+  choose(row, !state.since);
   await readOlder();
   if (!signal.aborted) changed('context');
 }

@@ -6,7 +6,8 @@ import {clock, dayOf, isoTime, now} from '../lib/time.js';
 import {canCountBy, splitPipeline, stagesOf} from './query.js';
 
 // Without `since`, `until` and `at` the page is live; `span` is then the chart's time range.
-// `at` is STREAM/SHARD/OFFSET: a record that is shown with its context.
+// `at` is STREAM/SHARD/OFFSET: a record that is shown with its context. Together with `since`, it
+// is the place at which the list opens.
 // `by` is the field that the chart is grouped by. `order` applies only between `since` and `until`.
 // `tab` is 'records' or 'patterns', or empty for the default of the query.
 // `columns` replaces the user's own columns, unless it is null. `alert` names the rule whose
@@ -73,8 +74,8 @@ export const hasSeveralStreams = () => /[,*?]/.test(state.streams);
 // with the same status if one of them is missing, although the others may have matching records.
 export const isEmptySelection = ({status}) => status === 404 && !state.streams.includes(',');
 export const isLive = () => !state.since && !state.at;
-export const isByEventTime = () =>
-  state.order === 'event-time' && Boolean(state.since) && !state.at;
+export const startsAtSince = () => Boolean(state.since) && !state.at;
+export const isByEventTime = () => state.order === 'event-time' && startsAtSince();
 
 export const live = {since: null, until: null, at: null};
 
@@ -104,7 +105,7 @@ export const spans = new Map([
 ]);
 
 export function timeText() {
-  if (state.at) return 'Around a record';
+  if (state.at && !state.since) return 'Around a record';
   if (!state.since) return `Last ${spans.get(state.span) || exactDuration(state.span)}`;
   const isOneDay = dayOf(state.since) === dayOf(state.until);
   const seconds = Boolean(state.since % minute || state.until % minute);

@@ -2,7 +2,7 @@
 
 import {$, make, makeMenu, makeSwitch} from '../lib/dom.js';
 import {exactDuration, formatCompact, second} from '../lib/format.js';
-import {displayDate, isoTime, isUtc, now} from '../lib/time.js';
+import {displayDate, isoTime, isUtc} from '../lib/time.js';
 import {chooseZone, go, stepRange, toggleLive, useOrder, zoomOut} from '../model/actions.js';
 import {chart} from '../model/counts.js';
 import {splitPipeline} from '../model/query.js';
@@ -13,7 +13,6 @@ import {
   denied, isByEventTime, isLive, isStopped, live, queryError, spans, state, timeText, watch,
 } from '../model/state.js';
 import {isAllStreams, kAllLogs, sharedStreams} from '../model/streams.js';
-import {copyLink} from './parts.js';
 
 for (const [span, text] of spans) {
   const use = () => {
@@ -41,12 +40,6 @@ $('times-form').addEventListener('submit', event => {
 $('earlier').onclick = () => chart.hasRange && stepRange(-1);
 $('later').onclick = () => chart.hasRange && stepRange(1);
 $('zoom-out').onclick = () => chart.hasRange && zoomOut();
-
-// The link has absolute times, so that it shows the same records tomorrow.
-$('share').onclick = () => {
-  const range = isLive() && {since: chart.hasRange ? chart.from : now() - state.span, until: now()};
-  copyLink({...state, ...range});
-};
 
 makeSwitch($('zone'), isUtc ? 'utc' : 'local', chooseZone);
 

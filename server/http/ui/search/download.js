@@ -12,7 +12,7 @@ import {messageOf, partsOf, readRecords, timeOf, warningsText} from '../model/re
 import {shownTable} from '../model/results.js';
 import {kCharactersMax, loadedRecords, reach, warnings} from '../model/rows.js';
 import {
-  activeTab, isByEventTime, isLive, queryError, recordQuery, state, timeText,
+  activeTab, isByEventTime, isLive, queryError, recordQuery, startsAtSince, state, timeText,
 } from '../model/state.js';
 
 const kDownloadMax = 100000; // records; the user is told if there are more
@@ -163,7 +163,8 @@ function showDownload() {
     return;
   }
   const loaded = loadedRecords().length;
-  const hasMore = !(state.since || reach.top === 'end') || !(isLive() || reach.bottom === 'end');
+  const hasMore =
+    !(startsAtSince() || reach.top === 'end') || !(isLive() || reach.bottom === 'end');
   $('download-text').textContent =
     extent === 'list'
       ? `${plural(loaded, 'record')} in the list.${hasMore && loaded ? ' More are loaded when you scroll.' : ''}`

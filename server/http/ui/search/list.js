@@ -232,7 +232,7 @@ function showListStatus() {
   };
   const below = {
     busy: 'Reading …',
-    end: state.at ? 'There are no newer records' : 'End of the selected time range',
+    end: state.since ? 'End of the selected time range' : 'There are no newer records',
     full: 'Narrow the time range to see more records',
   };
   const failure = reach.error && `The search has failed: ${reach.error}`;
@@ -281,6 +281,13 @@ function reveal(row) {
   const hiddenBelow = top + heightOf(row) + kRowHeight - list.scrollTop - list.clientHeight;
   if (top < list.scrollTop + kRowHeight) list.scrollTop = top - kRowHeight;
   else if (hiddenBelow > 0) list.scrollTop += hiddenBelow;
+}
+
+// Returns the record a third down the view, which is where `state.at` is shown.
+export function recordInView() {
+  let top = kEdge - list.scrollTop;
+  const found = rows.find(row => (top += heightOf(row)) > viewHeight / 3 && row.record);
+  return (found ?? rows.findLast(row => row.record)).record;
 }
 
 export function moveSelection(step) {

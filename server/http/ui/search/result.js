@@ -33,7 +33,7 @@ const patternParts = pattern =>
 function showPatternTerms() {
   const terms = filterTerms();
   const found = splitQuery(terms).filter(
-    term => (state.at || patternOf(term) !== null) && hasTerm(terms, term),
+    term => ((state.at && !state.since) || patternOf(term) !== null) && hasTerm(terms, term),
   );
   const label = term => patternOf(term) ?? term.replace(/^"([^"]*)"/, '$1');
   updateChildren(

@@ -1,18 +1,22 @@
 // The search view. Unlike the other views, it has its elements in index.html, and keeps them.
-// This module starts the views of its parts, and passes the keyboard shortcuts to them.
+// This module starts the views of its parts, passes the keyboard shortcuts to them, and copies the
+// link to what they show.
 
 import {$, make, narrow} from '../lib/dom.js';
 import {second} from '../lib/format.js';
+import {now} from '../lib/time.js';
 import {chooseTab, go, showAddress, toggleLive} from '../model/actions.js';
 import {chart, setChartRange} from '../model/counts.js';
 import {followIfVisible, show, stopReading} from '../model/reading.js';
-import {choose, isDetailOpen, pause, resume, selected} from '../model/rows.js';
+import {positionOf, timeOf} from '../model/records.js';
+import {choose, isDetailOpen, loadedRecords, pause, resume, selected} from '../model/rows.js';
 import {
   activeTab, addressOf, changed, isLive, isStopped, live, readAddress, showSide, state, watch,
 } from '../model/state.js';
 import {initialStreams, watchStreams} from '../model/streams.js';
 import {closeDetail} from './detail.js';
-import {list, moveSelection} from './list.js';
+import {list, moveSelection, recordInView} from './list.js';
+import {copyLink} from './parts.js';
 import './chart.js';
 import './columns.js';
 import './controls.js';
@@ -93,6 +97,20 @@ function handleKey(event) {
   event.preventDefault();
   found[1]();
 }
+
+// Returns absolute times for a live search, so that its link shows the same records tomorrow.
+function fixedRange() {
+  // Tables cover the chart's range, but the list has the newest records of any age.
+  const times = activeTab() === 'records' ? loadedRecords().map(timeOf) : [];
+  const valid = times.filter(time => time > 0 && time < Date.UTC(9999));
+  return {
+    since: Math.min(chart.hasRange ? chart.from : now() - state.span, ...valid),
+    until: Math.max(now(), ...valid) + 1,
+    // A range opens at its oldest records, which may be many pages before those in view.
+    at: times.length && list.scrollTop > 0 ? positionOf(recordInView()) : null,
+  };
+}
+$('share').onclick = () => copyLink({...state, ...(isLive() && fixedRange())});
 
 function refreshEverySecond(signal) {
   const timer = setInterval(() => {
