@@ -149,7 +149,9 @@ class ErasePass {
     TRY_ASSIGN(known, session_.client.list_streams());
     std::set<std::string> unlisted(streams.begin(), streams.end());
     for (const StreamDescription& stream : known) {
-      if (is_compacted_stream(stream)) compacted_.insert(stream.name);
+      const auto policy = stream.config.find("cleanup.policy");
+      if (policy != stream.config.end() && policy->second.contains("compact"))
+        compacted_[stream.name] = policy->second;
       if (unlisted.erase(stream.name) > 0 || !stream.unreadable) continue;
       const auto covers = [&](const std::string& name) { return pattern_selects(name, stream); };
       if (std::ranges::none_of(options_.records.streams, covers)) continue;
@@ -178,13 +180,18 @@ class ErasePass {
                                                    with_advice(searched.error()).message())});
     }
     if (unerasable_ == 0) return;
+    const std::string& policy = compacted_.at(stream_);
+    // With compact,delete there is no compaction, so a tombstone would remove nothing.
+    const char* const advice = policy == "compact"
+                                   ? "Append a tombstone for each key and wait for the next "
+                                     "compaction; if a key is secret or missing,"
+                                   : "Remove them with 'logctl streams trim', or";
     report(
         {Errc::kInvalidArgument,
-         fmt::format("{} of stream '{}' cannot be erased, because it is compacted "
-                     "(cleanup.policy=compact). Append a tombstone for each key and wait for the "
-                     "next compaction; if a key is secret or missing, copy the other records to "
-                     "a new stream and delete this one",
-                     records_text(unerasable_), stream_)});
+         fmt::format("{} of stream '{}' cannot be erased, because its consumers expect a key in "
+                     "every record (cleanup.policy={}). {} copy the other records to a new stream "
+                     "and delete this one",
+                     records_text(unerasable_), stream_, policy, advice)});
   }
 
   void on_match(const EraseMatch& match) {
@@ -256,7 +263,8 @@ class ErasePass {
   Session& session_;
   const EraseOptions& options_;
   const Mode mode_;
-  std::set<std::string> compacted_;
+  // The cleanup.policy of each stream that requires keys.
+  std::map<std::string, std::string> compacted_;
   // The stream that is being searched, and its matches that cannot be erased or are not yet.
   std::string stream_;
   std::uint64_t unerasable_ = 0;

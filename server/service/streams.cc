@@ -383,11 +383,11 @@ void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& 
   // The readers of such a stream expect a key in every record, and a placeholder has none.
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(request.shard.stream);
-      stream != nullptr && is_compacted(*stream)) {
-    return respond(failure(
-        Error(Errc::kInvalidArgument,
-              fmt::format("stream '{}' has cleanup.policy=compact, so its records cannot be erased",
-                          stream->name))));
+      stream != nullptr && requires_keys(*stream)) {
+    return respond(failure(Error(
+        Errc::kInvalidArgument,
+        fmt::format("cleanup.policy of '{}' includes compact, so its records cannot be erased",
+                    stream->name))));
   }
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto sent = router.on_group(group, [request, back](DataGroup& data_group) {

@@ -217,6 +217,16 @@ class Compacted(KafkaCase):
         self.assertEqual(self.kafka.offsets(self.topic), (0, 1))
         self.assertIn("\n  cleanup.policy=compact\n", self.logctl("streams", "describe", self.topic))
 
+    def test_erasing_is_refused_wherever_keys_are_required(self):
+        for n, policy in enumerate(["compact", "compact,delete", "delete, compact", "delete"]):
+            self.kafka.create(f"erased{n}", {"cleanup.policy": policy, "retention.ms": "-1", "retention.bytes": "-1"})
+            self.node.request(f"/v1/streams/erased{n}/records?key=k", b"hunter2")
+            refused = policy != "delete"
+            for flag in "--dry-run", "--yes":
+                done = self.run_logctl("erase", f"erased{n}", "--text", "hunter2", flag)
+                self.assertEqual("cannot be erased" in done.stderr, refused, policy)
+            self.assertEqual("hunter2" in self.logctl("read", f"erased{n}"), refused, policy)
+
     def test_a_topic_with_a_moved_partition_cannot_become_compacted(self):
         self.create({})
         other_group = str(3 - self.described()["shards"][0]["group"])

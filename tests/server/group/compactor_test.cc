@@ -114,6 +114,14 @@ TEST_F(CompactorTest, CompactionWaitsUntilEveryPauseHasEndedOrExpired) {
   EXPECT_GT(ask(read_request(stream, 0, 0)).response.read().compacted_below(), 0U);
 }
 
+TEST_F(CompactorTest, ErasureIsRefusedWhereverKeysAreRequired) {
+  update_for(1);
+  for (const char* policy : {"compact,delete", "delete,compact", "compact"}) {
+    ASSERT_EQ(code_of(ask(compact_request({{"cleanup.policy", policy}}))), Errc{});
+    EXPECT_EQ(code_of(ask(erase_request(stream, 0, 1))), Errc::kInvalidArgument) << policy;
+  }
+}
+
 TEST_F(CompactorTest, ReportsWhatEachCompactionDeletes) {
   ASSERT_EQ(code_of(ask(compact_request({{"max.compaction.lag.ms", "30000"}}))), Errc{});
   // The second compaction also deletes the record that the first one kept.
