@@ -35,7 +35,9 @@ if(PYTHON3 AND TARGET logd)
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/loki_api_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${checks})
     set_tests_properties(http_loki_${name} PROPERTIES LABELS "http;e2e" TIMEOUT 300)
   endforeach()
-  add_test(NAME http_reference
-    COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(http_reference PROPERTIES LABELS "http;e2e;stress" TIMEOUT 600)
+  foreach(test differential reference)
+    add_test(NAME http_${test}
+      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e;stress" TIMEOUT 600)
+  endforeach()
 endif()
