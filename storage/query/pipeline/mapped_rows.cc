@@ -27,6 +27,14 @@
 
 namespace lignum::query {
 
+const FieldView* message_among(std::span<const FieldView> fields) {
+  for (const std::string_view name : {"message", "msg"}) {
+    const auto found = std::ranges::find(fields, name, &FieldView::name);
+    if (found != fields.end()) return &*found;
+  }
+  return nullptr;
+}
+
 Result<std::string_view> line_with_message(const ReadRecord& record, std::string_view message,
                                            Arena& arena) {
   constexpr std::size_t kEscapeBytesMax = 6;
@@ -82,10 +90,10 @@ Result<void> RecordMap::assign(std::span<const FieldView> found, ReadRecord& rec
   };
   auto end = std::ranges::copy_if(record.fields, fields.begin(), stays).out;
   const bool is_record = stage().input.empty();
-  bool has_message = false;
+  const FieldView* const message = message_among(found);
   for (const FieldView& field : found) {
     // In a query these names refer to the record itself first, which would hide a mere field.
-    if (is_record && sets_message(field) && !std::exchange(has_message, true)) {
+    if (is_record && &field == message) {
       record.value = std::as_bytes(std::span(field.value));
       record.null_value = false;
       continue;

@@ -28,6 +28,9 @@ namespace lignum::query {
 // True if a stage that sets a field of this name replaces the message with it.
 [[nodiscard]] inline bool sets_message(const FieldView& field) { return is_msg(field.name); }
 
+// Returns the field that becomes the message, with the preference of `append --json`, or null.
+[[nodiscard]] const FieldView* message_among(std::span<const FieldView> fields);
+
 // Returns the record's value with another `msg`. A JSON line keeps its other members, as the same
 // object would keep its fields.
 [[nodiscard]] Result<std::string_view> line_with_message(const ReadRecord& record,

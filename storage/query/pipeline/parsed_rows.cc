@@ -54,10 +54,7 @@ struct Parsed {
   RowText old_message = std::nullopt;
 
   // These return an element of the output, or null.
-  [[nodiscard]] const FieldView* new_message() const {
-    const auto found = std::ranges::find_if(output.fields, sets_message);
-    return found == output.fields.end() ? nullptr : &*found;
-  }
+  [[nodiscard]] const FieldView* new_message() const { return message_among(output.fields); }
   // The first one that becomes a field of this name.
   [[nodiscard]] const FieldView* field(std::string_view name) const {
     const auto found = std::ranges::find_if(output.fields, [&](const FieldView& each) {

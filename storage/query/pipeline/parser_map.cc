@@ -46,15 +46,6 @@ namespace lignum::query {
 
 namespace {
 
-// The order of preference is that of storage/parse/field_mapping.cc.
-const FieldView* message_among(std::span<const FieldView> fields) {
-  for (const std::string_view name : {"message", "msg"}) {
-    const auto found = std::ranges::find(fields, name, &FieldView::name);
-    if (found != fields.end() && found->value != "null") return &*found;
-  }
-  return nullptr;
-}
-
 // True if the fields that a parser has found in `text` leave no word of it out.
 bool is_covered(const ParseSpec::Format& format, std::string_view text) {
   if (std::holds_alternative<ParseSpec::Json>(format)) return strip_left(text).starts_with('{');
@@ -143,7 +134,8 @@ Result<void> ParserMap::merge(const Output& output, ReadRecord& record, Arena& a
                                     : RecordOrigin::kLogfmt};
   // A member may replace the line only if all the rest of that line becomes fields.
   const bool covers_line = output.is_complete && spec_.source == kLineName;
-  const FieldView* const message = covers_line ? message_among(output.fields) : nullptr;
+  const FieldView* message = covers_line ? message_among(output.fields) : nullptr;
+  if (message != nullptr && message->value == "null") message = nullptr;
   std::map<std::string_view, std::string_view> existing;
   for (const FieldView& field : record.fields) existing.emplace(field.name, field.value);
   TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + output.fields.size()));

@@ -141,10 +141,12 @@ class ReferencePipeline {
     });
     const bool is_record = stage_->input.empty();
     bool wants_message = is_record;
+    const bool has_long_name = std::ranges::count(found, "message", &FieldView::name) > 0;
     for (const FieldView& field : found) {
       if (field.name == "key") row.key.reset();
       if (field.name == kLevelName) row.level = level_from_name(field.value);
-      if ((field.name == "msg" || field.name == "message") && std::exchange(wants_message, false)) {
+      if (field.name == (has_long_name ? "message" : "msg") &&
+          std::exchange(wants_message, false)) {
         row.value = std::as_bytes(std::span(field.value));
       } else if (field.name != kLevelName || !is_record || !row.level) {
         fields.push_back(field);

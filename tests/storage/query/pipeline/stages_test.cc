@@ -69,6 +69,11 @@ TEST(JsonStage, FlattensObjectAfterPrefix) {
               ElementsAre("true"));
 }
 
+TEST(JsonStage, KeepsTheMessageOfALineWithBothNames) {
+  for (const char* const query : {"| fields msg", "| json | fields msg"})
+    EXPECT_THAT(rows_of(query, {{.message = R"({"msg":"a","message":"b"})"}}), ElementsAre("b"));
+}
+
 TEST(JsonStage, WarnsIfFieldsExceedLimit) {
   std::string message = fmt::format(R"({{"{}":{{"a":0)", std::string(100'000, 'n'));
   for (int i = 0; i < 1'000; ++i) message += R"(,"a":0)";
