@@ -102,7 +102,7 @@ std::vector<StackTrace::Transition> StackTrace::continuations() {
   using enum LineRelation;
   return {
       // Java, .NET, Node.js and Rust write the text of an error before its frames.
-      {kBeforeText, ".", kText},
+      {kBeforeText, ".", kText | kAnnounced},
       {kMessage | kName | kText, R"(\s+(at .*(\)|:\d)|\.\.\. \d+ ))", kFrames},
       {kMessage | kText | kFrames, R"(\s*(Caused by:|Suppressed:|--->) )", kText},
       {kText | kFrames, "--- End of |Emitted 'error' event|stack backtrace:", kFrames},
@@ -230,6 +230,8 @@ LineRelation StackTrace::judge_unknown(std::string_view line) {
   const bool in_text =
       (state_ & (kText | kPythonText | kDumpText)) != 0 || (state_ == kSource && !in_doubt_);
   if (in_text && (is_indented || !has_log_header(line))) return kPerhaps;
+  // A crash may quote the output of a command, such as "fatal: not a git repository".
+  if ((state_ & kAnnounced) != 0 && !storage::parse_level_and_time(line, {}).time) return kPerhaps;
   state_ = kMessage;
   return kStarts;
 }

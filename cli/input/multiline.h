@@ -63,6 +63,7 @@ class StackTrace {
   static constexpr States kPythonText = 1U << 9U;   // the text of an exception, after its frames
   static constexpr States kDumpText = 1U << 10U;    // the reason for a dump
   static constexpr States kDump = 1U << 11U;        // a dump of goroutines or threads
+  static constexpr States kAnnounced = 1U << 12U;   // with kText: it is certain to be a crash
   struct Transition;
   struct Grammar;
   [[nodiscard]] static std::vector<Transition> continuations();
