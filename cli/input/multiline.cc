@@ -295,12 +295,25 @@ void LineJoiner::add(JoinedLines line) {
       return;
     }
   }
+  if (relation == kStarts) accept_python_text();
   if (relation == kPerhaps || !doubtful_.empty()) {
     doubtful_.push_back(std::move(line));
     return reject_doubtful();
   }
   complete_record();
   record_ = std::move(line);
+}
+
+// Nothing marks the end of the last exception in a traceback. The lines in doubt are its text if
+// the program's own lines have a header, or if it has only written a crash.
+void LineJoiner::accept_python_text() {
+  if (doubtful_.empty() || !record_ || !record_->text.starts_with("Traceback (")) return;
+  const bool is_crash = storage::trace_kind(record_->text) == storage::TraceKind::kUncaught;
+  if (message_ ? !has_log_header(message_->text) : !is_crash) return;
+  while (!std::ranges::all_of(doubtful_, &std::string::empty, &JoinedLines::text)) {
+    append_lines(doubtful_.front(), *record_);
+    doubtful_.erase(doubtful_.begin());
+  }
 }
 
 // The lines are judged again, because they may form records of several lines themselves. The first
@@ -329,6 +342,7 @@ void LineJoiner::complete_record() {
 }
 
 void LineJoiner::end() {
+  accept_python_text();
   while (!doubtful_.empty()) reject_doubtful();
   complete_record();
 }

@@ -142,6 +142,7 @@ class LineJoiner {
 
  private:
   [[nodiscard]] LineRelation judge(std::string_view line);
+  void accept_python_text();
   void reject_doubtful();
   void attach_trace();
   void complete_record();

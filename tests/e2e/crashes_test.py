@@ -47,6 +47,9 @@ def generate():
         if text.lstrip("\n").startswith(("Traceback", " ")):
             records.append(ordinary(rng, ("trace", "debug", "info", "warn", None)))
         records.append((text, level))
+        # A plain line would look like more text of the exception.
+        if "Traceback (" in text:
+            records.append(ordinary(rng, ("debug", "info", "error")))
     return records
 
 

@@ -143,6 +143,17 @@ TEST(Join, JoinsPythonExceptionWithTheLinesOfADatabaseError) {
   EXPECT_THAT(records(trace + "\nINFO:root:next"), ElementsAre(trace, "INFO:root:next"));
 }
 
+TEST(Join, JoinsTheLastTextOfATracebackUnlessTheProgramWritesPlainLines) {
+  const std::string start = "Traceback (most recent call last):\n  File \"a.py\", line 1, in ";
+  const std::string crash = start + "<module>\nOSError: bad:\nno port\n\nsee the manual";
+  const std::string logged = "ERROR no\n" + start + "f\nOSError: bad:\nno port";
+  EXPECT_THAT(records(crash), ElementsAre(crash));
+  EXPECT_THAT(records("DEBUG a\n" + crash + "\n\nINFO b"),
+              ElementsAre("DEBUG a", crash, "", "INFO b"));
+  EXPECT_THAT(records(logged + "\n" + logged), ElementsAre(logged, logged));
+  EXPECT_EQ(records("started\n" + start + "<module>\nOSError\nstarted").size(), 3U);
+}
+
 TEST(Join, JoinsGoPanicWithAllGoroutines) {
   const std::string panic =
       "panic: index out of range [5] with length 3\n"
