@@ -328,8 +328,13 @@ void Mask::select_behind(std::string& head, const NamedValue& named, std::string
                          std::vector<Secret>& found) const {
   const std::size_t name_end = head.size();
   const std::size_t begin = name_end + quote.size();
-  const std::size_t end = begin + named.value.size();
-  const std::string& subject = head.append(quote).append(named.value).append(quote);
+  // A pasted password may begin with a space, at which password=(\S+) would fail.
+  const std::string_view value = strip_left(named.value);
+  const std::size_t end = begin + value.size();
+  const auto in_value = [&](std::size_t at) {
+    return at <= begin ? 0 : named.value.size() - (end - std::min(at, end));
+  };
+  const std::string& subject = head.append(quote).append(value).append(quote);
   const auto matches_in = [&](const Pattern& pattern, std::string_view text) {
     std::vector<Secret> matches;
     add_matches(pattern, text, begin, matches);
@@ -352,9 +357,9 @@ void Mask::select_behind(std::string& head, const NamedValue& named, std::string
       if (covers_name && named.kind == NamedValue::Kind::kDelimited && each.begin <= begin &&
           each.match_end < end)
         each.end = end;
-      found.push_back({.begin = std::clamp(each.begin, begin, end) - begin,
-                       .end = std::min(each.end, end) - begin,
-                       .match_end = std::min(std::max(each.end, each.match_end), end) - begin,
+      found.push_back({.begin = in_value(each.begin),
+                       .end = in_value(each.end),
+                       .match_end = in_value(std::max(each.end, each.match_end)),
                        .is_rest = each.is_rest});
     }
   }

@@ -165,7 +165,8 @@ class SecretScanner {
       return;
     }
     ++at_;
-    if (next == '{' || next == '[') open(next);
+    // Go prints an object as map[pin:7].
+    if (next == '{' || next == '[') open(text_.substr(0, at_).ends_with("map[") ? '{' : next);
     if (next == '}' || next == ']') close();
   }
 
@@ -304,8 +305,10 @@ class SecretScanner {
       const std::size_t first = scan_.found.size();
       read_string(named);
       for (Secret& each : found_since(first)) {
+        // If the match is only a name, as for pin.* in ["--pin","7"], its value may follow later.
+        const std::string_view secret = text_.substr(each.begin, each.end - each.begin);
+        if (each.match_begin < each.begin || secret.contains('=')) ++each.string_depth;
         if (each.match_begin == at_ + 1) each.match_begin = name_begin_;
-        ++each.string_depth;
       }
     } else if (written != "null") {
       named.quote = "";

@@ -60,7 +60,11 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
   if (name.find_first_not_of("0123456789-T") == std::string_view::npos || rest.empty() ||
       name.ends_with('\\') || rest.starts_with("\\\""))
     return std::nullopt;
-  const char before = written.data() == text.data() ? ' ' : *(written.data() - 1);
+  const std::string_view prefix(text.begin(), written.begin());
+  const char before = prefix.empty() ? ' ' : prefix.back();
+  // A pretty-printed object may arrive line by line, without its brackets.
+  const std::string_view above = strip_right(prefix, " \t");
+  const bool is_indented = above.size() < prefix.size() && (above.empty() || above.back() == '\n');
   const bool is_quoted = !is_in_logfmt_names(written.back());
   const bool has_space = rest.data() > text.data() + separator + bytes;
   const bool is_assigned = text[separator] == '=' && (!has_space || left.size() < separator);
@@ -76,7 +80,7 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
   return WrittenPair{.name = name,
                      .value_begin = text.size() - rest.size(),
                      .delimiter = is_quoted ? ',' : delimiter_after(before),
-                     .is_prose = !is_quoted && !is_assigned};
+                     .is_prose = !is_quoted && !is_assigned && !is_indented};
 }
 
 std::string_view WrittenPair::value_in(std::string_view rest) const {

@@ -169,6 +169,7 @@ class Properties(InputCase):
     def line_with_secret(self):
         token, kept = self.word("secret"), self.word()
         phrase = token + self.random.choice([" ", '" ', "\\ ", ", ", "} ", "ä", "\n"]) + self.word("secret")
+        phrase = self.random.choice(["", " "]) + phrase
         value = self.random.choice([phrase, [token], {"old": token}])
         return self.wrapped(self.random.choice([
             self.json({"user": value, "a": kept}), self.json({"a": kept, "b": [{"c": {"user": value}}]}),
@@ -186,6 +187,13 @@ class Properties(InputCase):
             self.expect_lines(lines, *queries)
             self.expect_objects([{"user": {"a": self.word("secret")}, "event": {"original": line}, "message": line}
                                  for line in lines], *queries)
+
+    def test_removed_name_is_hidden_in_printed_objects(self):
+        self.expect_lines([f'm="map[a:{self.word()} user:{self.word("secret")}]"', f"    user: {self.word('secret')},",
+                           f"    no such user: {self.word()}"], "| fields -user")
+
+    def test_pattern_reaches_a_value_in_a_later_string(self):
+        self.expect_lines([f'{self.word()} ran ["--user","{self.word("secret")}"]'], '| mask "user.*"')
 
     def test_masked_access_line_keeps_its_other_fields(self):
         stream = self.add_rules("| fields -client_ip, -user, -query_string, -user_agent")
