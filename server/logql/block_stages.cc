@@ -320,8 +320,11 @@ class BlockStages::Pass {
 
   // True if the query may depend on this member of a RecordOrigin.
   [[nodiscard]] bool is_read(std::string_view member) const {
-    return !member.empty() &&
-           (plan_.output_.without || plan_.uses_.contains(base_name(label_name(member))));
+    if (member.empty()) return false;
+    const std::string name = label_name(member);
+    const auto inner = plan_.uses_.lower_bound(name + '_');
+    return plan_.output_.without || plan_.uses_.contains(base_name(name)) ||
+           (inner != plan_.uses_.end() && inner->first.starts_with(name + '_'));
   }
 
   // True if the remaining stages or the output may depend on the input.

@@ -268,9 +268,11 @@ void add_json(const Paths& paths, LokiRow& row) {
   // The message of a parsed line is JSON too if a shipper such as Filebeat has wrapped it.
   std::size_t name_bytes = 0;
   const bool is_valid = add_members(row.line, "", 0, row.labels, name_bytes);
+  const std::string member(is_parsed ? row.labels.origin().message : "");
+  // Or it was an object in the line, as winston writes for logger.info({status: 404}).
+  if (is_valid && !member.empty()) add_members(row.line, member, 0, row.labels, name_bytes);
   if (name_bytes > kMemberNameBytesMax) return row.labels.set_member_names_error();
-  if (is_parsed && !row.labels.origin().message.empty())
-    return row.labels.restore_members(row.line);
+  if (!member.empty()) return row.labels.restore_members(row.line);
   if (!is_valid) set_json_error(row.labels);
 }
 

@@ -125,6 +125,18 @@ class LogqlInputs(HttpCase):
             self.push({"app": stream, "env": "outer"}, lines)
         self.check_same_answers("logfmt", "pairs", ["pairs-rule"])
 
+    def check_label_in_every_form(self, name, lines, label, values):
+        self.logctl("ingest-rules", "add", name, name + "-rule", "| json")
+        for stream in name, name + "-rule":
+            self.push({"app": stream, "env": "outer"}, lines)
+        self.logctl("append", name + "-fields", "--create", "--json", "-F", "env=outer", input="\n".join(lines) + "\n")
+        query = f'sum by ({label}) (count_over_time({{stream=~"{name}.*"}} | json [1h]))'
+        for _ in self.phases():
+            self.assertEqual(self.answer(query), {((label, value),): 3 for value in values})
+
+    def test_message_that_is_an_object_has_labels(self):
+        self.check_label_in_every_form("object", ['{"message":{"status":404}}'], "message_status", ["404"])
+
     def test_plain_text_is_not_json(self):
         self.logctl("ingest-rules", "add", "text", "text-rule", "| json")
         for stream in "text", "text-rule":
