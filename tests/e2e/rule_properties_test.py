@@ -166,6 +166,10 @@ class Properties(InputCase):
             stored = [(each["fields"]["app"], each["fields"]["pod"], each["level"]) for each in self.records(stream)]
             self.assertEqual((len(stored), set(stored)), (len(lines), {tuple(labels.values())}), query)
 
+    def test_object_with_the_name_of_a_field_can_be_removed(self):
+        line = self.json({"msg": self.word(), "user": {"email": self.word("secret")}})
+        self.expect_objects([{"user": "own", "message": line}], "| json", "| fields -user")
+
     def line_with_secret(self):
         token, kept = self.word("secret"), self.word()
         phrase = token + self.random.choice([" ", '" ', "\\ ", ", ", "} ", "ä", "\n"]) + self.word("secret")

@@ -52,6 +52,50 @@ bool is_covered(const ParseSpec::Format& format, std::string_view text) {
   return std::holds_alternative<ParseSpec::Logfmt>(format) && has_only_pairs(text);
 }
 
+using ExistingFields = std::map<std::string_view, std::string_view>;
+
+// With a label `host`, the object of that name becomes host_extracted, and only the line still has
+// host.name. A field host.name would escape a later `fields -host`.
+bool renames_object(std::span<const FieldView> found, const ExistingFields& existing) {
+  return std::ranges::any_of(found, [&](const FieldView& field) {
+    return field.value.starts_with('{') && existing.contains(field.name);
+  });
+}
+
+RecordOrigin origin_after(const ParseSpec::Format& format, const ReadRecord& record) {
+  const RecordOrigin received = RecordOrigin::decode(record.origin);
+  return {.is_level_stated =
+              received.is_level_stated || (!received.level.empty() && !received.message.empty()),
+          .format = std::holds_alternative<ParseSpec::Json>(format) ? RecordOrigin::kJson
+                                                                    : RecordOrigin::kLogfmt};
+}
+
+// Returns true if `field` has become the level of the record.
+bool adopt_level(const FieldView& field, ReadRecord& record, RecordOrigin& origin) {
+  if (field.name != kLevelName || !origin.level.empty()) return false;
+  const std::optional<Level> level = level_from_name(field.value);
+  if (!level || (origin.is_level_stated && level != record.level)) return false;
+  record.level = level;
+  origin.level = field.name;
+  origin.level_text = field.value;
+  return true;
+}
+
+// Notes that all of the line has become fields, and replaces it with `message` unless that is null.
+Result<void> finish_parsed_line(const FieldView* message, RecordOrigin origin, ReadRecord& record,
+                                Arena& arena) {
+  if (message != nullptr) {
+    record.value = std::as_bytes(std::span(message->value));
+    origin.message = message->name;
+  } else if (origin.format != RecordOrigin::kJson ||
+             !RecordOrigin::decode(record.origin).message.empty()) {
+    return {};
+  }
+  TRY_ASSIGN(encoded, arena.copy(origin.encode()));
+  record.origin = encoded;
+  return {};
+}
+
 }  // namespace
 
 ParserMap::ParserMap(const StageSpec& stage, const ParseSpec& spec)
@@ -126,31 +170,18 @@ Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
 }
 
 Result<void> ParserMap::merge(const Output& output, ReadRecord& record, Arena& arena) const {
-  const RecordOrigin received = RecordOrigin::decode(record.origin);
-  RecordOrigin origin{.is_level_stated = received.is_level_stated ||
-                                         (!received.level.empty() && !received.message.empty()),
-                      .format = std::holds_alternative<ParseSpec::Json>(spec_.format)
-                                    ? RecordOrigin::kJson
-                                    : RecordOrigin::kLogfmt};
-  // A member may replace the line only if all the rest of that line becomes fields.
-  const bool covers_line = output.is_complete && spec_.source == kLineName;
+  RecordOrigin origin = origin_after(spec_.format, record);
+  ExistingFields existing;
+  for (const FieldView& field : record.fields) existing.emplace(field.name, field.value);
+  // A member may replace the line only if the fields answer every query that the line did.
+  const bool covers_line =
+      output.is_complete && spec_.source == kLineName && !renames_object(output.fields, existing);
   const FieldView* message = covers_line ? message_among(output.fields) : nullptr;
   if (message != nullptr && message->value == "null") message = nullptr;
-  std::map<std::string_view, std::string_view> existing;
-  for (const FieldView& field : record.fields) existing.emplace(field.name, field.value);
   TRY_ASSIGN(fields, arena.allocate<FieldView>(record.fields.size() + output.fields.size()));
   auto end = std::ranges::copy(record.fields, fields.begin()).out;
   for (const FieldView& field : output.fields) {
-    if (&field == message) continue;
-    if (field.name == kLevelName && origin.level.empty()) {
-      const std::optional<Level> level = level_from_name(field.value);
-      if (level && (!origin.is_level_stated || level == record.level)) {
-        record.level = level;
-        origin.level = field.name;
-        origin.level_text = field.value;
-        continue;
-      }
-    }
+    if (&field == message || adopt_level(field, record, origin)) continue;
     const auto other = existing.find(field.name);
     if (other != existing.end() && other->second == field.value) continue;
     const bool is_taken = other != existing.end() || (sets_message(field) && message == nullptr) ||
@@ -160,15 +191,8 @@ Result<void> ParserMap::merge(const Output& output, ReadRecord& record, Arena& a
     *end++ = {.name = name, .value = field.value};
   }
   record.fields = {fields.begin(), end};
-  if (message != nullptr) {
-    record.value = std::as_bytes(std::span(message->value));
-    origin.message = message->name;
-  } else if (!covers_line || !received.message.empty() || origin.format != RecordOrigin::kJson) {
-    return {};
-  }
-  TRY_ASSIGN(encoded, arena.copy(origin.encode()));
-  record.origin = encoded;
-  return {};
+  if (!covers_line) return {};
+  return finish_parsed_line(message, origin, record, arena);
 }
 
 Result<ParserMap::Output> ParserMap::parse(std::string_view text, Arena& arena) {

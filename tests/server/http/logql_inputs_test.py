@@ -137,6 +137,10 @@ class LogqlInputs(HttpCase):
     def test_message_that_is_an_object_has_labels(self):
         self.check_label_in_every_form("object", ['{"message":{"status":404}}'], "message_status", ["404"])
 
+    def test_label_does_not_hide_the_members_of_an_object(self):
+        self.check_label_in_every_form("shadow", ['{"msg":"a","env":{"name":"prod"}}'], "env_name", ["prod"])
+        self.assertEqual(self.logctl("count", "shadow*", "env.name=prod", "env=outer").stdout, "3\n")
+
     def test_plain_text_is_not_json(self):
         self.logctl("ingest-rules", "add", "text", "text-rule", "| json")
         for stream in "text", "text-rule":
