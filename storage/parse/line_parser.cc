@@ -272,6 +272,12 @@ class LineReader {
     const FieldMapping roles = map_fields(members, options_);
     set(roles.level);
     set(roles.time);
+    // A shipper may have wrapped the line. Unwrapping it only once bounds the work.
+    if (!info_.level && roles.message && line.starts_with('{') &&
+        (!roles.mapping_warning || roles.mapping_warning->kind == MappingWarning::Kind::kTime) &&
+        !std::exchange(is_unwrapped_, true)) {
+      set(LineReader(*this).read(without_colors(members[*roles.message].text())).level);
+    }
     return true;
   }
 
@@ -381,6 +387,7 @@ class LineReader {
 
   const FieldMappingOptions& options_;
   LineInfo info_;
+  bool is_unwrapped_ = false;
 };
 
 }  // namespace

@@ -141,6 +141,12 @@ class LogqlInputs(HttpCase):
         self.check_label_in_every_form("shadow", ['{"msg":"a","env":{"name":"prod"}}'], "env_name", ["prod"])
         self.assertEqual(self.logctl("count", "shadow*", "env.name=prod", "env=outer").stdout, "3\n")
 
+    def test_wrapped_line_has_its_level(self):
+        inner = {"error": "ERROR failed", "warn": '{"level":40,"pid":7,"hostname":"a"}',
+                 "debug": "level=debug msg=a", "unknown": "no error"}
+        lines = [json.dumps({"log": line + "\n", "stream": "stdout"}) for line in inner.values()]
+        self.check_label_in_every_form("wrapped", lines, "detected_level", inner)
+
     def test_plain_text_is_not_json(self):
         self.logctl("ingest-rules", "add", "text", "text-rule", "| json")
         for stream in "text", "text-rule":
