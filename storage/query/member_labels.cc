@@ -43,11 +43,8 @@ bool scan_member_labels(JsonScanner& in, std::string& suffix,
 bool any_member_label(std::string_view text,
                       FunctionRef<bool(std::string_view, std::string_view)> accept) {
   if (!text.starts_with('{') || !may_continue(text.size())) return false;
-  if (JsonScanner check(text); !check.value(0) || !strip(check.rest()).empty()) {
-    const auto escaped = with_lone_surrogates_escaped(text);
-    return escaped && any_member_label(*escaped, accept);
-  }
-  JsonScanner in(text);
+  JsonScanner in(text, JsonScanner::Grammar::kFull);
+  if (JsonScanner check = in; !check.value(0) || !strip(check.rest()).empty()) return false;
   std::string suffix;
   return !scan_member_labels(in, suffix, accept);
 }

@@ -12,8 +12,7 @@ namespace lignum::query {
 
 // Calls `accept` for the members in `text` until it returns true, and returns whether it did. A
 // suffix, such as "_pod_name", completes the label of the field. The views are valid during the
-// call. There are no members unless JsonScanner accepts the whole text as an object, apart from
-// unpaired surrogates.
+// call. There are no members unless JsonScanner accepts the whole text as an object.
 bool any_member_label(std::string_view text,
                       FunctionRef<bool(std::string_view suffix, std::string_view value)> accept);
 

@@ -133,6 +133,8 @@ TEST(RecordFields, LabelIsTheFieldOrElseTheFirstMember) {
   EXPECT_EQ(value_of("_label.a_b_c", record), "1.50");
   EXPECT_EQ(value_of("_label.a_d", record), "own");
   EXPECT_EQ(value_of("_label.a_e_f", record), "é");
+  const FieldView tiny{.name = "a", .value = R"({"p":1e-100,"b":7})"};
+  EXPECT_EQ(value_of("_label.a_b", {.fields = {&tiny, 1}}), "7");
   EXPECT_FALSE(selects("_label.a_b_c=2 OR _label.a_g:* OR _label.a_h:* OR _label.cut_b:*", record));
 }
 
