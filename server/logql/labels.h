@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record_origin.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/member_labels.h"
 
 namespace lignum::server::logql {
@@ -28,7 +29,7 @@ namespace lignum::server::logql {
 inline constexpr std::string_view kErrorLabel = "__error__";
 inline constexpr std::string_view kErrorDetailsLabel = "__error_details__";
 // Appended to a label name that is already in use.
-inline constexpr std::string_view kExtractedSuffix = "_extracted";
+inline constexpr std::string_view kExtractedSuffix = query::kExtractedSuffix;
 // The label detected_level of a record without a level.
 inline constexpr std::string_view kUnknownLevel = "unknown";
 // The field in which a record keeps a `level` that is not the name of one, such as "audit" or "30".

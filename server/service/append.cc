@@ -33,9 +33,12 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/producer_table.h"
 #include "storage/format/compression.h"
+#include "storage/format/feature_level.h"
+#include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::server {
 
@@ -56,33 +59,57 @@ ServiceReply encode(const AppendOutcome& outcome, std::size_t stream_shards) {
 // Kafka's timestamp of a record that has none.
 constexpr TimeMs kNoTimestamp = -1;
 
-// Rebuilds a valid batch with `now` as the timestamp of records that have none. Otherwise they
-// would date from 1969, and no search by time would find them.
-Result<Payload> with_times(Bytes batch, TimeMs now) {
+// Since version 1.1, a record has an origin. Version 1.0 would show it as a field.
+constexpr FeatureLevel kRecordOriginLevel{2};
+
+Result<bool> has_origins(Bytes batch) {
+  TRY_ASSIGN(reader, BatchReader::open(batch));
+  while (true) {
+    TRY_ASSIGN(record, reader.next());
+    if (record == nullptr) return false;
+    if (!record->headers.empty() && is_origin(record->headers.back())) return true;
+  }
+}
+
+// Rebuilds a valid batch after passing each of its records to `edit`.
+Result<Payload> with_edited_records(Bytes batch, const auto& edit) {
   TRY_ASSIGN(reader, BatchReader::open(batch));
   BatchBuilder builder({.batch_bytes_max = kDecompressedBytesMax});
   while (true) {
     TRY_ASSIGN(record, reader.next());
     if (record == nullptr) break;
-    TRY(builder.add({.timestamp = record->timestamp == kNoTimestamp ? now : record->timestamp,
-                     .key = record->key,
-                     .value = record->value,
-                     .headers = record->headers}));
+    RecordInput input{.timestamp = record->timestamp,
+                      .key = record->key,
+                      .value = record->value,
+                      .headers = record->headers};
+    edit(input);
+    TRY(builder.add(input));
   }
   const BatchHeader& header = reader.header();
   TRY_ASSIGN(built, builder.build(header.producer(), header.codec().value_or(Codec::kNone)));
   return Payload(std::move(built));
 }
 
-// Validates the batch of `call`. If a Kafka client sent records without a timestamp, replaces the
-// batch with one in which they have the current time.
-Result<BatchSummary> validate_and_timestamp(const Router& router, Call& call) {
+// Validates the batch of `call`, and replaces it in two cases. Kafka records without a timestamp
+// get the current time, or they would date from 1969, and no search by time would find them. Other
+// records lose their origins below kRecordOriginLevel, because a producer does not know the level.
+Result<BatchSummary> validate_and_adjust(const Router& router, Call& call) {
   TRY_ASSIGN(summary, validate_batch(call.payload.bytes()));
-  if (!call.from_kafka || summary.event_time_min > kNoTimestamp) return summary;
-  TRY_ASSIGN(timed, with_times(call.payload.bytes(), to_millis(router.now().wall)));
-  if (call.memory && timed.size() > call.payload.size())
-    call.memory->overdraw(timed.size() - call.payload.size());
-  call.payload = std::move(timed);
+  const bool needs_edit = call.from_kafka ? summary.event_time_min <= kNoTimestamp
+                                          : router.feature_level() < kRecordOriginLevel &&
+                                                has_origins(call.payload.bytes()).value_or(false);
+  if (!needs_edit) return summary;
+  const auto edit = [&call, now = to_millis(router.now().wall)](RecordInput& record) {
+    if (call.from_kafka) {
+      if (record.timestamp == kNoTimestamp) record.timestamp = now;
+    } else if (!record.headers.empty() && is_origin(record.headers.back())) {
+      record.headers = record.headers.first(record.headers.size() - 1);
+    }
+  };
+  TRY_ASSIGN(edited, with_edited_records(call.payload.bytes(), edit));
+  if (call.memory && edited.size() > call.payload.size())
+    call.memory->overdraw(edited.size() - call.payload.size());
+  call.payload = std::move(edited);
   return validate_batch(call.payload.bytes());
 }
 
@@ -145,7 +172,7 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
   if (const auto charged = charge_to_group(context, call, section.group, respond); !charged) {
     return respond(failure(charged.error()));
   }
-  const auto summary = validate_and_timestamp(router, call);
+  const auto summary = validate_and_adjust(router, call);
   if (!summary) return respond(failure(summary.error()));
   // The batch was admitted with its compressed size.
   if (!call.caller.acts_for_others) {

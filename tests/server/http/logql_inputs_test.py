@@ -6,9 +6,10 @@ Usage: logql_inputs_test.py PROGRAM_DIRECTORY
 import collections
 import json
 import random
+import subprocess
 import time
 
-from http_case import JSON, HttpCase, main, otlp_json, wait_until
+from http_case import DOCS, JSON, HttpCase, main, otlp_json, programs, wait_until
 from loki_client import Loki
 
 NDJSON = {"Content-Type": "application/x-ndjson"}
@@ -53,7 +54,7 @@ class LogqlInputs(HttpCase):
     @classmethod
     def flags(cls):
         # With a limit, segments are compressed even if no CPU is idle.
-        return ["--seal-after", "2s", "--limits-disk", "10GiB"]
+        return ["--groups", "1", "--seal-after", "1s", "--limits-disk", "10GiB"]
 
     def setUp(self):
         self.rng = random.Random(1)
@@ -77,6 +78,8 @@ class LogqlInputs(HttpCase):
     def phases(self):
         """Yields before and after the segments are compressed."""
         yield
+        # A segment of the smallest size is sealed only when it is full.
+        self.post("/v1/streams/padding/records", b"padding " * 40_000, {})
         wait_until(self.is_compressed, "compression")
         yield
 
@@ -189,6 +192,32 @@ class LogqlInputs(HttpCase):
         reader = Loki(self.node, {"Authorization": "Bearer " + self.add_user("bob", "--read", "public")})
         for pattern in "public", "secret", "public|secret|stderr":
             self.assertEqual([line for _, line in reader.lines(f'{{stream=~"{pattern}"}}')], ["shown"])
+
+
+class FirstFeatureLevel(HttpCase):
+    @classmethod
+    def flags(cls):
+        """A cluster that is restored from a backup of version 1.0 has its level."""
+        for command in (["tar", "--no-same-owner", "-xf", DOCS.resolve().parent / "tests/compatibility/golden/1.0.0/amd64.tar.xz"],
+                        [programs() / "logd", "restore", cls.directory / "plain", "--data", "data"]):
+            subprocess.run(command, cwd=cls.directory, capture_output=True, check=True)
+        return []
+
+    has_users = False
+
+    def test_origin_is_stored_once_the_upgrade_is_finalized(self):
+        key = self.add_user("origins", "--admin")
+
+        def append():
+            self.logctl("append", "origins", "--create", "--json", input='{"msg":"a"}')
+            Loki(self.node, {"Authorization": f"Bearer {key}"}).push({"app": "origins", "level": "info"}, [(time.time_ns(), "b")])
+
+        append()
+        self.logctl("cluster", "finalize", "--yes")
+        append()
+        records = map(json.loads, self.logctl("read", "origins", "-o", "json").stdout.splitlines())
+        self.assertEqual([(each["msg"], "origin" in each) for each in records],
+                         [("a", False), ("b", False), ("a", True), ("b", True)])
 
 
 if __name__ == "__main__":
