@@ -170,6 +170,10 @@ class Properties(InputCase):
         line = self.json({"msg": self.word(), "user": {"email": self.word("secret")}})
         self.expect_objects([{"user": "own", "message": line}], "| json", "| fields -user")
 
+    def test_quoted_level_does_not_get_an_error_dropped(self):
+        self.expect_lines([f'ERROR {self.word()} said {{"level":"debug"}}', f"ERROR {self.word()} cannot set level=debug"],
+                          "| json | logfmt", "level=debug")
+
     def line_with_secret(self):
         token, kept = self.word("secret"), self.word()
         phrase = token + self.random.choice([" ", '" ', "\\ ", ", ", "} ", "ä", "\n"]) + self.word("secret")

@@ -70,6 +70,13 @@ RecordOrigin origin_after(const ParseSpec::Format& format, const ReadRecord& rec
                                                                     : RecordOrigin::kLogfmt};
 }
 
+bool lowers_level(std::span<const FieldView> found, const ReadRecord& record) {
+  return std::ranges::any_of(found, [&](const FieldView& field) {
+    const auto level = field.name == kLevelName ? level_from_name(field.value) : std::nullopt;
+    return level && level < record.level;
+  });
+}
+
 // Returns true if `field` has become the level of the record.
 bool adopt_level(const FieldView& field, ReadRecord& record, RecordOrigin& origin) {
   if (field.name != kLevelName || !origin.level.empty()) return false;
@@ -171,6 +178,9 @@ Result<void> ParserMap::change(Row row, ReadRecord& record, Arena& arena) {
 
 Result<void> ParserMap::merge(const Output& output, ReadRecord& record, Arena& arena) const {
   RecordOrigin origin = origin_after(spec_.format, record);
+  // A pattern says where the level is. The other parsers may find one that the line only quotes.
+  if (names_.empty() && !output.is_complete)
+    origin.is_level_stated |= lowers_level(output.fields, record);
   ExistingFields existing;
   for (const FieldView& field : record.fields) existing.emplace(field.name, field.value);
   // A member may replace the line only if the fields answer every query that the line did.
