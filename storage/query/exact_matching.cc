@@ -1,12 +1,14 @@
 #include "storage/query/exact_matching.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/parse/json_members.h"
 #include "storage/query/condition.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
@@ -34,13 +36,25 @@ std::optional<std::string_view> derived_label(std::string_view label, const Read
   return std::nullopt;
 }
 
+// Many loggers append an object to a text. Its strings may come from a visitor, and logfmt would
+// find a pair in: served {"agent":"a path=/healthz b"}.
+ReadRecord without_appended_object(ReadRecord record) {
+  const std::string_view line(reinterpret_cast<const char*>(record.value.data()),
+                              record.value.size());
+  const std::size_t begin = line.find("{\"");
+  if (begin != std::string_view::npos && begin > 0 && line[begin - 1] != '=' &&
+      line.substr(begin).contains('=') && storage::check_object(line.substr(begin), {}))
+    record.value = record.value.first(begin);
+  return record;
+}
+
 bool field_matches(const std::string& name, const Condition& condition, const ReadRecord& record) {
   const Node comparison{.kind = Node::Kind::kField, .name = name, .condition = condition};
   if (name == "msg" || name == "message" || name == kLineName) return matches(comparison, record);
   ReadRecord stored = record;
   stored.value = {};
   if (value_of(name, stored)) return matches(comparison, stored);
-  if (matches(comparison, record)) return true;
+  if (matches(comparison, without_appended_object(record))) return true;
   if (const auto derived = derived_label(name, record)) return condition.holds(*derived);
   const std::optional<std::string> other = name_with_label(name, record);
   return other && *other != name && field_matches(*other, condition, record);

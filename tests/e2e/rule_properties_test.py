@@ -126,6 +126,10 @@ class Properties(InputCase):
                         ["| set kind=probe if (path=/healthz)", "kind=probe"]):
             self.expect_lines([line() for _ in range(RECORDS)], *queries)
 
+    def test_string_in_an_appended_object_has_no_pairs(self):
+        self.expect_lines([f'info: served {{"agent":"a path=/healthz {self.word()}"}}',
+                           f'info: path=/healthz {{"agent":"a={self.word("secret")}"}}'], "path=/healthz")
+
     def test_senders_field_hides_the_member_of_its_line(self):
         self.expect_objects([{"namespace": "shop", "message": json.dumps({"namespace": "test", "a": self.word()})},
                              {"namespace": "test", "message": self.word("secret")}], '{namespace="test"}')
