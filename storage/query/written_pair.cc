@@ -39,6 +39,31 @@ std::size_t separator_bytes(std::string_view text) {
   return 0;
 }
 
+// A password may begin with a space or a semicolon too, so an earlier quote must be open.
+bool is_closing_quote(std::string_view text, std::size_t at) {
+  if (at + 1 < text.size() && !kAfterValue.contains(text[at + 1])) return false;
+  const std::size_t previous = text.substr(0, at).rfind(text[at]);
+  if (previous == std::string_view::npos) return false;
+  return previous == 0 || std::string_view(" \t\n=:,([{\\").contains(text[previous - 1]);
+}
+
+// Skips the type that Python and Rust write before the opening quote of a string.
+std::size_t after_string_type(std::string_view text, std::size_t at) {
+  for (const std::string_view type : {"b", "u", "Some(", "String("}) {
+    const std::size_t quote = at + type.size();
+    if (quote + 1 < text.size() && is_any_quote(text[quote]) && text.substr(at).starts_with(type) &&
+        !is_closing_quote(text, quote))
+      return quote;
+  }
+  return at;
+}
+
+// A pretty-printed object may arrive line by line, without its brackets.
+bool ends_with_indentation(std::string_view text) {
+  const std::string_view above = strip_right(text, " \t");
+  return above.size() < text.size() && (above.empty() || above.back() == '\n');
+}
+
 // A list has the same delimiter after a pair as before it.
 char delimiter_after(char before) {
   if (before == '?') return '&';
@@ -62,15 +87,12 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
     return std::nullopt;
   const std::string_view prefix(text.begin(), written.begin());
   const char before = prefix.empty() ? ' ' : prefix.back();
-  // A pretty-printed object may arrive line by line, without its brackets.
-  const std::string_view above = strip_right(prefix, " \t");
-  const bool is_indented = above.size() < prefix.size() && (above.empty() || above.back() == '\n');
   const bool is_quoted = !is_in_logfmt_names(written.back());
   const bool has_space = rest.data() > text.data() + separator + bytes;
   const bool is_assigned = text[separator] == '=' && (!has_space || left.size() < separator);
   if (!is_quoted && is_any_quote(rest.front())) {
     // This quote ends the text around the name, as in "GET /?pin=" 200 or msg="enter pin:" a=1.
-    const bool closes = rest.size() == 1 || kAfterValue.contains(rest[1]);
+    const bool closes = is_closing_quote(text, text.size() - rest.size());
     if (closes && (!is_assigned || before == '?' || before == '&')) return std::nullopt;
   } else if (text[separator] == '=' && !is_assigned) {
     // In logfmt, the value in `pin= a=1` is empty.
@@ -78,9 +100,9 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
     if (end != rest.end() && *end == '=') return std::nullopt;
   }
   return WrittenPair{.name = name,
-                     .value_begin = text.size() - rest.size(),
+                     .value_begin = after_string_type(text, text.size() - rest.size()),
                      .delimiter = is_quoted ? ',' : delimiter_after(before),
-                     .is_prose = !is_quoted && !is_assigned && !is_indented};
+                     .is_prose = !is_quoted && !is_assigned && !ends_with_indentation(prefix)};
 }
 
 std::string_view WrittenPair::value_in(std::string_view rest) const {

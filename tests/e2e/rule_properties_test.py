@@ -181,7 +181,7 @@ class Properties(InputCase):
     def line_with_secret(self):
         token, kept = self.word("secret"), self.word()
         phrase = token + self.random.choice([" ", '" ', "\\ ", ", ", "} ", "ä", "\n"]) + self.word("secret")
-        phrase = self.random.choice(["", " "]) + phrase
+        phrase = self.random.choice(["", " ", ";"]) + phrase
         value = self.random.choice([phrase, [token], {"old": token}])
         return self.wrapped(self.random.choice([
             self.json({"user": value, "a": kept}), self.json({"a": kept, "b": [{"c": {"user": value}}]}),
@@ -189,6 +189,7 @@ class Properties(InputCase):
             f"login user={token} a={kept}", f"user={json.dumps(phrase)} a={kept}", f"GET /?a={kept}&user={token} ok",
             f"\x1b[36muser\x1b[0m={token} a={kept}", f"\x1b[2muser=\x1b[0m{json.dumps(phrase)} a={kept}",
             repr({"user": value, "a": kept}), f"{{ user: {phrase!r}, a: '{kept}' }}", f"Login(a={kept}, user={phrase!r}) ok",
+            repr({"user": phrase.strip().encode(), "a": kept}), f"Login {{ user: Some({json.dumps(phrase.strip(' ;'))}), a: {kept} }}",
         ]), self.random.randrange(4))
 
     def test_no_value_of_a_hidden_name_is_stored(self):
