@@ -194,8 +194,10 @@ class BodyRecords {
     if (taken.records.empty() && !item.continues) ++body_.dropped;
     for (Record& record : taken.records) {
       if (tenant_) set_tenant(*tenant_, record);
-      // memory_of() includes two PushRecords, which is more than the elements of body_ take.
-      TRY(charge_.add(memory_of(record) + record.fields.size() * sizeof(FieldView)));
+      constexpr std::size_t kElementBytes =
+          sizeof(Record) + 2 * sizeof(BorrowedRecord) + sizeof(std::vector<FieldView>);
+      TRY(charge_.add(kElementBytes + memory_of(record) +
+                      record.fields.size() * sizeof(FieldView)));
       const Record& owned = body_.owned.emplace_back(std::move(record));
       body_.records.push_back(net::borrow(owned, body_.fields.emplace_back(net::fields_of(owned))));
     }

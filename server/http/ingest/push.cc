@@ -8,11 +8,13 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <expected>
 #include <functional>
 #include <future>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -91,6 +93,11 @@ Result<bool> apply_rules_to(Record& record, const ServiceGuess& service, ingest:
   service.remove_if_hidden(guessed, record);
   TRY(memory.add(std::max(memory_of(record), charged) - charged));
   return outcome != ingest::RuleRunner::Outcome::kDropped;
+}
+
+auto slice_of(auto& lines, std::size_t begin, std::size_t end) {
+  return std::ranges::subrange(lines.begin() + static_cast<std::ptrdiff_t>(begin),
+                               lines.begin() + static_cast<std::ptrdiff_t>(end));
 }
 
 // Appends the records of one request to one stream, idempotently.
@@ -200,7 +207,7 @@ class ContentAppend {
   const Options options_;
   // Fetched for the first line that is found in recent_, and kept during skip_known().
   std::optional<StreamDescription> description_;
-  std::vector<Line> lines_;
+  std::deque<Line> lines_;
   // The unsent parts of a record, and a hash of that record before and after the rules.
   std::vector<Record> parts_;
   std::uint64_t parts_hash_ = 0;
@@ -324,7 +331,7 @@ Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
     if (const auto found = added.find(*key); found != added.end()) earlier = found->second;
     const bool is_retry = earlier == line.fingerprint && !(line.id && line.id->may_recur);
     if (is_retry || (earlier && line.id && line.id->must_be_new)) {
-      for (Line& part : std::span(lines_).first(i + 1).last(line.parts)) part.skipped = true;
+      for (Line& part : slice_of(lines_, i + 1 - line.parts, i + 1)) part.skipped = true;
       if (line.id) duplicates.push_back(line.id->item);
     } else if (line.id) {
       added[*key] = line.fingerprint;
@@ -344,7 +351,7 @@ std::size_t ContentAppend::batch_end(std::size_t begin) const {
 Result<void> ContentAppend::apply_rules(ingest::RuleRunner& runner, net::MemoryMeter& memory) {
   const auto size_of = &ingest::RecordSplitter::stored_bytes;
   for (std::size_t begin = 0; begin < lines_.size();) {
-    const std::span<Line> batch = std::span(lines_).first(batch_end(begin)).subspan(begin);
+    const auto batch = slice_of(lines_, begin, batch_end(begin));
     begin += batch.size();
     // A batch that has grown cannot be divided: a retry under other rules would be taken for a
     // duplicate of its first half.
@@ -394,7 +401,7 @@ Result<void> ContentAppend::encode(std::size_t line, BatchBuilder& batch) {
 std::uint64_t ContentAppend::batch_hash() const {
   std::vector<std::uint64_t> fingerprints;
   // The same lines as in the first attempt, whatever is skipped.
-  for (const Line& line : std::span(lines_).subspan(begin_, end_ - begin_)) {
+  for (const Line& line : slice_of(lines_, begin_, end_)) {
     // An index action does not repeat a create action, which may have been skipped. Nor does a
     // document that is changed back repeat the request that first stored it.
     fingerprints.push_back(line.id && line.id->must_be_new ? ~line.fingerprint
@@ -436,7 +443,7 @@ Result<void> ContentAppend::wait() {
   if (reply.error) return std::unexpected(*reply.error);
   if (!parts_.empty()) return {};
   appended_ = end_;
-  for (const Line& line : std::span(lines_).subspan(begin_, end_ - begin_)) {
+  for (const Line& line : slice_of(lines_, begin_, end_)) {
     const std::optional<std::uint64_t> key = key_of(line);
     if (line.skipped || !key) continue;
     recent_.add(*key, {.stream = stream_.id,
@@ -467,7 +474,7 @@ using Streams = std::map<std::string, KnownStream, std::less<>>;
 // Like append_deduplicated(), it returns an error only before anything is appended.
 Result<RequestAppender::Outcome> append_new(const HandlerContext& backend,
                                             ingest::RuleRunner& runner,
-                                            std::vector<PushRecord> records) {
+                                            std::deque<PushRecord> records) {
   std::vector<bool> dropped(records.size());
   bool has_rules = false;
   std::optional<net::Grant> parser;
@@ -563,7 +570,11 @@ Result<RequestAppender::Outcome> append_deduplicated(const HandlerContext& backe
                                                               ? backend.node.router.cluster_token()
                                                               : ""});
   }
-  for (PushRecord& sent : batch.records) appends[numbers.at(sent.stream)].add(std::move(sent));
+  // A record is charged once, so it must leave the batch when it becomes a line.
+  for (; !batch.records.empty(); batch.records.pop_front()) {
+    PushRecord& sent = batch.records.front();
+    appends[numbers.at(sent.stream)].add(std::move(sent));
+  }
   for (const auto& [name, number] : numbers) {
     TRY(appends[number].skip_known(backend.client, name, duplicates));
     if (!runner.select(name)) continue;

@@ -27,9 +27,7 @@ std::size_t memory_of(const Record& record) {
   // Every part repeats the fields, which may be three quarters of it.
   const bool has_large_fields = bytes - record.value.size() > kRecordBytesMax / 8;
   const std::size_t copies = bytes < kRecordBytesMax / 2 ? 2 : has_large_fields ? 9 : 3;
-  // A growing vector has capacity for up to twice its elements.
-  return 2 * sizeof(PushRecord) + record.fields.capacity() * sizeof(Field) +
-         copies * (bytes + record.origin.size());
+  return record.fields.capacity() * sizeof(Field) + copies * (bytes + record.origin.size());
 }
 
 void PushBatchBuilder::add_field(std::string_view name, std::string value,
@@ -48,8 +46,10 @@ void PushBatchBuilder::add_fields(std::span<const Field> more, std::vector<Field
 }
 
 void PushBatchBuilder::add(PushRecord record) {
+  // Covers the deque's index, and the record's framing and fingerprint in a batch.
+  constexpr std::size_t kElementBytes = sizeof(PushRecord) + 64;
   // Its fields are charged already, and so are those of its stream or resource.
-  const std::size_t bytes = record.stream.size() + memory_of(record.record);
+  const std::size_t bytes = kElementBytes + record.stream.size() + memory_of(record.record);
   const std::size_t charged = std::min(bytes, std::exchange(field_bytes_, 0));
   if (full() || !charge_.add(bytes - charged)) return;
   for (Field& field : record.record.fields) {

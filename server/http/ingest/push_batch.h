@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <span>
 #include <string>
@@ -48,7 +49,8 @@ struct PushRecord {
 
 // The decoded contents of one request.
 struct PushBatch {
-  std::vector<PushRecord> records;
+  // A vector's spare capacity would double the memory of a request with short lines.
+  std::deque<PushRecord> records;
   // True if every record has a timestamp, so that an identical request must be a retry.
   bool repeatable = true;
   // The number of possible records that could not be decoded.
@@ -57,8 +59,9 @@ struct PushBatch {
   std::string error_message;
 };
 
-// Returns the bytes of memory that a record needs until it is appended: the record itself, the
-// pieces into which an oversized record is split, and its encoding in a batch.
+// Returns the bytes of memory that a record needs until it is appended: what it points to, the
+// pieces into which an oversized record is split, and its encoding in a batch. The caller adds the
+// size of the element that holds it.
 [[nodiscard]] std::size_t memory_of(const Record& record);
 
 // Collects the records of one request, and charges their memory. A small body can expand greatly,

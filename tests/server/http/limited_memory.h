@@ -17,7 +17,7 @@ struct LimitedMemory {
 
   // True if the buffers of the records take at most twice what was charged.
   [[nodiscard]] bool covers(const PushBatch& batch) const {
-    std::size_t bytes = batch.records.capacity() * sizeof(PushRecord);
+    std::size_t bytes = batch.records.size() * sizeof(PushRecord);
     for (const PushRecord& sent : batch.records) {
       bytes += sent.record.value.capacity() + sent.record.fields.capacity() * sizeof(Field);
       for (const Field& field : sent.record.fields) bytes += field.name.size() + field.value.size();

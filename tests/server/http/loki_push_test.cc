@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
+#include <deque>
 #include <optional>
 #include <span>
 #include <string>
@@ -24,11 +25,11 @@
 namespace lignum::server::http {
 namespace {
 
-std::vector<PushRecord> read(std::string_view body, Encoding encoding,
-                             std::optional<std::string_view> stream = std::nullopt) {
+std::deque<PushRecord> read(std::string_view body, Encoding encoding,
+                            std::optional<std::string_view> stream = std::nullopt) {
   auto records = read_loki_push(body, encoding, stream);
   EXPECT_TRUE(records) << records.error().describe();
-  return records ? std::move(records->records) : std::vector<PushRecord>();
+  return records ? std::move(records->records) : std::deque<PushRecord>();
 }
 
 std::string snappy(std::string_view message) {

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,11 +24,11 @@
 namespace lignum::server::http {
 namespace {
 
-std::vector<PushRecord> read_export(std::string_view body, Encoding encoding,
-                                    std::optional<std::string_view> stream = std::nullopt) {
+std::deque<PushRecord> read_export(std::string_view body, Encoding encoding,
+                                   std::optional<std::string_view> stream = std::nullopt) {
   auto records = read_otlp_logs(body, encoding, stream);
   EXPECT_TRUE(records) << records.error().describe();
-  return records ? std::move(records->records) : std::vector<PushRecord>();
+  return records ? std::move(records->records) : std::deque<PushRecord>();
 }
 
 // ---------------------------------------------------------------- protobuf
@@ -110,7 +111,7 @@ TEST(OtlpLogs, KeepsAttributesWithTheSameName) {
 }
 
 // Formats each record as "stream: text; name=value ...".
-std::string shown(const std::vector<PushRecord>& records) {
+std::string shown(const std::deque<PushRecord>& records) {
   std::string out;
   for (const PushRecord& sent : records) {
     out += sent.stream + ": " + value_of(sent.record) + "; " + fields_of(sent.record) + '\n';
