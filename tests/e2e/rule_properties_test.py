@@ -178,6 +178,13 @@ class Properties(InputCase):
         self.expect_lines([f'ERROR {self.word()} said {{"level":"debug"}}', f"ERROR {self.word()} cannot set level=debug"],
                           "| json | logfmt", "level=debug")
 
+    def test_parser_in_a_search_keeps_a_level_that_was_a_number(self):
+        levels = self.random.choices([30, 50, "info", "error"], k=RECORDS)
+        lines = [self.json({"level": level, "pid": 7, "hostname": "a", "msg": "m"}) for level in levels]
+        self.logctl("append", "pino", "--create", input="\n".join(lines))
+        errors = self.logctl("read", "pino", "| json | where level:error", "-o", "cat").stdout
+        self.assertEqual(len(errors.splitlines()), levels.count(50) + levels.count("error"))
+
     def line_with_secret(self):
         token, kept = self.word("secret"), self.word()
         phrase = token + self.random.choice([" ", '" ', "\\ ", ", ", "} ", "ä", "\n"]) + self.word("secret")

@@ -100,8 +100,10 @@ Result<void> RecordMap::assign(std::span<const FieldView> found, ReadRecord& rec
     }
     if (field.name == "key") record.key.reset();
     if (field.name == kLevelName) {
-      record.level = level_from_name(field.value);
-      if (is_record && record.level) continue;
+      // Only the input knew the scale of a number such as pino's 50, so its result stays.
+      const std::optional<Level> level = level_from_name(field.value);
+      if (level || !is_record) record.level = level;
+      if (level && is_record) continue;
     }
     *end++ = field;
   }

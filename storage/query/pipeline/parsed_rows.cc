@@ -151,7 +151,8 @@ class ParsedRows final : public MappedRows {
     const auto last_level = [](const Parsed& parsed) {
       const FieldView* last = nullptr;
       for (const FieldView& field : parsed.output.fields) {
-        if (field.name == kLevelName) last = &field;
+        if (field.name == kLevelName && (last == nullptr || level_from_name(field.value)))
+          last = &field;
       }
       return last;
     };
@@ -161,7 +162,7 @@ class ParsedRows final : public MappedRows {
     std::ranges::transform(names.entries, named.begin(), level_from_name);
     TRY_ASSIGN(after, arena().allocate<std::optional<Level>>(rows.size()));
     for (std::size_t i = 0; i < rows.size(); ++i)
-      after[i] = names[i] ? named[names.codes[i]] : before[i];
+      after[i] = names[i] && named[names.codes[i]] ? named[names.codes[i]] : before[i];
     return after;
   }
 

@@ -144,11 +144,12 @@ class ReferencePipeline {
     const bool has_long_name = std::ranges::count(found, "message", &FieldView::name) > 0;
     for (const FieldView& field : found) {
       if (field.name == "key") row.key.reset();
-      if (field.name == kLevelName) row.level = level_from_name(field.value);
+      const auto level = level_from_name(field.value);
+      if (field.name == kLevelName && (level || !is_record)) row.level = level;
       if (field.name == (has_long_name ? "message" : "msg") &&
           std::exchange(wants_message, false)) {
         row.value = std::as_bytes(std::span(field.value));
-      } else if (field.name != kLevelName || !is_record || !row.level) {
+      } else if (field.name != kLevelName || !is_record || !level) {
         fields.push_back(field);
       }
     }
