@@ -87,7 +87,7 @@ class Properties(InputCase):
 
     def stored_objects(self, prefix, objects):
         """Like stored_lines(), but the members become fields."""
-        lines = [json.dumps({"message": "m", **each}) for each in objects]
+        lines = [json.dumps(each if "body" in each else {"message": "m", **each}) for each in objects]
         self.post(f"/es/{prefix}documents/_bulk", "".join(f'{{"create":{{}}}}\n{line}\n' for line in lines), JSON)
         self.post(f"/v1/streams/{prefix}objects/records", "\n".join(lines), JSON)
         self.follow(prefix + "parsed", lines, "--json")
@@ -207,6 +207,12 @@ class Properties(InputCase):
             self.expect_lines(lines, *queries)
             self.expect_objects([{"user": {"a": self.word("secret")}, "event": {"original": line}, "message": line}
                                  for line in lines], *queries)
+
+    def test_member_that_became_the_message_is_hidden_by_its_name(self):
+        for query in "| fields -body", r'| mask "body=(\S+)"':
+            self.expect_objects([{"a": self.word(), "body": body} for body in (self.word("secret"), {"b": self.word("secret")})], query)
+        self.expect_objects([{"body": {"a": self.word(), "pin": self.word("secret")}}], "| fields -body.pin")
+        self.expect_objects([{"message": self.word(), "age": self.word("secret")}], r'| mask "age=(\S+)"')
 
     def test_removed_name_is_hidden_in_printed_objects(self):
         self.expect_lines([f'm="map[a:{self.word()} user:{self.word("secret")}]"', f"    user: {self.word('secret')},",

@@ -23,6 +23,7 @@
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_origin.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/decimal_sum.h"
@@ -305,8 +306,12 @@ class MaskMap final : public RecordMap {
     std::ranges::transform(record.fields, fields.begin(),
                            std::bind_front(&MaskMap::masked_field, this));
     record.fields = fields;
-    record.value = masked_bytes(record.value);
-    if (record.key) record.key = masked_bytes(*record.key);
+    // An input may have made a member such as `body` the message before any rule could see it.
+    // Patterns do not see its usual names, or age=(\S+) would hide every message.
+    const std::string_view member = RecordOrigin::decode(record.origin).message;
+    record.value =
+        masked_bytes(stage().name == "mask" && is_msg(member) ? "" : member, record.value);
+    if (record.key) record.key = masked_bytes({}, *record.key);
     // After a refused search, the record may still contain the secret.
     TRY(status_);
     return check_work(0);
@@ -325,10 +330,10 @@ class MaskMap final : public RecordMap {
     return copy.value_or("");
   }
 
-  Bytes masked_bytes(Bytes bytes) {
+  Bytes masked_bytes(std::string_view name, Bytes bytes) {
     const std::string_view text(reinterpret_cast<const char*>(bytes.data()), bytes.size());
     if (text.empty()) return bytes;
-    return std::as_bytes(std::span(keep(text, mask_.json(text))));
+    return std::as_bytes(std::span(keep(text, mask_.field(name, text))));
   }
 
   FieldView masked_field(FieldView field) {
