@@ -48,6 +48,8 @@ struct NodeRoute {
   std::string zone{};
   // True if the node is being emptied: its replicas are moved to other nodes.
   bool draining = false;
+  // True if an operator has asked that the node lead no group. It keeps its replicas and votes.
+  bool cordoned = false;
   friend bool operator==(const NodeRoute&, const NodeRoute&) = default;
 };
 

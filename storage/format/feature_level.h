@@ -56,6 +56,10 @@ inline constexpr FeatureLevel kRuleCoverageLevel{2};
 inline constexpr FeatureLevel kTieringLevel{2};
 // Since version 1.1, a data group remembers the shards that it has dropped.
 inline constexpr FeatureLevel kPermanentDropsLevel{2};
+// Since version 1.1, a node can be cordoned.
+inline constexpr FeatureLevel kCordonsLevel{2};
+// Since version 1.1, group 0 can have five voters. An older leader would remove two of them.
+inline constexpr FeatureLevel kFiveVotersLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};
