@@ -28,6 +28,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
+#include "server/replica/node_fitness.h"
 #include "server/state/meta/document_table.h"
 #include "storage/format/feature_level.h"
 
@@ -44,6 +45,8 @@ bool is_settled(const net::RoutingTable& table, ShardKey stored) {
 }
 
 }  // namespace
+
+Router::Router() : fitness_(std::make_shared<NodeFitness>()) {}
 
 Router::TablePtr Router::table() const {
   const MutexLock lock(mutex_);

@@ -40,6 +40,7 @@ class DataGroup;
 struct DocumentSet;
 class HostedGroup;
 class MetaGroup;
+class NodeFitness;
 struct RuleSet;
 class TierCache;
 
@@ -63,6 +64,11 @@ class Router {
   // The data groups on this node.
   using HostedGroups = std::map<GroupId, HostedGroup*>;
   using HostedGroupsPtr = std::shared_ptr<const HostedGroups>;
+
+  Router();
+
+  // The verdict on this node and its peers (server/replica/node_fitness.h).
+  [[nodiscard]] NodeFitness& fitness() const { return *fitness_; }
 
   // Sets the HostedGroup of the metadata group. Called before any request. `hosted_group` must
   // outlive the router.
@@ -231,6 +237,7 @@ class Router {
   [[nodiscard]] std::optional<net::Section> learned(ShardKey shard, std::uint32_t section) const
       EXCLUDES(mutex_);
 
+  const std::shared_ptr<NodeFitness> fitness_;
   InternalClient internal_client_;
   Auditor auditor_ = [](const AutomaticDeletion& /*deletion*/) {};
   HostedGroup* meta_ = nullptr;
