@@ -1,10 +1,11 @@
-// `logctl nodes` drains or removes a node, or changes its log level. `logctl groups` adds data
-// groups.
+// `logctl nodes` cordons, drains or removes a node, or changes its log level. `logctl groups` adds
+// data groups.
 
 #include <fmt/format.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -37,6 +38,7 @@ namespace {
 constexpr const char* kNodesHelp = R"(
 Examples:
   logctl nodes log-level debug          # until the node restarts
+  logctl nodes cordon 2                 # other nodes lead its groups; no data moves
   logctl nodes drain 2 --dry-run        # what would move
   logctl nodes drain 2                  # waits until node 2 is empty; of two nodes, one remains
   logctl nodes rm 2                     # node 2 is stopped, or permanently lost)";
@@ -52,7 +54,21 @@ struct LogLevelOptions {
   std::string level;
 };
 
-enum class NodeChange : std::uint8_t { kDrain, kUndrain, kRemove };
+enum class NodeChange : std::uint8_t { kCordon, kUncordon, kDrain, kUndrain, kRemove };
+
+struct NodeSubcommand {
+  const char* name;
+  NodeChange change;
+  const char* help;
+};
+
+constexpr std::array<NodeSubcommand, 5> kNodeSubcommands = {{
+    {"cordon", NodeChange::kCordon, "Let other nodes lead the groups of a node"},
+    {"uncordon", NodeChange::kUncordon, "Let a cordoned node lead groups again"},
+    {"drain", NodeChange::kDrain, "Move the replicas of a node to other nodes"},
+    {"undrain", NodeChange::kUndrain, "Allow replicas on a drained node again"},
+    {"rm", NodeChange::kRemove, "Remove a stopped node from the cluster"},
+}};
 
 struct NodeChangeOptions {
   NodeChange change = NodeChange::kDrain;
@@ -159,6 +175,17 @@ bool all_started(const Session& session, const std::vector<ClusterMember>& membe
   return static_cast<std::uint32_t>(led) >= data_groups;
 }
 
+Outcome run_cordon(Session& session, const NodeChangeOptions& options) {
+  const bool cordons = options.change == NodeChange::kCordon;
+  const std::string node = fmt::format("node {}", options.node);
+  if (const auto done = session.client.set_cordoned(NodeId(options.node), cordons); !done) {
+    return explain(done.error(), {.what = node, .done = cordons ? "cordoned" : "uncordoned"});
+  }
+  session.terminal.status(node + (cordons ? " is cordoned: it hands its groups to healthy nodes"
+                                          : " may lead groups again"));
+  return ExitCode::kOk;
+}
+
 Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
   const NodeId node(options.node);
   const auto explained = [&](const Error& error, const char* done) {
@@ -172,6 +199,9 @@ Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
     return ExitCode::kOk;
   }
   switch (options.change) {
+    case NodeChange::kCordon:
+    case NodeChange::kUncordon:
+      return run_cordon(session, options);
     case NodeChange::kDrain:
       if (const auto moves = session.client.drain_node(node, false); !moves) {
         return explained(moves.error(), "drained");
@@ -222,17 +252,14 @@ class NodesCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
     CLI::App* nodes =
-        app.add_subcommand("nodes", "Drain or remove a node, or change its log level");
+        app.add_subcommand("nodes", "Cordon, drain or remove a node, or set its log level");
     nodes->require_subcommand(1);
     nodes->footer(kNodesHelp);
     nodes->add_subcommand("log-level", "Change the log level of a node until it restarts")
         ->add_option("LEVEL", log_level_.level, "trace, debug, info, warn or error")
         ->required();
-    for (const auto& [name, help] :
-         {std::pair("drain", "Move the replicas of a node to other nodes"),
-          std::pair("undrain", "Allow replicas on a drained node again"),
-          std::pair("rm", "Remove a stopped node from the cluster")}) {
-      CLI::App* change = nodes->add_subcommand(name, help);
+    for (const NodeSubcommand& each : kNodeSubcommands) {
+      CLI::App* change = nodes->add_subcommand(each.name, each.help);
       change->add_option("NODE", node_, "The node ID, as shown by 'logctl cluster status'")
           ->required();
     }
@@ -253,10 +280,10 @@ class NodesCommand final : public Command {
     if (name == "log-level") return with_client(run_log_level, log_level_);
     constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
     TRY_ASSIGN(number, flag_value("NODE", parse_whole_number(node_, kMost)));
+    const NodeChange change =
+        std::ranges::find(kNodeSubcommands, name, &NodeSubcommand::name)->change;
     return with_client(run_node_change,
-                       NodeChangeOptions{.change = name == "drain"     ? NodeChange::kDrain
-                                                   : name == "undrain" ? NodeChange::kUndrain
-                                                                       : NodeChange::kRemove,
+                       NodeChangeOptions{.change = change,
                                          .node = static_cast<std::uint32_t>(number),
                                          .dry_run = dry_run_,
                                          .yes = yes_});

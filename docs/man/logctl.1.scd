@@ -32,7 +32,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *verify* *--cluster*++
 *logctl* *bench* *append*|*baseline*|*read*++
 *logctl* *cluster* *status*|*watch*|*finalize*|*certificate*|*key*|*create-token*++
-*logctl* *nodes* *drain*|*undrain*|*rm* _NODE_++
+*logctl* *nodes* *cordon*|*uncordon*|*drain*|*undrain*|*rm* _NODE_++
 *logctl* *nodes* *log-level* _LEVEL_++
 *logctl* *groups* *add* _COUNT_++
 *logctl* *contexts* *ls*|*use*|*add*|*describe*|*rm*++
@@ -699,6 +699,11 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	Write a random token for a new cluster to _FILE_, readable only by its owner. If the file already
 	contains a token, it is kept; any other content is an error. No node is needed.
 
+*nodes cordon* _NODE_
+	Let other nodes lead the groups of a node, also after it restarts. It keeps its replicas and votes,
+	and still leads a group that has no healthier voter. This needs feature level 2.
+*nodes uncordon* _NODE_
+	Let a cordoned node lead groups again.
 *nodes drain* _NODE_ [*--dry-run*]
 	Move a node's replicas to other nodes, and wait until it has none. It can then be stopped and
 	removed. _NODE_ is its number in *cluster status*. *--dry-run* only prints the planned moves.

@@ -503,6 +503,10 @@ class Client {
   virtual Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) = 0;
   // Makes a drained node eligible for replicas again.
   virtual Result<void> undrain_node(NodeId node) = 0;
+  // Cordons a node, or ends its cordon. A cordoned node keeps its replicas and votes, but hands its
+  // groups to fitter leaders, which this call does not wait for. Fails with kNotFound if the node
+  // is not a member, and with kUnsupported below feature level 2.
+  virtual Result<void> set_cordoned(NodeId node, bool cordoned) = 0;
   // Adds data groups and returns the cluster's new total.
   virtual Result<std::uint32_t> add_groups(std::uint32_t count) = 0;
   // Raises the cluster's feature level, after which its nodes cannot go back to a version that

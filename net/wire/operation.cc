@@ -131,6 +131,16 @@ Operation documents_operation(const wire::DocumentsRequest& documents) {
   return {.action = names.list};
 }
 
+Operation node_flag_operation(const wire::Request& request) {
+  if (request.has_cordon_node()) {
+    return metadata_change(request.cordon_node().cordoned() ? "cordon node" : "uncordon node",
+                           Retry::kIdempotent);
+  }
+  return {.action = request.drain_node().draining() ? "drain node" : "undrain node",
+          .changes = !request.drain_node().dry_run(),
+          .leader = kMetaGroup};
+}
+
 // The switch has no default, so the compiler reports a request that is missing.
 Operation body_operation(const wire::Request& request) {
   using Body = wire::Request::BodyCase;
@@ -169,9 +179,8 @@ Operation body_operation(const wire::Request& request) {
     case Body::kRemoveNode:
       return metadata_change("remove node", Retry::kUnlessStarted);
     case Body::kDrainNode:
-      return {.action = request.drain_node().draining() ? "drain node" : "undrain node",
-              .changes = !request.drain_node().dry_run(),
-              .leader = kMetaGroup};
+    case Body::kCordonNode:
+      return node_flag_operation(request);
     case Body::kAddGroups:
       return metadata_change("add groups", Retry::kUnlessStarted);
     case Body::kFinalize:

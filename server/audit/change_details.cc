@@ -248,6 +248,7 @@ std::string object_of(const wire::Request& request, const net::RoutingTable& tab
   if (request.has_join()) return request.join().address();
   if (request.has_remove_node()) return std::to_string(request.remove_node().node());
   if (request.has_drain_node()) return std::to_string(request.drain_node().node());
+  if (request.has_cordon_node()) return std::to_string(request.cordon_node().node());
   if (request.has_add_groups()) return std::to_string(request.add_groups().count());
   if (request.has_finalize()) return std::to_string(request.finalize().feature_level());
   if (request.has_read_group()) return std::to_string(request.read_group().group());

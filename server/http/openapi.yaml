@@ -1388,6 +1388,24 @@ paths:
               schema: {$ref: "#/components/schemas/Cluster"}
         default: {$ref: "#/components/responses/Error"}
 
+  /v1/nodes/{node}/cordon:
+    parameters:
+      - {name: node, in: path, required: true, schema: {type: integer, format: int64}}
+    put:
+      tags: [Cluster]
+      operationId: cordonNode
+      summary: Let other nodes lead the groups of a node
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      tags: [Cluster]
+      operationId: uncordonNode
+      summary: End a cordon
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/Error"}
+
   /v1/nodes/{node}/drain:
     parameters:
       - {name: node, in: path, required: true, schema: {type: integer, format: int64}}
@@ -2530,6 +2548,7 @@ components:
         address: {type: string}
         zone: {type: string}
         draining: {type: boolean}
+        cordoned: {type: boolean}
         reachable: {type: boolean}
         error:
           type: string

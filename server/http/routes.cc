@@ -69,6 +69,8 @@ constexpr std::array kRoutes = {
     route("DELETE", "/v1/users/*/keys/*", Permission::kLogin, remove_user_key, "remove key"),
     route("PUT", "/v1/nodes/*/drain", Permission::kLogin, drain_node, "drain node"),
     route("DELETE", "/v1/nodes/*/drain", Permission::kLogin, undrain_node, "undrain node"),
+    route("PUT", "/v1/nodes/*/cordon", Permission::kLogin, set_cordoned, "cordon node"),
+    route("DELETE", "/v1/nodes/*/cordon", Permission::kLogin, set_cordoned, "uncordon node"),
     route("GET", "/ui/*/*", Permission::kNothing, nullptr, "connect"),
     route("POST", "/v1/producers", Permission::kLogin, new_producer, "connect"),
     route("POST", "/v1/logs", Permission::kWrite, ingest_otlp_logs, "append"),

@@ -87,6 +87,8 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult drain_node(const HandlerContext& backend, Exchange& exchange);
 // DELETE /v1/nodes/NODE/drain
 [[nodiscard]] HandlerResult undrain_node(const HandlerContext& backend, Exchange& exchange);
+// PUT and DELETE /v1/nodes/NODE/cordon
+[[nodiscard]] HandlerResult set_cordoned(const HandlerContext& backend, Exchange& exchange);
 // POST /v1/logs, and /otlp/v1/logs as in Loki
 [[nodiscard]] HandlerResult ingest_otlp_logs(const HandlerContext& backend, Exchange& exchange);
 // POST /loki/api/v1/push

@@ -301,6 +301,7 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
       return stream_requirement(Permission::kManage, request.erase().stream(), table);
     case Body::kRemoveNode:
     case Body::kDrainNode:
+    case Body::kCordonNode:
     case Body::kAddGroups:
     case Body::kFinalize:
     case Body::kSetLogLevel:

@@ -27,6 +27,7 @@
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
+#include "server/replica/housekeeper.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -148,6 +149,7 @@ void encode_node(const net::NodeRoute& node, wire::ClusterNode& out) {
   out.set_address(node.address);
   out.set_zone(node.zone);
   out.set_draining(node.draining);
+  out.set_cordoned(node.cordoned);
 }
 
 // A client that waits for a change gets its reply this long before its deadline.
@@ -252,6 +254,29 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
                       respond(std::move(result));
                     });
   });
+}
+
+void serve_cordon_node(const Router& router, const Call& call, Respond respond) {
+  router.on_meta(
+      call.audit, [&router, request = call.request.cordon_node(), deadline = call.deadline,
+                   respond = std::move(respond)](MetaGroup& meta) mutable {
+        if (!meta.replica().admitting()) return respond(failure(meta.not_admitting()));
+        const auto allowed = router.require_feature_level(kCordonsLevel, "a cordon");
+        if (!allowed) return respond(failure(allowed.error()));
+        schema::MetaCommand command;
+        command.mutable_set_cordoned()->set_node(request.node());
+        command.mutable_set_cordoned()->set_cordoned(request.cordoned());
+        // Operators cordon nodes during incidents, so a full disk must not prevent it.
+        meta.execute(
+            payload_of(command), deadline,
+            [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
+              if (!outcome) return respond(failure(outcome.error()));
+              ServiceReply result;
+              result.response.mutable_cordon_node();
+              respond(std::move(result));
+            },
+            EntryUse::kFreesSpace);
+      });
 }
 
 void serve_add_groups(const Router& router, const Call& call, Respond respond) {

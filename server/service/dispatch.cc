@@ -80,8 +80,8 @@ Respond with_search_stats(const ServiceContext& context, const Call& call, Respo
       };
 }
 
-void call_handler(const ServiceContext& context, Call&& call, Respond respond) {
-  const Router& router = context.router;
+void call_handler(const ServiceContext& context, const Router& router, Call&& call,
+                  Respond respond) {
   switch (using Body = wire::Request::BodyCase; call.request.body_case()) {
     case Body::kRouting:
       return serve_routing(router, context.address_of, std::move(respond));
@@ -120,6 +120,8 @@ void call_handler(const ServiceContext& context, Call&& call, Respond respond) {
       return serve_remove_node(router, call, std::move(respond));
     case Body::kDrainNode:
       return serve_drain_node(router, call, std::move(respond));
+    case Body::kCordonNode:
+      return serve_cordon_node(router, call, std::move(respond));
     case Body::kAddGroups:
       return serve_add_groups(router, call, std::move(respond));
     case Body::kFinalize:
@@ -154,7 +156,7 @@ void call_handler(const ServiceContext& context, Call&& call, Respond respond) {
 void call_service(const ServiceContext& context, Call&& call, Respond respond) {
   call.search = Search::of(context, call);
   respond = with_search_stats(context, call, std::move(respond));
-  call_handler(context, std::move(call), std::move(respond));
+  call_handler(context, context.router, std::move(call), std::move(respond));
 }
 
 void serve(const ServiceContext& context, Call&& call, Respond respond) {

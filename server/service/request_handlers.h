@@ -108,6 +108,8 @@ void serve_cluster(const ServiceContext& context, const Call& call, Respond resp
 void serve_join(const ServiceContext& context, const Call& call, Respond respond);
 // Marks a node as draining, so that its replicas move to other nodes, or clears the mark.
 void serve_drain_node(const Router& router, const Call& call, Respond respond);
+// Marks a node as cordoned, so that other nodes lead its groups, or clears the mark.
+void serve_cordon_node(const Router& router, const Call& call, Respond respond);
 // Adds Raft groups that store shards.
 void serve_add_groups(const Router& router, const Call& call, Respond respond);
 // Raises the cluster's feature level.

@@ -110,6 +110,7 @@ class FakeClient final : public Client {
     return std::vector<ReplicaMove>();
   }
   Result<void> undrain_node(NodeId /*node*/) override { return {}; }
+  Result<void> set_cordoned(NodeId /*node*/, bool /*cordoned*/) override { return {}; }
   Result<std::uint32_t> add_groups(std::uint32_t /*count*/) override { return 0U; }
   Result<void> finalize(FeatureLevel /*level*/) override { return {}; }
   Result<ShardLoads> shard_loads(std::string_view /*stream*/) override { return ShardLoads(); }

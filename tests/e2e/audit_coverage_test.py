@@ -191,6 +191,10 @@ class Coverage(audit_test.Case):
         if who == "ada":
             self.route("PUT /v1/nodes/*/drain", [number], None, "drain node", number)
             self.route("DELETE /v1/nodes/*/drain", [number], None, "undrain node", number)
+            self.route("PUT /v1/nodes/*/cordon", [number], None, "cordon node", number)
+            self.route("DELETE /v1/nodes/*/cordon", [number], None, "uncordon node", number)
+        self.command(who, "cordon_node", "cordon node", number, f"nodes cordon {number}")
+        self.command(who, "cordon_node", "uncordon node", number, f"nodes uncordon {number}")
         self.command(who, "drain_node", "undrain node", number, f"nodes undrain {number}")
         self.command(who, "drain_node", "drain node", number, f"nodes drain {number}")
         other.stop()

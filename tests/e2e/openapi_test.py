@@ -300,6 +300,7 @@ class Description(ProviderCase):
                 "--join", self.node.endpoint, "--token-file", self.directory / "data/token", "--zone", name])
         self.wait_until(lambda: self.exchange("PUT", "/v1/nodes/1/drain?dry_run=true")[1].get("moves"), "it can be drained")
         self.send_all("GET /v1/cluster?resources=true", "DELETE /v1/nodes/1/drain")
+        self.send_all("PUT /v1/nodes/2/cordon", "DELETE /v1/nodes/2/cordon")
 
 
 class Guide(node_case.NodeCase):

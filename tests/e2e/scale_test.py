@@ -73,7 +73,8 @@ WITHOUT_CASE = {
         "GET /v1/whoami", "POST /v1/logout", "GET /loki/api/v1/status/buildinfo", "GET /loki/api/v1/patterns",
         "GET /v1/openapi.yaml",
         "GET /v1/sso", *(f"POST /v1/sso/*/{step}" for step in ("start", "code", "device", "token"))],
-    "needs a second node": ["join", "remove_node", "drain_node", "PUT /v1/nodes/*/drain", "DELETE /v1/nodes/*/drain"],
+    "needs a second node": ["join", "remove_node", "drain_node", "PUT /v1/nodes/*/drain", "DELETE /v1/nodes/*/drain",
+                            "cordon_node", "PUT /v1/nodes/*/cordon", "DELETE /v1/nodes/*/cordon"],
     "is sent by the node itself in the cases of 'shards'": ["section.load", "section.command"],
     # HTTP handlers have their own threads, so only the requests that they send reach a reactor.
     "sends the native request of the same purpose": [

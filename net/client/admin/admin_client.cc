@@ -370,7 +370,8 @@ Result<std::vector<ClusterMember>> AdminClient::members() {
     members.push_back({.node = NodeId(node.node()),
                        .address = node.address(),
                        .zone = node.zone(),
-                       .draining = node.draining()});
+                       .draining = node.draining(),
+                       .cordoned = node.cordoned()});
   }
   return members;
 }
@@ -406,6 +407,15 @@ Result<std::vector<ReplicaMove>> AdminClient::drain_node(NodeId node, bool dry_r
 Result<void> AdminClient::undrain_node(NodeId node) {
   wire::Request request;
   request.mutable_drain_node()->set_node(node.value());
+  TRY(call(std::move(request)));
+  return {};
+}
+
+Result<void> AdminClient::set_cordoned(NodeId node, bool cordoned) {
+  wire::Request request;
+  request.set_min_feature_level(kCordonsLevel.value());
+  request.mutable_cordon_node()->set_node(node.value());
+  request.mutable_cordon_node()->set_cordoned(cordoned);
   TRY(call(std::move(request)));
   return {};
 }

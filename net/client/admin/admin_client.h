@@ -44,6 +44,7 @@ class AdminClient : public Client {
   Result<void> remove_node(NodeId node) override;
   Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) override;
   Result<void> undrain_node(NodeId node) override;
+  Result<void> set_cordoned(NodeId node, bool cordoned) override;
   Result<std::uint32_t> add_groups(std::uint32_t count) override;
   Result<void> finalize(FeatureLevel level) override;
   Result<ShardLoads> shard_loads(std::string_view stream) override;

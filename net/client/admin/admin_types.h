@@ -155,6 +155,8 @@ struct ClusterMember {
   std::string zone;
   // True if the node's replicas are being moved to other nodes.
   bool draining = false;
+  // True if an operator has asked that the node lead no group.
+  bool cordoned = false;
 };
 
 // The move of a replica from one node to another.

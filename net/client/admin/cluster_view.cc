@@ -560,6 +560,7 @@ json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
   row["address"] = node.member.address;
   if (!node.member.zone.empty()) row["zone"] = node.member.zone;
   row["draining"] = node.member.draining;
+  row["cordoned"] = node.member.cordoned;
   row["reachable"] = node.stat.has_value();
   if (node.stat) {
     row["group_count"] = groups_held(node);

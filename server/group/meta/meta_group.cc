@@ -830,6 +830,7 @@ void MetaGroup::note_node(const net::NodeRoute& hello_route) {
   last_hellos_.insert_or_assign(hello_route.replica.node, hello_route);
   net::NodeRoute now = hello_route;
   now.draining = known->draining;
+  now.cordoned = known->cordoned;
   if (*known == now || !replica_.admitting()) return;
   propose(encode_set_address(hello_route), env_.now().monotonic + kOwnDeadline,
           [this](const std::expected<Done, Refusal>& outcome) {

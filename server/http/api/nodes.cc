@@ -1,4 +1,4 @@
-// PUT and DELETE /v1/nodes/NODE/drain (docs/http-reference.md).
+// PUT and DELETE /v1/nodes/NODE/drain and /v1/nodes/NODE/cordon (docs/http-reference.md).
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
@@ -35,6 +35,14 @@ HandlerResult undrain_node(const HandlerContext& backend, Exchange& exchange) {
   const std::string& name = exchange.request().path.at(2);
   TRY_ASSIGN(node, admin_number("node", name));
   TRY(backend.client.undrain_node(NodeId(node)));
+  return admin_reply({});
+}
+
+HandlerResult set_cordoned(const HandlerContext& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  TRY(request.check_parameters({}));
+  TRY_ASSIGN(node, admin_number("node", request.path.at(2)));
+  TRY(backend.client.set_cordoned(NodeId(node), request.method == "PUT"));
   return admin_reply({});
 }
 

@@ -90,9 +90,10 @@ Result<void> ClusterMap::set_address(const net::NodeRoute& hello_route) {
   net::NodeRoute* const node = find(hello_route.replica.node);
   if (node == nullptr || node->replica != hello_route.replica)
     return no_member(hello_route.replica.node);
-  const bool draining = node->draining;
-  *node = hello_route;
-  node->draining = draining;
+  // A hello lacks what the operator has decided about the node.
+  const net::NodeRoute before = std::exchange(*node, hello_route);
+  node->draining = before.draining;
+  node->cordoned = before.cordoned;
   return {};
 }
 
@@ -100,6 +101,13 @@ Result<void> ClusterMap::set_draining(NodeId node, bool draining) {
   net::NodeRoute* const found = find(node);
   if (found == nullptr) return no_member(node);
   found->draining = draining;
+  return {};
+}
+
+Result<void> ClusterMap::set_cordoned(NodeId node, bool cordoned) {
+  net::NodeRoute* const found = find(node);
+  if (found == nullptr) return no_member(node);
+  found->cordoned = cordoned;
   return {};
 }
 

@@ -52,6 +52,8 @@ class ClusterMap {
   Result<void> set_address(const net::NodeRoute& hello_route);
   // The replicas of a draining node are moved to other nodes.
   Result<void> set_draining(NodeId node, bool draining);
+  // A cordoned node keeps its replicas, but gives up its leaderships.
+  Result<void> set_cordoned(NodeId node, bool cordoned);
   // Sets the nodes that should hold a group. A new replica gets a new incarnation, derived from
   // `epoch`, so that it is not mistaken for an earlier replica on the same node. Fails with
   // kInvalidArgument if there is no such group.

@@ -219,6 +219,7 @@ std::string MetaState::cluster_record() const {
     out.set_boot_id(node.boot_id);
     out.set_zone(node.zone);
     out.set_draining(node.draining);
+    out.set_cordoned(node.cordoned);
     out.set_max_feature_level(node.max_feature_level.value());
   }
   return record.SerializeAsString();
@@ -316,7 +317,8 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
                      .boot_id = node.boot_id(),
                      .max_feature_level = stored_feature_level(node.max_feature_level()),
                      .zone = node.zone(),
-                     .draining = node.draining()});
+                     .draining = node.draining(),
+                     .cordoned = node.cordoned()});
   }
   map_.restore_nodes(std::move(nodes), NodeId(std::max(1U, record.next_node())));
   table_ = nullptr;

@@ -85,6 +85,10 @@ Result<void> apply_draining(const schema::SetDraining& command, ClusterMap& map)
   return map.set_draining(NodeId(command.node()), command.draining());
 }
 
+Result<void> apply_cordon(const schema::SetCordoned& command, ClusterMap& map) {
+  return map.set_cordoned(NodeId(command.node()), command.cordoned());
+}
+
 MetaOutcome apply_growth(const schema::GrowStream& command, MetaState& state) {
   const AnnouncedShards announced = decode_announced(command.announced());
   return outcome_or_error(state.note_growth(StreamId(command.stream()), announced), MapChanged{});
@@ -196,6 +200,8 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
       return map_changed(map_.set_address(node_from_command(command.set_address())));
     case schema::MetaCommand::kSetDraining:
       return map_changed(apply_draining(command.set_draining(), map_));
+    case schema::MetaCommand::kSetCordoned:
+      return map_changed(apply_cordon(command.set_cordoned(), map_));
     case schema::MetaCommand::kSetReplicas:
       return set_replicas(command.set_replicas());
     case schema::MetaCommand::kAddGroups:

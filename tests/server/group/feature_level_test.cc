@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -84,6 +85,12 @@ class FeatureLevelTest : public ::testing::TestWithParam<std::uint32_t> {
     wire::Request request;
     request.mutable_join()->set_incarnation(9);
     request.mutable_join()->set_max_feature_level(supported.value());
+    return cluster_.call(leader(), request);
+  }
+  std::optional<ServiceReply> set_cordoned(std::uint32_t node, bool cordoned) {
+    wire::Request request;
+    request.mutable_cordon_node()->set_node(node);
+    request.mutable_cordon_node()->set_cordoned(cordoned);
     return cluster_.call(leader(), request);
   }
   FeatureLevel stored(std::size_t node) {
@@ -191,6 +198,27 @@ TEST_P(FeatureLevelTest, OriginOfAStreamIsStoredOnlyFromItsLevel) {
   EXPECT_EQ(stores_origin("before"), previous_ >= kStreamOriginLevel);
   ASSERT_EQ(refusal(), "");
   EXPECT_TRUE(stores_origin("after"));
+}
+
+TEST_P(FeatureLevelTest, CordonNeedsItsLevelAndSurvivesRestarts) {
+  const auto is_cordoned = [this] {
+    const auto table = router(leader()).table();
+    return std::ranges::any_of(table->nodes(), [](const auto& node) { return node.cordoned; });
+  };
+  upgrade_all();
+  if (previous_ < kCordonsLevel) {
+    EXPECT_EQ(testing::code_of(set_cordoned(2, true)), Errc::kUnsupported);
+  }
+  ASSERT_EQ(refusal(), "");
+  EXPECT_EQ(testing::code_of(set_cordoned(9, true)), Errc::kNotFound);
+  EXPECT_FALSE(is_cordoned());
+  set_cordoned(2, true);
+  // A clean stop writes a checkpoint, and the next start sends a hello without the flag.
+  for (std::size_t node = 0; node < cluster_.size(); ++node) cluster_.stop(node);
+  upgrade_all();
+  EXPECT_TRUE(is_cordoned());
+  set_cordoned(2, false);
+  EXPECT_FALSE(is_cordoned());
 }
 
 TEST_P(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood) {

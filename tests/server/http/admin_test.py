@@ -48,6 +48,8 @@ class Administration(HttpCase):
             ("admin", "POST", "/v1/roles", {"name": "role", "permissions": [{"permission": "admin"}]}),
             ("admin", "PATCH", "/v1/roles/role", {"permissions": [], "matches": []}),
             ("admin", "DELETE", "/v1/roles/role", None),
+            ("admin", "PUT", "/v1/nodes/1/cordon", None),
+            ("admin", "DELETE", "/v1/nodes/1/cordon", None),
             ("admin", "DELETE", "/v1/nodes/1/drain", None)]
         for allowed, method, path, body in requests:
             with self.subTest(f"{method} {path}"):

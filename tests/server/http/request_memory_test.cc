@@ -252,6 +252,7 @@ std::vector<Attack> native_reads() {
        R"({"cursor":"v2:1:)" + repeated("0=0,", 500'000) + R"(0=0"})", std::string(kJsonType)},
       {"a seek", "/v1/consumers/x/seek", 200, R"({"stream":"wide","last":1,"dry_run":true})",
        std::string(kJsonType)},
+      {"a cordon", "/v1/nodes/x/cordon", 400, "", "", "PUT"},
       {"a drain", "/v1/nodes/x/drain", 400, "", "", "PUT"},
       {"the metrics", "/metrics"},
   };

@@ -140,6 +140,8 @@ const std::map<Body, Kind>& kinds() {
       {Body::kSetLogLevel, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_set_log_level(); })},
       {Body::kRemoveNode,
        kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_remove_node()->set_node(99); })},
+      {Body::kCordonNode,
+       kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_cordon_node()->set_node(99); })},
       {Body::kDrainNode,
        kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_drain_node()->set_node(99); })},
       {Body::kAddGroups, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},

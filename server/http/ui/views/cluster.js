@@ -103,6 +103,15 @@ async function askToDrain({node}, refresh) {
   }
 }
 
+function cordonButton({node, cordoned}, refresh) {
+  const toggle = () =>
+    perform(
+      () => call(cordoned ? 'DELETE' : 'PUT', pathTo('nodes', node, 'cordon')).then(refresh),
+      cordoned ? `Node ${node} may lead groups again` : `Node ${node} hands its groups to healthy nodes`,
+    );
+  return action(cordoned ? 'Uncordon' : 'Cordon', toggle, {refused: refusal('admin')});
+}
+
 function nodeCard(node, {load, refresh, isAlone}) {
   const [tone, state] = stateOf(node);
   const refused = refusal('admin');
@@ -147,7 +156,7 @@ function nodeCard(node, {load, refresh, isAlone}) {
         node.pools.filter(pool => kPoolLabels[pool.name] || pool.waiting).map(poolUsage),
       ],
     ),
-    button,
+    [(node.cordoned || !isAlone) && cordonButton(node, refresh), button],
   );
   element.dataset.key = `node ${node.node}`;
   return element;
