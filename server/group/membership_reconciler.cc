@@ -42,6 +42,15 @@ bool changes_voters(const DesiredMembers& wanted) {
   return wanted.single_voter || wanted.voters.size() >= kVotersMin;
 }
 
+// Five voters work while two are silent. If the group shrank to three that include those two, it
+// could commit nothing more, not even the reversal of that change.
+bool would_have_quorum(const DesiredMembers& wanted, std::span<const raft::PeerStatus> peers) {
+  const auto silent = std::ranges::count_if(peers, [&](const raft::PeerStatus& peer) {
+    return !peer.recently_active && holds(wanted.voters, peer.replica);
+  });
+  return 2 * static_cast<std::size_t>(silent) < wanted.voters.size();
+}
+
 // Returns the changes that add the missing members. Each joins as a learner, even a future voter.
 std::vector<raft::MemberChange> learner_additions(const raft::Membership& now,
                                                   const DesiredMembers& wanted) {
@@ -80,6 +89,7 @@ std::vector<raft::MemberChange> next_member_changes(const raft::Membership& now,
   const DesiredMembers wanted = keep_members(metadata, now, peers);
   std::vector<raft::MemberChange> changes = learner_additions(now, wanted);
   if (!changes.empty() || !changes_voters(wanted)) return changes;
+  if (!would_have_quorum(wanted, peers)) return {};
   if (wanted.single_voter) {
     // The leader itself is not among its peers.
     const ReplicaId& last_one = wanted.voters.front();

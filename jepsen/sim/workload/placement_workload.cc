@@ -67,7 +67,9 @@ Placements placements_of(const net::RoutingTable& table) {
         {.node = node.replica.node, .zone = node.zone, .leaving = node.draining});
   }
   for (const auto& [group, route] : table.group_routes()) {
-    placements.groups.push_back({.group = group, .nodes = {}});
+    placements.groups.push_back({.group = group,
+                                 .nodes = {},
+                                 .nodes_max = server::voters_max(group, table.feature_level())});
     for (const ReplicaId& each : route.replicas)
       placements.groups.back().nodes.push_back(each.node);
   }

@@ -186,7 +186,7 @@ MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
                                    });
                     },
                 .stalled = [this](NodeId node) { note_stalled(kMetaGroup, node); }}),
-      allocator_(replica_, state_->map(), deps.replace_after),
+      allocator_(replica_, *state_, deps.replace_after),
       sizes_(replica_, deps.sizes, env),
       auditor_(*state_),
       producer_ids_(*state_, {.propose =

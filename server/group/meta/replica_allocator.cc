@@ -6,6 +6,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -16,6 +17,7 @@
 #include "server/base/env.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/cluster_map.h"
+#include "server/state/meta/meta_state.h"
 #include "server/state/meta/placement.h"
 
 namespace lignum::server {
@@ -26,12 +28,34 @@ bool contains(const std::vector<NodeId>& nodes, NodeId node) {
   return std::ranges::find(nodes, node) != nodes.end();
 }
 
+// True if one failure explains why these nodes are silent: they are a single node, or are all in
+// one of three or more zones. With fewer zones, a zone has the majority of some groups, which could
+// not replace their replicas.
+bool is_one_failure(const std::map<NodeId, MonotonicTime>& silent, const ClusterMap& map) {
+  // A node without a zone is its own.
+  using Zone = std::pair<std::string_view, NodeId>;
+  std::set<Zone> zones;
+  std::set<Zone> silent_zones;
+  for (const net::NodeRoute& node : map.nodes()) {
+    const Zone zone(node.zone, node.zone.empty() ? node.replica.node : NodeId());
+    zones.insert(zone);
+    if (silent.contains(node.replica.node)) silent_zones.insert(zone);
+  }
+  return silent.size() == 1 || (silent_zones.size() == 1 && zones.size() >= kReplicasPerGroup);
+}
+
 }  // namespace
+
+ReplicaAllocator::ReplicaAllocator(const Replica& replica, const MetaState& state,
+                                   Duration replace_after)
+    : replica_(replica), state_(state), map_(state.map()), replace_after_(replace_after) {}
 
 std::vector<GroupReplicas> ReplicaAllocator::placements() const {
   std::vector<GroupReplicas> placements;
   for (const auto& [group, route] : map_.groups()) {
-    placements.push_back({.group = group, .nodes = {}});
+    placements.push_back({.group = group,
+                          .nodes = {},
+                          .nodes_max = voters_max(group, state_.table()->feature_level())});
     for (const ReplicaId& replica : route.replicas) placements.back().nodes.push_back(replica.node);
     if (disks_ && disks_->group_bytes.contains(group)) {
       placements.back().bytes = disks_->group_bytes.at(group);
@@ -116,9 +140,10 @@ std::vector<NodeId> ReplicaAllocator::lost_nodes(const Now& now) {
     silent.emplace(node, before == silent_since_.end() ? now.monotonic : before->second);
   }
   silent_since_ = std::move(silent);
-  if (silent_since_.size() != 1) return lost;
-  const auto& [node, since] = *silent_since_.begin();
-  if (now.monotonic - since >= replace_after_) lost.push_back(node);
+  if (!is_one_failure(silent_since_, map_)) return lost;
+  for (const auto& [node, since] : silent_since_) {
+    if (now.monotonic - since >= replace_after_) lost.push_back(node);
+  }
   return lost;
 }
 

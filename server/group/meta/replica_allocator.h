@@ -19,6 +19,8 @@
 
 namespace lignum::server {
 
+class MetaState;
+
 // A replica that should move from one node to another.
 struct ReplicaMove {
   GroupId group;
@@ -52,8 +54,7 @@ class ReplicaAllocator {
 
   // The replicas of a node that has been unresponsive for `replace_after` are replaced. Both
   // references must outlive this object.
-  ReplicaAllocator(const Replica& replica, const ClusterMap& map, Duration replace_after)
-      : replica_(replica), map_(map), replace_after_(replace_after) {}
+  ReplicaAllocator(const Replica& replica, const MetaState& state, Duration replace_after);
 
   // This replica begins to lead. From now on it measures how long other nodes are silent.
   void on_admitting() {
@@ -90,12 +91,13 @@ class ReplicaAllocator {
   [[nodiscard]] std::size_t replicas_on(NodeId node) const;
   [[nodiscard]] std::vector<PlacementNode> nodes(const std::vector<NodeId>& lost) const;
   [[nodiscard]] std::vector<GroupReplicas> placements() const;
-  // The nodes that should have no replicas because they do not respond: the one that was silent for
-  // too long, and all silent ones without replicas. No node counts as silent for too long while a
-  // second one with replicas is silent, because then the network may be at fault.
+  // The nodes that should have no replicas because they do not respond: those that were silent for
+  // too long, and all silent ones without replicas. No node counts as silent for too long while
+  // nodes with replicas are silent in two failure domains, because the network may be at fault.
   [[nodiscard]] std::vector<NodeId> lost_nodes(const Now& now);
 
   const Replica& replica_;
+  const MetaState& state_;
   const ClusterMap& map_;
   const Duration replace_after_;
   // The nodes with replicas that are silent now, and since when.

@@ -36,8 +36,9 @@ struct Host {
   NodeId node;
   // Staying nodes with the same number are in the same zone.
   std::size_t zone = 0;
+  // The defaults describe a node that has been removed from the cluster.
   bool leaving = true;
-  bool silent = false;
+  bool silent = true;
   std::size_t replicas = 0;
   // Groups whose preferred leader it is.
   std::size_t leads = 0;
@@ -59,20 +60,21 @@ struct Group {
   double bytes = 0;
   // See GroupReplicas.
   Host* stalled = nullptr;
+  std::size_t members_max = 0;
 
   [[nodiscard]] bool has(const Host* host) const {
     return std::ranges::find(members, host) != members.end();
   }
-  // Whether a member other than `host` and `leaver` is in the zone of `host`.
-  [[nodiscard]] bool shares_zone(const Host* host, const Host* leaver = nullptr) const {
-    return std::ranges::any_of(members, [&](const Host* member) {
+  // The number of members other than `host` and `leaver` in the zone of `host`.
+  [[nodiscard]] std::ptrdiff_t zone_peers(const Host* host, const Host* leaver = nullptr) const {
+    return std::ranges::count_if(members, [&](const Host* member) {
       return member != host && member != leaver && member->zone == host->zone;
     });
   }
   // The member that should give up its replica first. Among equals the preferred leader stays.
   [[nodiscard]] Host* worst() const {
     return *std::ranges::max_element(members, {}, [this](const Host* host) {
-      return std::tuple(host->leaving, shares_zone(host), host->replicas, host != members.front());
+      return std::tuple(host->leaving, zone_peers(host), host->replicas, host != members.front());
     });
   }
 
@@ -123,6 +125,7 @@ class Placement {
     for (const GroupReplicas& each : now) {
       Group& group = groups_.emplace_back();
       group.bytes = static_cast<double>(each.bytes);
+      group.members_max = each.nodes_max;
       for (const NodeId node : each.nodes) group.add(&host_of(node));
       if (each.stalled) group.stalled = &host_of(*each.stalled);
       group.changed = false;
@@ -154,10 +157,10 @@ class Placement {
   // all staying nodes have a replica or are unreachable.
   [[nodiscard]] Host* successor(const Group& group, const Host* leaver = nullptr) const {
     Host* best = nullptr;
-    std::tuple<bool, bool, std::size_t> least;
+    std::tuple<std::ptrdiff_t, bool, std::size_t> least;
     for (Host* host : staying_) {
       if (group.has(host) || host->silent) continue;
-      const std::tuple cost(group.shares_zone(host, leaver), host->fill(group.bytes) > kDiskLow,
+      const std::tuple cost(group.zone_peers(host, leaver), host->fill(group.bytes) > kDiskLow,
                             host->replicas);
       if (best != nullptr && cost >= least) continue;
       best = host;
@@ -166,25 +169,53 @@ class Placement {
     return best;
   }
 
-  // Gives the group three replicas, and moves one that is stalled, is on a leaving node or shares
-  // its zone.
-  void repair(Group& group) const {
-    while (group.members.size() < std::min(kReplicasPerGroup, staying_.size())) {
+  // Returns three or `members_max`, never a size in between: four voters tolerate no more failures
+  // than three. A silent member counts until it is lost, so that a restart changes nothing.
+  [[nodiscard]] std::size_t wanted_size(const Group& group) const {
+    if (group.members_max == kReplicasPerGroup) return kReplicasPerGroup;
+    std::map<std::size_t, std::size_t> usable_by_zone;
+    for (const Host* host : staying_) {
+      const bool usable = group.has(host) ? host != group.stalled : !host->silent;
+      usable_by_zone[host->zone] += usable ? 1 : 0;
+    }
+    // Three voters in three zones survive the loss of any zone, and more voters must do so too.
+    // With fewer zones, one of them has the majority anyway.
+    const std::size_t zone_max =
+        usable_by_zone.size() < kReplicasPerGroup ? group.members_max : group.members_max / 2;
+    std::size_t possible = 0;
+    for (const auto& [zone, usable] : usable_by_zone) possible += std::min(usable, zone_max);
+    return possible >= group.members_max ? group.members_max : kReplicasPerGroup;
+  }
+
+  void resize(Group& group) const {
+    const std::size_t size = wanted_size(group);
+    while (group.members.size() < std::min(size, staying_.size())) {
       Host* const next = successor(group);
       if (next == nullptr) break;
       group.add(next);
     }
-    while (group.members.size() > kReplicasPerGroup) group.remove(group.worst());
+    while (group.members.size() > size) {
+      // Silent members go before draining ones, or they could become the majority.
+      const auto silent = std::ranges::find(group.members, true, &Host::silent);
+      group.remove(silent == group.members.end() ? group.worst() : *silent);
+    }
+  }
+
+  // Gives the group the right number of replicas, and moves one that is stalled, is on a leaving
+  // node or shares its zone.
+  void repair(Group& group) const {
+    resize(group);
     if (group.members.empty()) return;
     if (group.has(group.stalled)) {
       if (Host* const next = successor(group, group.stalled)) group.replace(group.stalled, next);
       return;
     }
     Host* const worst = group.worst();
-    if (!worst->leaving && !group.shares_zone(worst)) return;
+    if (!worst->leaving && group.zone_peers(worst) == 0) return;
     Host* const next = successor(group, worst);
     if (next == nullptr) return;
-    if (worst->leaving || !group.shares_zone(next, worst)) group.replace(worst, next);
+    if (worst->leaving || group.zone_peers(next, worst) < group.zone_peers(worst))
+      group.replace(worst, next);
   }
 
   // The emptiest node that can take the group's replica from `from`, or null.
@@ -193,7 +224,7 @@ class Placement {
     for (Host* host : staying_) {
       const bool may = !group.has(host) && !host->silent && host->disk_bytes > 0 &&
                        host->fill(group.bytes) <= kDiskLow &&
-                       (!group.shares_zone(host, from) || group.shares_zone(from));
+                       group.zone_peers(host, from) <= group.zone_peers(from);
       if (may && (best == nullptr || host->fill() < best->fill())) best = host;
     }
     return best;
@@ -244,7 +275,7 @@ class Placement {
       Host* const next = successor(group, host);
       if (next == nullptr || host->replicas < next->replicas + 2) return false;
       if (!group.fits(host, next)) return false;
-      if (group.shares_zone(next, host) && !group.shares_zone(host)) return false;
+      if (group.zone_peers(next, host) > group.zone_peers(host)) return false;
       group.replace(host, next);
       return true;
     });
@@ -315,7 +346,8 @@ std::vector<GroupReplicas> place_replicas(std::span<const PlacementNode> nodes,
     changes.push_back({.group = now[group].group,
                        .nodes = std::move(wanted),
                        .bytes = now[group].bytes,
-                       .stalled = replaced ? stalled : std::nullopt});
+                       .stalled = replaced ? stalled : std::nullopt,
+                       .nodes_max = now[group].nodes_max});
   }
   return changes;
 }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/types.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -27,6 +28,14 @@ inline constexpr std::uint64_t kIdsPerStream = std::uint64_t{1} << 20;
 
 // Replica placement. The functions are deterministic: the same arguments give the same result on
 // every node and in every build.
+
+inline constexpr std::size_t kReplicasPerGroup = 3;
+
+// Returns the most voters that `group` may have. Every request depends on the metadata group, and
+// every node stores it anyway, so it gets five.
+[[nodiscard]] constexpr std::size_t voters_max(GroupId group, FeatureLevel level) {
+  return group == kMetaGroup && level >= kFiveVotersLevel ? 5 : kReplicasPerGroup;
+}
 
 // A node, as an input of place_replicas().
 struct PlacementNode {
@@ -52,6 +61,8 @@ struct GroupReplicas {
   std::uint64_t bytes = 0;
   // An unreachable member of `nodes` that has not received its replica yet.
   std::optional<NodeId> stalled{};
+  // The result of voters_max().
+  std::size_t nodes_max = kReplicasPerGroup;
 };
 
 // Disk usage watermarks. A node above kDiskHigh moves replicas to nodes that stay below kDiskLow.
@@ -66,20 +77,20 @@ struct RebalanceOptions {
   bool counts = true;
 };
 
-inline constexpr std::size_t kReplicasPerGroup = 3;
-
 // Returns the groups whose replicas should move, with their new nodes. `now` is the current
 // placement. It is in ascending order of group, and so is the result; `nodes` may have any order. A
 // node that is missing from `nodes` counts as leaving.
 //
-// One result moves at most one replica per group, except that it adds all missing replicas. No
-// replica moves for rebalancing while others are being replaced. The caller therefore repeats the
-// call after the moves until the result is empty, which takes a few rounds. The goals, in order of
-// priority:
+// One result moves at most one replica per group, except that it adds all missing replicas and
+// removes all excess ones. No replica moves for rebalancing while others are being replaced. The
+// caller therefore repeats the call after the moves until the result is empty, which takes a few
+// rounds. The goals, in order of priority:
 //
 // * A group has replicas on three nodes, or on all if there are fewer. A stalled replica,
 //   or one on a leaving node, stays until another node can take it.
-// * The replicas of a group are spread over as many zones as possible.
+// * It has `nodes_max` replicas instead if that many nodes can hold them, unless this would give
+//   one of three or more zones a majority.
+// * The replicas of a group are spread over the zones as evenly as possible.
 // * No disk is fuller than kDiskHigh. Only one replica per result moves for this reason.
 // * All nodes have about as many replicas. A replica moves only to a node that has at least
 //   two fewer, and whose disk has enough space or is no fuller.

@@ -106,6 +106,15 @@ TEST(MembershipReconciler, KeepsReplicaIfItsNodeIsChosenAgain) {
   EXPECT_EQ(changes[0].replica, again);
 }
 
+TEST(MembershipReconciler, DoesNotShrinkToVotersWithoutAQuorum) {
+  const raft::Membership five{
+      .voters = {replica(1), replica(2), replica(3), replica(4), replica(5)}};
+  const std::vector<raft::PeerStatus> peers = {peer(2, 1000, false), peer(3, 1000, false),
+                                               peer(4, 1000), peer(5, 1000)};
+  EXPECT_TRUE(next(five, {replica(1), replica(2), replica(3)}, peers).empty());
+  EXPECT_EQ(next(five, {replica(1), replica(2), replica(4)}, peers).size(), 2U);
+}
+
 TEST(MembershipReconciler, RemovesNoVoterIfFewerThanThreeAreDesired) {
   const raft::Membership now{.voters = {replica(1), replica(2), replica(3)}};
   EXPECT_TRUE(next(now, {replica(1), replica(2)}, {peer(2, 1000)}).empty());

@@ -1,4 +1,4 @@
-// Tests replacing the replicas of unresponsive nodes: one node at a time, and only after
+// Tests replacing the replicas of unresponsive nodes: one zone at a time, and only after
 // GroupHostDeps::replace_after without contact. Also covers drains and shrinking to one node.
 
 #include <gmock/gmock.h>
@@ -29,6 +29,7 @@
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/placement.h"
+#include "storage/format/feature_level.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_node.h"
@@ -64,8 +65,10 @@ class ReplicaAllocatorTest : public ClusterTest {
     const auto leader = cluster.leader(kMetaGroup);
     if (!leader) return;
     for (std::size_t i = 0; i < cluster.size(); ++i) {
-      const net::NodeRoute node{
-          .replica = cluster.cell(i).self, .address = "sim:" + std::to_string(i), .start = 1};
+      const net::NodeRoute node{.replica = cluster.cell(i).self,
+                                .address = "sim:" + std::to_string(i),
+                                .start = 1,
+                                .zone = zones.empty() ? "" : zones.substr(i, 1)};
       cluster.node(*leader).host().router().on_meta(
           [node](MetaGroup& meta) { meta.note_node(node); });
     }
@@ -148,6 +151,16 @@ class ReplicaAllocatorTest : public ClusterTest {
     }));
     return added.empty() ? 0 : added.front();
   }
+  // The number of voters of the metadata group; 0 while it has no leader or is changing them.
+  std::size_t meta_voters() {
+    const auto leader = cluster.leader(kMetaGroup);
+    if (!leader) return 0;
+    const raft::Membership& members = replica_of(*leader, kMetaGroup)->core().membership();
+    return members.joint() ? 0 : members.voters.size();
+  }
+
+  // One letter for each node, or empty.
+  std::string zones;
 };
 
 TEST_F(ReplicaAllocatorTest, IntermittentlyUnreachableNodeKeepsReplicas) {
@@ -181,6 +194,58 @@ TEST_F(ReplicaAllocatorTest, ReplacedNodeDoesNotBlockNextReplacement) {
   cluster.advance(3 * kReplaceAfter);
   EXPECT_FALSE(has_replica(second));
   EXPECT_EQ(replicas().size(), kReplicasPerGroup);
+}
+
+class MetaVotersTest : public ReplicaAllocatorTest {
+ protected:
+  MetaVotersTest() : ReplicaAllocatorTest(5) {}
+
+  void lose_first_two_nodes() {
+    ASSERT_NO_FATAL_FAILURE(begin());
+    cluster.kill(0);
+    cluster.kill(1);
+    cluster.advance(2 * kReplaceAfter);
+  }
+};
+
+TEST_F(MetaVotersTest, FirstFeatureLevelKeepsThree) {
+  for (std::size_t i = 0; i < cluster.size(); ++i)
+    cluster.cell(i).feature_level = kFirstFeatureLevel;
+  ASSERT_NO_FATAL_FAILURE(begin());
+  EXPECT_EQ(meta_voters(), 3U);
+}
+
+TEST_F(MetaVotersTest, DrainLeavesThreeAndItsEndRestoresFive) {
+  ASSERT_NO_FATAL_FAILURE(begin());
+  EXPECT_EQ(meta_voters(), 5U);
+  const std::size_t leader = cluster.leader(kMetaGroup).value_or(0);
+  ASSERT_EQ(drain(leader), "ok");
+  ASSERT_TRUE(cluster.wait([&] { return meta_voters() == 3; }));
+  EXPECT_NE(cluster.leader(kMetaGroup), leader);
+  ASSERT_EQ(drain(leader, false), "ok");
+  EXPECT_TRUE(cluster.wait([&] { return meta_voters() == 5; }));
+}
+
+TEST_F(MetaVotersTest, LostZoneIsReplaced) {
+  zones = "aabbc";
+  ASSERT_NO_FATAL_FAILURE(lose_first_two_nodes());
+  ASSERT_EQ(meta_voters(), 3U);
+  EXPECT_THAT(replicas(), ::testing::ElementsAre(2, 3, 4));
+  cluster.kill(2);
+  cluster.advance(5 * kSecond);
+  EXPECT_EQ(remove(0), "ok");
+  EXPECT_NE(data_leader(), nullptr);
+}
+
+TEST_F(MetaVotersTest, TwoUnrelatedFailuresKeepTheQuorumAndReplaceNothing) {
+  ASSERT_NO_FATAL_FAILURE(lose_first_two_nodes());
+  EXPECT_EQ(meta_voters(), 5U);
+}
+
+TEST_F(MetaVotersTest, OneOfTwoZonesIsNotReplaced) {
+  zones = "aabbb";
+  ASSERT_NO_FATAL_FAILURE(lose_first_two_nodes());
+  EXPECT_EQ(meta_voters(), 5U);
 }
 
 // Silent nodes are not replaced within these tests.

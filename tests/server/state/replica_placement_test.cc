@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -134,6 +135,67 @@ TEST(ReplicaPlacement, PreferredLeadersAreSpread) {
   const Placed even = {{1, 2, 3}, {1, 2, 3}, {2, 1, 3}, {3, 1, 2}};
   EXPECT_EQ(next(nodes, even), even);
   EXPECT_EQ(next({leaving(1), node(2), node(3)}, {{1, 2, 3}}), Placed({{2, 1, 3}}));
+}
+
+// One node for each letter, which names its zone. A dot is a node without a zone.
+Nodes in_zones(std::string_view zones) {
+  Nodes nodes;
+  for (const char zone : zones) {
+    nodes.push_back(node(static_cast<std::uint32_t>(nodes.size() + 1),
+                         zone == '.' ? "" : std::string(1, zone)));
+  }
+  return nodes;
+}
+
+// Returns the final voters of a group that may have five, in ascending order.
+Numbers settled_voters(const Nodes& nodes, const Numbers& before,
+                       std::optional<NodeId> stalled = {}) {
+  Groups now = groups({before});
+  now.front().nodes_max = 5;
+  now.front().stalled = stalled;
+  for (int round = 0; round < 5; ++round) {
+    carry_out(now, place_replicas(nodes, now));
+    EXPECT_NE(now.front().nodes.size(), 4U);
+  }
+  EXPECT_TRUE(place_replicas(nodes, now).empty());
+  Numbers voters;
+  for (const NodeId each : now.front().nodes) voters.push_back(each.value());
+  std::ranges::sort(voters);
+  return voters;
+}
+
+TEST(ReplicaPlacement, FourthAndFifthVoterAreAddedTogether) {
+  EXPECT_EQ(settled_voters(in_zones("...."), {1, 2, 3}), Numbers({1, 2, 3}));
+  EXPECT_EQ(settled_voters(in_zones("......."), {1, 2, 3}), Numbers({1, 2, 3, 4, 5}));
+  Nodes nodes = in_zones(".....");
+  nodes[4].silent = true;
+  EXPECT_EQ(settled_voters(nodes, {1, 2, 3}), Numbers({1, 2, 3}));
+  EXPECT_EQ(settled_voters(nodes, {1, 2, 3, 4, 5}).size(), 5U) << "a voter restarts";
+  EXPECT_EQ(settled_voters(nodes, {1, 2, 3, 4, 5}, NodeId(5)), Numbers({1, 3, 4}))
+      << "a learner has died before its promotion";
+}
+
+TEST(ReplicaPlacement, FiveVotersNeverMakeAZoneIndispensable) {
+  EXPECT_EQ(settled_voters(in_zones("aaabc"), {1, 4, 5}), Numbers({1, 4, 5}));
+  EXPECT_EQ(settled_voters(in_zones("aaabc"), {1, 2, 3, 4, 5}), Numbers({1, 4, 5}));
+  EXPECT_EQ(settled_voters(in_zones("aaabcc"), {1, 2, 3, 4, 5}), Numbers({1, 3, 4, 5, 6}));
+  for (const char* zones : {"aabbc", "aaaaa", "aaabb", "aa..."}) {
+    EXPECT_EQ(settled_voters(in_zones(zones), {1, 2, 3}).size(), 5U) << zones;
+  }
+  Nodes nodes = in_zones("aaabcc");
+  nodes[5].silent = true;
+  EXPECT_EQ(settled_voters(nodes, {1, 4, 5}), Numbers({1, 4, 5}));
+}
+
+TEST(ReplicaPlacement, FiveVotersShrinkToThreeThatRespond) {
+  const Numbers five = {1, 2, 3, 4, 5};
+  Nodes nodes = in_zones("aabbc");
+  nodes[0].leaving = true;
+  EXPECT_EQ(settled_voters(nodes, five), Numbers({2, 4, 5}));
+  nodes[1].leaving = true;
+  nodes[3].silent = true;
+  nodes.pop_back();
+  EXPECT_EQ(settled_voters(nodes, five), Numbers({1, 2, 3}));
 }
 
 // A cluster whose nodes come and go. Checks every result, and every state that no longer changes.

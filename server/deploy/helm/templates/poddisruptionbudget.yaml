@@ -6,6 +6,7 @@ metadata:
   labels:
     {{- include "lignum.labels" . | nindent 4 }}
 spec:
+  # A data group has three replicas, however many nodes and voters of group 0 there are.
   maxUnavailable: 1
   selector:
     matchLabels:
