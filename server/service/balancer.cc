@@ -24,6 +24,7 @@
 #include "server/group/meta/meta_group.h"
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/requests.h"
+#include "server/replica/node_fitness.h"
 #include "server/service/dispatch.h"
 #include "server/service/load_measurement.h"
 #include "server/state/meta/move_table.h"
@@ -115,8 +116,8 @@ void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
     // Ticks may come a little early.
     state_.next_measure = now.monotonic + kMeasureInterval - kMeasureInterval / 20;
     measure_cluster(context, {}, {}, [this, &context, term](ClusterLoad load) {
-      context.router.on_meta([this, term, load = std::move(load)](MetaGroup& leader) {
-        if (term == state_.term) note(load, leader);
+      context.router.on_meta([this, &context, term, load = std::move(load)](MetaGroup& leader) {
+        if (term == state_.term) note(load, context.router.fitness(), leader);
       });
     });
   }
@@ -151,10 +152,18 @@ bool Balancer::expire_plans(const net::RoutingTable& table, const Now& now, Meta
   return planned;
 }
 
-void Balancer::note(const ClusterLoad& load, MetaGroup& meta) {
+void Balancer::note(ClusterLoad load, const NodeFitness& fitness, MetaGroup& meta) {
   meta.allocator().set_disks(disks_of(load, meta.moves().balance_on() && load.missing.empty()));
+  // An unfit leader throttles its groups, which would then look idle and receive more shards. This
+  // comes after the disks are reported, because replicas must still leave a full one.
+  for (const auto& [group, leader] : load.leaders()) {
+    if (fitness.rank_of(leader) == kRankFit) continue;
+    load.missing.push_back(fmt::format("node {} is unhealthy or cordoned, but still leads group {}",
+                                       leader.value(), group.value()));
+    break;
+  }
   if (load.missing.empty()) average(load);
-  state_.last = load;
+  state_.last = std::move(load);
   state_.next_move = {};
 }
 

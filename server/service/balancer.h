@@ -20,6 +20,7 @@
 namespace lignum::server {
 
 class MetaGroup;
+class NodeFitness;
 struct ServiceContext;
 
 // Balances the cluster's load while this node is the metadata leader.
@@ -55,7 +56,7 @@ class Balancer {
 
  private:
   void tick(const ServiceContext& context, MetaGroup& meta);
-  void note(const ClusterLoad& load, MetaGroup& meta);
+  void note(ClusterLoad load, const NodeFitness& fitness, MetaGroup& meta);
   void average(const ClusterLoad& load);
   // Withdraws plans that are too old. Returns true if a move is planned.
   static bool expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta);

@@ -12,12 +12,14 @@
 #include <set>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/group/router.h"
+#include "server/replica/node_fitness.h"
 #include "tests/server/batches.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
@@ -166,6 +168,20 @@ TEST_F(BalancerClusterTest, NoShardMovesWhileANodeIsSilent) {
   run(2 * kMeasureSeconds);
   EXPECT_THAT(state().warnings(), Contains(HasSubstr("does not respond")));
   EXPECT_TRUE(state().done().empty());
+}
+
+TEST_F(BalancerClusterTest, UnfitLeaderBlocksShardMovesButNotTheReliefOfAFullDisk) {
+  ASSERT_NO_FATAL_FAILURE(begin(7));
+  // All nodes are equally unfit, so that the leaders stay.
+  FitnessView view{.self = cluster.cell(meta_leader()).self.node,
+                   .own = {.reasons = {{.cause = net::Unfit::kCordoned, .rank = kRankImpaired}}}};
+  for (std::size_t i = 0; i < kNodes; ++i) view.peers[cluster.cell(i).self.node] = view.own;
+  cluster.node(meta_leader()).host().router().fitness().inject(view);
+  const std::size_t before = groups_on(0).size();
+  fill(0, 86);
+  run(2 * kMeasureSeconds);
+  EXPECT_THAT(state().warnings(), Contains(HasSubstr("but still leads group")));
+  EXPECT_LT(groups_on(0).size(), before);
 }
 
 TEST_F(BalancerClusterTest, ReplicasLeaveFullDiskOnlyForDisksWithSpace) {
