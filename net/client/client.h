@@ -326,6 +326,8 @@ struct SearchWork {
   Duration elapsed{};
 };
 
+class MissingShards;
+
 struct TailOptions {
   std::vector<std::string> streams;
   // Read only this shard. Requires a single stream.
@@ -385,6 +387,9 @@ struct TailOptions {
   // With `query` and without `count`: pipeline or LogQL stages, whose rejected records the nodes
   // may skip.
   std::string filter_stages = {};
+  // For logctl and the HTTP APIs: lets a tail that does not follow leave out unavailable shards
+  // (net/client/tail/missing_shards.h). cursor() is then meaningless.
+  std::shared_ptr<MissingShards> missing_shards = nullptr;
 };
 
 // A merged reader over several streams. Records are ordered by (append time, stream, shard,

@@ -7,7 +7,7 @@ lignum_test(producer_tests SOURCES client/producer_random_test.cc client/produce
 
 lignum_test(tail_tests
   SOURCES client/tail_last_test.cc client/tail_scan_test.cc
-    client/tail_shard_test.cc client/tail_test.cc
+    client/tail_shard_test.cc client/tail_test.cc client/tail_partial_test.cc
   LIBRARIES lignum_model_cluster LABELS unit stress)
 
 lignum_test(client_core_tests

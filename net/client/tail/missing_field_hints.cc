@@ -171,7 +171,8 @@ Sample sample(Client& client, const TailOptions& where,
                                  .start = {.kind = TailStart::Kind::kLast, .count = kSampleMax},
                                  .filter = where.filter,
                                  .skip_gaps = true,
-                                 .while_opening = in_time});
+                                 .while_opening = in_time,
+                                 .missing_shards = where.missing_shards});
   const auto deadline = std::chrono::steady_clock::now() + kWaitLimit;
   while (tail && std::chrono::steady_clock::now() < deadline) {
     const auto item = (*tail)->next(std::chrono::milliseconds(100));

@@ -17,6 +17,7 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/pattern_tail.h"
 #include "net/client/tail/pipeline_tail.h"
 #include "net/client/tail/reverse_tail.h"
@@ -84,6 +85,19 @@ Result<void> ReadPlan::check(const ReadOptionNames& names) const {
         fmt::format("the last rows that pass 'where' cannot be limited, aggregated or sorted; use "
                     "{} and the stage 'limit'",
                     names.reverse));
+  }
+  return {};
+}
+
+Result<void> ReadPlan::offer_partial(MissingShards::Options options) {
+  // A reader that continued from a partial result would never see the missing records.
+  if (!follow && !keeps_cursor && start.kind != TailStart::Kind::kCursor) {
+    missing_shards = std::make_shared<MissingShards>(std::move(options));
+  } else if (options.allowed) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{} cannot be combined with a live tail, a cursor or a consumer group; "
+                            "read a time range instead",
+                            options.option));
   }
   return {};
 }
@@ -223,6 +237,7 @@ Result<std::unique_ptr<Tail>> open_records(Client& client, const ReadPlan& plan,
   tail.follow = plan.follow;
   tail.until = plan.until;
   tail.skip_gaps = plan.skip_gaps;
+  tail.missing_shards = plan.missing_shards;
   tail.results_only = !plan.keeps_cursor;
   tail.on_shortfall = [report = source.report](WallTime) {
     report("incomplete: some of the last records were deleted while they were being read", true);

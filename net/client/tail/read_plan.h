@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/pattern_tail.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/wire/memory_meter.h"
@@ -70,6 +71,8 @@ struct ReadPlan {
   bool keeps_cursor = false;
   // Continues after records that are missing or unreadable, instead of failing.
   bool skip_gaps = false;
+  // Set by offer_partial(), unless this read cannot be partial.
+  std::shared_ptr<MissingShards> missing_shards = nullptr;
 
   void start_at(WallTime time, TimeOf by);
   // `follow` must already be set.
@@ -78,6 +81,13 @@ struct ReadPlan {
   [[nodiscard]] Result<query::Query> filter() const;
   // kInvalidArgument if two options conflict.
   [[nodiscard]] Result<void> check(const ReadOptionNames& names) const;
+  // For a front end that can mark a result as partial, once the rest of the plan is set. It must
+  // show partial_warning() after the last record. kInvalidArgument if the user has allowed a
+  // partial result, but the read follows or has a cursor.
+  [[nodiscard]] Result<void> offer_partial(MissingShards::Options options);
+  [[nodiscard]] std::optional<std::string> partial_warning() const {
+    return missing_shards ? missing_shards->warning() : std::nullopt;
+  }
 };
 
 // The streams of a read, and its connections to the caller.

@@ -95,7 +95,8 @@ Result<void> ReverseTail::open_window() {
                 .shard = window.shard,
                 .skip_gaps = window.skip_gaps,
                 .skip_deleted = window.skip_deleted,
-                .while_opening = window.while_opening};
+                .while_opening = window.while_opening,
+                .missing_shards = window.missing_shards};
     }
     window.start = {.kind = TailStart::Kind::kLast, .count = range_.limit.value_or(1)};
     // Even if all chosen records are erased, the windows must continue with the older ones.

@@ -12,6 +12,7 @@
 
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
+#include "net/client/tail/missing_shards.h"  // IWYU pragma: keep
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_merge.h"
@@ -50,6 +51,29 @@ void TailReader::fail(Error error) {
   if (!error_) {
     error_ = std::move(error);
   }
+}
+
+void TailReader::fail_unavailable(Errc code, std::string why) {
+  if (const auto& missing = options_.tail.missing_shards)
+    why += "; for a result without the unavailable shards, use " + missing->options().option;
+  fail(Error(code, std::move(why)));
+}
+
+bool TailReader::is_partial() const {
+  const TailOptions& tail = options_.tail;
+  return tail.missing_shards && tail.missing_shards->options().allowed && !tail.follow;
+}
+
+void TailReader::leave_out(TailShard& shard) {
+  options_.tail.missing_shards->add(shard.key(), shard.stream());
+  skipped_.insert(shard.index());
+  if (phase_ == Phase::kLocating) {
+    TailBounds& bounds = bounds_.at(shard.index());
+    bounds.start = bounds.at = bounds.watermark;
+    return;
+  }
+  shard.finish();
+  refresh(shard);
 }
 
 Result<void> TailReader::report_memory() {
@@ -235,13 +259,24 @@ void TailReader::check_idle_timeout(MonotonicTime now) {
   }
   const TailShard* const awaited = merge_.awaited();
   CHECK(awaited != nullptr);
+  if (is_partial()) {
+    // Each of the other shards that the outage has hit would cost another timeout.
+    for (TailShard& shard : shards_) {
+      const bool is_hit = shard.group() == awaited->group() || shard.stalled();
+      if (&shard == awaited || (is_hit && !shard.finished() && shard.fetched() < shard.end()))
+        leave_out(shard);
+    }
+    silent_since_.reset();
+    next_wakeup_ = now;
+    return;
+  }
   std::string why = "timed out waiting for shard " + awaited->stream() + "/" +
                     std::to_string(awaited->key().shard.value()) + " after " +
                     std::to_string(to_millis(options_.request_timeout)) + " ms";
   if (const std::optional<Error> error = awaited->stalled() ? awaited->stalled() : stalled()) {
     why += "; the last attempt ended with " + error->describe();
   }
-  fail(Error(Errc::kTimeout, std::move(why)));
+  fail_unavailable(Errc::kTimeout, std::move(why));
 }
 
 void TailReader::request_closed_time(MonotonicTime now) {

@@ -209,6 +209,14 @@ class TailReader {
   // True if the shard's leader must confirm that the end is current.
   [[nodiscard]] bool confirms_end(std::size_t shard) const;
   void on_offsets(std::uint64_t token, const CallResult& result, MonotonicTime now);
+  // Leaves out the shards whose offsets are unavailable, or else fails the tail and names them.
+  void on_unavailable(const std::vector<std::uint32_t>& shards, const Error& cause,
+                      MonotonicTime now);
+  // True if TailOptions::missing_shards allows leave_out().
+  [[nodiscard]] bool is_partial() const;
+  void leave_out(TailShard& shard);
+  // Fails the tail for a lack of shards, and suggests a partial read if the caller offers one.
+  void fail_unavailable(Errc code, std::string why);
   void take_offsets(std::size_t shard, const wire::OffsetsReply& reply);
   // Moves a start by event time back, so that it includes records whose timestamp was `lead` ahead
   // of their append time. True if it moved.
@@ -222,6 +230,7 @@ class TailReader {
   // If the merge waits for a shard without batches: requests the closed time of that shard.
   void request_closed_time(MonotonicTime now);
   // Fails the tail if it must reach an end and nothing has arrived for too long.
+  // A partial read instead continues without the shards that it waits for.
   void check_idle_timeout(MonotonicTime now);
   [[nodiscard]] Result<TailPosition> start_of(std::size_t shard) const;
   // Fails with kNotFound if the cursor names a shard that this tail does not read.
@@ -308,8 +317,8 @@ class TailReader {
   // Shards of halted groups without another leader. Their ends cannot be confirmed, and they
   // receive no more records.
   std::set<std::size_t> halted_;
-  // Shards of deleted streams that are skipped.
-  std::set<std::size_t> deleted_;
+  // Shards that are not read: those of deleted streams, and those that a partial read leaves out.
+  std::set<std::size_t> skipped_;
   // A shard whose offsets were not found, while the names are looked up again to learn why.
   std::optional<std::pair<std::size_t, Error>> missing_;
   // The start cursor. With a TimeCursor, cursor_ has its positions.

@@ -6,10 +6,12 @@
 #include <expected>
 #include <optional>
 #include <span>
+#include <string>
 #include <unordered_set>
 #include <utility>
 #include <vector>
 
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
@@ -43,6 +45,15 @@ bool TailScan::covers(ShardKey shard) const {
   CHECK(stream != streams_.end() && stream->id == shard.stream);
   // The stream may have grown since the scan began.
   return shard.shard.value() < stream->groups.size() && !uncovered_.contains(shard);
+}
+
+std::string TailScan::pending_text() const {
+  MissingShards named({});
+  for (const auto& [id, group] : pending_) {
+    for (const ShardKey shard : std::span(group.shards).subspan(group.begin))
+      named.add(shard, std::ranges::lower_bound(streams_, shard.stream, {}, &TailStream::id)->name);
+  }
+  return named.text();
 }
 
 void TailScan::drop_finished_streams() {

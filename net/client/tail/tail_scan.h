@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <string>
 #include <unordered_set>
 #include <utility>
 #include <vector>
@@ -59,6 +60,8 @@ class TailScan {
   [[nodiscard]] Result<void> on_reply(std::uint64_t token, const CallResult& result,
                                       MonotonicTime now, std::vector<TailRequest>& requests);
   [[nodiscard]] bool done() const { return pending_.empty(); }
+  // Names the shards that are still to be scanned as unavailable, for an error message.
+  [[nodiscard]] std::string pending_text() const;
   // Once done(), returns the streams that have a named shard, or one that is not covered.
   [[nodiscard]] const std::vector<TailStream>& unfinished() const { return streams_; }
 

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_group_reads.h"
 #include "net/client/tail/tail_merge.h"
@@ -45,6 +46,13 @@ constexpr std::uint64_t kResolveToken = 0xFFFFFFFFU;
 bool has_position_in(const TailPositions& positions, StreamId stream) {
   const auto first = positions.lower_bound({.stream = stream, .shard = ShardNumber(0)});
   return first != positions.end() && first->first.stream == stream;
+}
+
+// Other errors, such as a lack of permission or of budget, fail a partial read too.
+bool is_shard_outage(const Error& error) {
+  const Errc code = error.code();
+  return code == Errc::kTimeout || code == Errc::kUnavailable || code == Errc::kNotLeader ||
+         code == Errc::kShuttingDown || code == Errc::kHalted || code == Errc::kUnknownOutcome;
 }
 
 }  // namespace
@@ -185,7 +193,7 @@ void TailReader::on_all_resolved(MonotonicTime now) {
     });
     if (lacks_shards) resolve_at_ = now + backoff_.next();
     if (const auto missing = std::exchange(missing_, std::nullopt)) {
-      deleted_.contains(missing->first) ? locate(now) : fail(missing->second);
+      skipped_.contains(missing->first) ? locate(now) : fail(missing->second);
     }
     return;
   }
@@ -226,6 +234,8 @@ void TailReader::begin_streams(std::vector<TailStream> streams, MonotonicTime no
 bool TailReader::wants_scan() const {
   const TailOptions& tail = options_.tail;
   const TailStart::Kind start = tail.start.kind;
+  // A scan also searches, so its silence does not tell a dead group from a busy one.
+  if (is_partial()) return false;
   return resolved_shards_ > options_.narrow_shards_max && !tail.shard && tail.results_only &&
          !tail.follow && (tail.count || !tail.query.empty()) &&
          (start == TailStart::Kind::kEarliest || start == TailStart::Kind::kTime);
@@ -249,6 +259,10 @@ void TailReader::begin_scan(std::vector<TailStream> streams, MonotonicTime now) 
 void TailReader::on_scan(std::uint64_t token, const CallResult& result, MonotonicTime now) {
   if (scan_->done()) return;
   const auto taken = scan_->on_reply(token, result, now, requests_);
+  if (!taken && is_shard_outage(taken.error())) {
+    return fail_unavailable(taken.error().code(),
+                            scan_->pending_text() + ": " + taken.error().message());
+  }
   if (!taken) return fail(taken.error());
   if (!scan_->done()) return;
   add_shards(scan_->unfinished());
@@ -263,7 +277,7 @@ void TailReader::on_scan(std::uint64_t token, const CallResult& result, Monotoni
 void TailReader::resume_scanned(MonotonicTime now) {
   for (const TailScan::Named& each : scan_->take_named()) {
     TailShard& shard = *shards_.find(each.shard);
-    if (deleted_.contains(shard.index())) continue;
+    if (skipped_.contains(shard.index())) continue;
     const auto effect = shard.on_bulk_result(each.result, each.payload, each.closed, now);
     if (effect == TailShard::Effect::kFailed) return fail(shard.error());
   }
@@ -389,7 +403,7 @@ Result<void> TailReader::drop_deleted() {
       return lignum::fail(Errc::kNotFound,
                           "stream '" + shard.stream() + "' was deleted while it was being read");
     }
-    deleted_.insert(shard.index());
+    skipped_.insert(shard.index());
     if (phase_ == Phase::kLocating) continue;
     shard.finish();
     refresh(shard);
@@ -428,7 +442,8 @@ void TailReader::locate(MonotonicTime now) {
   std::map<std::pair<GroupId, std::optional<WallTime>>, std::vector<std::uint32_t>> by_group;
   for (const TailShard& shard : shards_) {
     const std::uint32_t index = shard.index();
-    if (deleted_.contains(index)) {
+    if (is_partial() && options_.tail.missing_shards->contains(shard.key())) skipped_.insert(index);
+    if (skipped_.contains(index)) {
       TailBounds& bounds = bounds_.at(index);
       bounds.start = bounds.at = bounds.watermark;
       continue;
@@ -466,6 +481,9 @@ void TailReader::request_offsets(std::vector<std::uint32_t> shards, RequestMode 
                       .shard = std::nullopt,
                       .retry = Retry::kIdempotent,
                       .deadline = now + options_.request_timeout};
+  // By default this is 6 s, which outlasts the failover from a silent leader, and leaves time to
+  // search the other shards.
+  if (is_partial()) request.deadline = now + options_.request_timeout * 3 / 5;
   wire::OffsetsRequest body;
   if (const auto at = last_ ? last_->window_start() : start_time(first))
     body.set_at_us(to_micros(*at));
@@ -507,6 +525,8 @@ void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Monot
     if (!resolving_) send_resolve(now);
     return;
   }
+  if (result.error && is_shard_outage(*result.error))
+    return on_unavailable(shards, *result.error, now);
   const auto& results = result.response.bulk().results();
   const bool complete = request_mode == RequestMode::kSingle
                             ? result.response.has_offsets()
@@ -528,6 +548,26 @@ void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Monot
     ++index;
   }
   if (locating_.empty()) on_all_located(now);
+}
+
+void TailReader::on_unavailable(const std::vector<std::uint32_t>& shards, const Error& cause,
+                                MonotonicTime now) {
+  if (is_partial()) {
+    for (const std::uint32_t index : shards) leave_out(shards_[index]);
+    if (locating_.empty()) on_all_located(now);
+    return;
+  }
+  MissingShards named({});
+  const auto add = [&](const std::vector<std::uint32_t>& indexes) {
+    for (const std::uint32_t index : indexes)
+      named.add(shards_[index].key(), shards_[index].stream());
+  };
+  add(shards);
+  // A halted group refuses at once. Otherwise the requests in flight have waited as long.
+  if (cause.code() != Errc::kHalted) {
+    for (const auto& [token, other] : locating_) add(other.shards);
+  }
+  fail_unavailable(cause.code(), named.text() + ": " + cause.message());
 }
 
 void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply) {
@@ -649,7 +689,7 @@ Result<void> TailReader::check_cursor() {
 
 Result<TailPosition> TailReader::start_of(std::size_t shard) const {
   const TailBounds& bounds = bounds_.at(shard);
-  if (deleted_.contains(shard)) return TailPosition{.offset = bounds.watermark};
+  if (skipped_.contains(shard)) return TailPosition{.offset = bounds.watermark};
   const TailStart& start = options_.tail.start;
   switch (start.kind) {
     case TailStart::Kind::kEarliest:
@@ -740,6 +780,10 @@ void TailReader::begin_read_ahead() {
 
 void TailReader::begin_merge(Phase phase) {
   phase_ = phase;
+  // The search for the last records may have chosen some of a shard that has failed since.
+  if (is_partial()) {
+    for (const std::size_t index : skipped_) shards_[index].finish();
+  }
   merge_.begin(settings_.until);
   if (groups_) groups_->begin(phase == Phase::kReading && options_.tail.follow);
 }

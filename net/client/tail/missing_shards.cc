@@ -1,0 +1,59 @@
+#include "net/client/tail/missing_shards.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <iterator>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+
+namespace lignum {
+
+void MissingShards::add(ShardKey shard, std::string_view stream) {
+  const MutexLock lock(mutex_);
+  if (!shards_.insert(shard).second) return;
+  names_.emplace(stream, shard.shard);
+  if (names_.size() > kNamesMax) names_.erase(std::prev(names_.end()));
+}
+
+bool MissingShards::contains(ShardKey shard) const {
+  const MutexLock lock(mutex_);
+  return shards_.contains(shard);
+}
+
+std::size_t MissingShards::count() const {
+  const MutexLock lock(mutex_);
+  return shards_.size();
+}
+
+std::vector<std::string> MissingShards::names() const {
+  const MutexLock lock(mutex_);
+  std::vector<std::string> all;
+  all.reserve(names_.size());
+  for (const auto& [stream, shard] : names_)
+    all.push_back(fmt::format("{}/{}", stream, shard.value()));
+  return all;
+}
+
+std::string MissingShards::text() const {
+  constexpr std::size_t kShownMax = 20;
+  std::vector<std::string> shown = names();
+  if (shown.size() == 1) return fmt::format("shard {} is unavailable", shown.front());
+  shown.resize(std::min(shown.size(), kShownMax));
+  const std::size_t others = count() - shown.size();
+  return fmt::format("shards {}{} are unavailable", fmt::join(shown, ", "),
+                     others > 0 ? fmt::format(" and {} more", others) : "");
+}
+
+std::optional<std::string> MissingShards::warning() const {
+  return count() == 0 ? std::nullopt : std::optional("partial result: " + text());
+}
+
+}  // namespace lignum
