@@ -30,7 +30,7 @@ constexpr const char* kGlobalHelp = R"(
 Offsets are per shard: use STREAM/SHARD wherever an offset is required.
 Exit status: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission denied, 5 unavailable or timeout
 (nothing was changed), 6 conflict, 7 local I/O error or corruption, 8 outcome unknown (the change
-may have been applied), 10 unhealthy, 130 interrupted.
+may have been applied), 9 partial result, 10 unhealthy, 130 interrupted.
 Endpoints, in order of precedence: --endpoints, --login-file, --context, LOGCTL_ENDPOINTS,
 LOGCTL_LOGIN, LOGCTL_CONTEXT, the current context ('logctl contexts use'), 127.0.0.1:7400.
 Credentials, in order of precedence: --token-file, --login-file or --jwt-file, --context,

@@ -88,7 +88,8 @@ Outcome run_count(Session& session, const CountOptions& options) {
   if (!source) return std::unexpected(with_advice(source.error()));
   TailOptions& what = source->tail;
   what.count = table.request();
-  const TailOptions where{.streams = what.streams, .shard = what.shard};
+  const TailOptions where{
+      .streams = what.streams, .shard = what.shard, .missing_shards = records.missing_shards};
   SearchProgress progress(session, SearchProgress::Line::kShown);
   progress.watch_opening(what);
   if (records.show_stats) progress.collect_stats(what);
@@ -113,7 +114,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
                                                             : table.chart(session.global.zone));
   progress.print_stats();
   explain_counts(session, where, wanted, options.by, table);
-  return ExitCode::kOk;
+  return finish_read(session, records, ExitCode::kOk);
 }
 
 class CountCommand final : public Command {
@@ -133,6 +134,7 @@ class CountCommand final : public Command {
     records_.filters.declare(command);
     command.add_flag("--skip-gaps", records_.options.skip_gaps,
                      "Continue after records that are missing or unreadable");
+    records_.declare_partial(command);
     command.add_flag("--stats", records_.options.show_stats,
                      "Print what the search did on each node");
     command.add_option("-o,--output", output_, "table or json [table]");

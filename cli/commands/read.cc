@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -284,6 +285,13 @@ void ReadArguments::declare_range(CLI::App& command) {
                      "What --since and --until compare: event-time or append-time [event-time]");
 }
 
+void ReadArguments::declare_partial(CLI::App& command) {
+  partial = false;
+  command.add_flag_callback(
+      "--partial", [this] { partial = true; },
+      "Leave out unavailable shards; then name them and exit with 9");
+}
+
 void ReadArguments::declare(CLI::App& app) {
   CLI::App& command =
       is_tail ? *app.add_subcommand("tail",
@@ -330,6 +338,7 @@ void ReadArguments::declare(CLI::App& app) {
   command.add_flag("--stats", options.show_stats, "Print what the search did on each node");
   command.add_flag("--skip-gaps", options.skip_gaps,
                    "Continue after records that are missing or unreadable");
+  declare_partial(command);
   command.add_option("--fields", fields,
                      "Show only these fields: host,user.*; or hide some: -host,-user.*");
   if (is_tail) {
@@ -378,6 +387,8 @@ Result<ReadOptions> resolve(ReadArguments arguments, WallTime now) {
                      .reverse = "-r",
                      .event_order = "--order event-time",
                      .range = "--since and --until"}));
+  if (arguments.partial)
+    TRY(options.offer_partial({.allowed = *arguments.partial, .option = "--partial"}));
   return options;
 }
 
@@ -424,6 +435,13 @@ std::string gap_text(const Gap& gap) {
                      gap.to.value() - 1, errc_name(gap.reason));
 }
 
+Outcome finish_read(Session& session, const ReadPlan& plan, Outcome outcome) {
+  const auto warning = plan.partial_warning();
+  if (!warning) return outcome;
+  session.terminal.notice(fmt::format("-- {} --", *warning));
+  return outcome == ExitCode::kOk ? ExitCode::kPartial : std::move(outcome);
+}
+
 Error with_advice(const Error& error) {
   return {error.code(), error.message() + std::string(advice(error.code()))};
 }
@@ -461,7 +479,9 @@ class Reader {
 
   Outcome run() {
     TRY_ASSIGN(source, find_source());
-    where_ = {.streams = source.tail.streams, .shard = source.tail.shard};
+    where_ = {.streams = source.tail.streams,
+              .shard = source.tail.shard,
+              .missing_shards = options_.missing_shards};
     TRY_ASSIGN(plan, resume());
     if (where_.streams.empty()) {
       keep_last_ = false;
@@ -751,7 +771,7 @@ class Reader {
   // The read has a query or a pipeline, and an end.
   const bool is_search_;
   SearchProgress progress_;
-  // Only the streams and the shard.
+  // Only the streams and their shards.
   TailOptions where_;
   std::optional<PipelineOutput> pipeline_;
   // The offset before which show() ends the read.
@@ -801,7 +821,12 @@ Outcome run_read(Session& session, const ReadOptions& options) {
   }
   if (options.count_max == 0) return ExitCode::kOk;
   Reader reader(session, adapted, std::move(wanted));
-  return reader.run();
+  // The program ends at once if its output is closed, as by `| head`.
+  session.terminal.set_exit_hook(
+      [&] { std::ignore = finish_read(session, options, ExitCode::kOk); });
+  Outcome outcome = reader.run();
+  session.terminal.set_exit_hook(nullptr);
+  return finish_read(session, options, std::move(outcome));
 }
 
 namespace {

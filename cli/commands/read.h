@@ -58,6 +58,8 @@ struct ReadArguments {
   bool is_tail = false;
   // False for a command that takes only the filter of a query.
   bool accepts_pipes = true;
+  // Unset if the command does not have --partial.
+  std::optional<bool> partial;
   std::optional<std::string> lines;  // a number or "all"
   std::optional<std::string> since;
   std::optional<std::string> until;
@@ -84,6 +86,8 @@ struct ReadArguments {
   void declare(CLI::App& app);
   // Adds --since, --until and --range-by to a command.
   void declare_range(CLI::App& command);
+  // Adds --partial. The command must end with finish_read().
+  void declare_partial(CLI::App& command);
 };
 
 // Validates the flags. kInvalidArgument names the invalid one.
@@ -94,6 +98,9 @@ struct ReadArguments {
 [[nodiscard]] Result<ReadSource> select_streams(Client& client, const ReadPlan& plan);
 
 [[nodiscard]] Outcome run_read(Session& session, const ReadOptions& options);
+
+// Prints the shards that a read has left out, if any, and returns its exit code.
+[[nodiscard]] Outcome finish_read(Session& session, const ReadPlan& plan, Outcome outcome);
 
 // Describes a gap: "-- 5 records of app/0 are gone (0 to 4): trimmed --".
 [[nodiscard]] std::string gap_text(const Gap& gap);

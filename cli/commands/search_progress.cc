@@ -32,7 +32,10 @@ void SearchProgress::begin(const Tail& tail, const TailOptions& where,
                            std::optional<WallTime> until) {
   if (is_shown_) begins_ = tail.cursor();
   if (begins_.empty()) return;
-  at_end_ = TailOptions{.streams = where.streams, .shard = where.shard, .skip_deleted = true};
+  at_end_ = TailOptions{.streams = where.streams,
+                        .shard = where.shard,
+                        .skip_deleted = true,
+                        .missing_shards = where.missing_shards};
   if (until) at_end_->start = {.kind = TailStart::Kind::kTime, .time = *until};
   // Finding that time may wait for the backup location.
   watch_opening(*at_end_);

@@ -20,6 +20,7 @@ enum class ExitCode : std::uint8_t {
   kConflict = 6,
   kLocal = 7,    // local I/O error, or corrupt data
   kUnknown = 8,  // the change may or may not have happened
+  kPartial = 9,  // the output lacks unavailable shards, as --partial allows
   kUnhealthy = 10,
   kInterrupted = 130,
 };

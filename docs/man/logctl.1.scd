@@ -289,6 +289,9 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	In a cluster with users, this is only for administrators.
 *--skip-gaps*
 	Continue after records that are missing or unreadable, instead of stopping.
+*--partial*
+	Leave out unavailable shards instead of failing. If there are any, name them on standard error
+	and exit with 9. Also for *count*. Cannot be combined with *-f*, a cursor or *--group*.
 
 # PIPELINES
 
@@ -813,6 +816,8 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	Local I/O error, or corrupt data.
 *8*
 	Unknown outcome: the change may have been applied.
+*9*
+	With *--partial*: the result lacks unavailable shards.
 *10*
 	*stat*, *cluster status*: the node or cluster is unhealthy. *backups create*, *backups verify*: a
 	backup is incomplete.
