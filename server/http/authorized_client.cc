@@ -20,6 +20,7 @@
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
 #include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/missing_shards.h"  // IWYU pragma: keep
 #include "net/proto/client.pb.h"
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
@@ -37,6 +38,7 @@
 #include "server/group/router.h"
 #include "server/http/authenticator.h"
 #include "server/http/query_watchdog.h"
+#include "server/replica/node_fitness.h"  // IWYU pragma: keep
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "storage/query/match_cancellation.h"
@@ -171,6 +173,20 @@ class UserTail final : public Tail {
   std::chrono::steady_clock::time_point check_at_;
 };
 
+// Spares a partial read the wait for the shards that this node already knows to be dead.
+void leave_out_dead_shards(const Router& router, const TailOptions& options) {
+  if (!options.missing_shards || !options.missing_shards->options().allowed) return;
+  const Router::TablePtr table = router.table();
+  for (const std::string& name : options.streams) {
+    const net::StreamRoute* const stream = table ? table->find(name) : nullptr;
+    for (std::uint32_t i = 0; stream != nullptr && i < stream->shards.size(); ++i) {
+      const ShardNumber shard(i);
+      if (options.shard.value_or(shard) == shard && router.fitness().is_dead(stream->shards[i]))
+        options.missing_shards->add({.stream = stream->id, .shard = shard}, name);
+    }
+  }
+}
+
 }  // namespace
 
 bool confirm_metadata(const Router& router, Duration wait_max) {
@@ -299,6 +315,7 @@ Result<std::unique_ptr<Tail>> AuthorizedClient::tail(TailOptions options) {
     audit->note_query(caller_, options.streams.front(), options.streams.size());
   }
   TRY(restrict_to(tail_condition_, options));
+  leave_out_dead_shards(authenticator_.node().router, options);
   // Many readers share the pool, and few streams need little read-ahead. A search needs more, to
   // keep the results of the ranges that it reads concurrently.
   const bool is_search = !options.follow && (options.count || !options.query.empty());

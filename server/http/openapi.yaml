@@ -183,6 +183,7 @@ paths:
           in: query
           description: Unstable. Sends a `progress` line about once per second.
           schema: {type: boolean}
+        - $ref: "#/components/parameters/Partial"
         - name: Last-Event-ID
           in: header
           description: Resumes server-sent events after this event.
@@ -219,6 +220,7 @@ paths:
         - $ref: "#/components/parameters/RangeBy"
         - $ref: "#/components/parameters/TimeZone"
         - $ref: "#/components/parameters/Shard"
+        - $ref: "#/components/parameters/Partial"
         - name: by
           in: query
           description: Groups by `level`, a field, an interval, or several of them, as in `1m,host`.
@@ -1628,6 +1630,13 @@ components:
       required: true
       description: The name of the object.
       schema: {type: string}
+    Partial:
+      name: partial
+      in: query
+      description: >-
+        Leaves out unavailable shards, and names them in a `warning`. Cannot be combined with
+        `follow`, `cursor`, `after`, `group` or server-sent events.
+      schema: {type: boolean}
     Stream:
       name: stream
       in: path
@@ -1886,12 +1895,7 @@ components:
             reason:
               type: string
               description: An error code, such as `trimmed`, `corrupt` or `io`.
-        warning:
-          description: The result is approximate or incomplete.
-          type: object
-          required: [message]
-          properties:
-            message: {type: string}
+        warning: {$ref: "#/components/schemas/Warning"}
         summary:
           type: object
           required: [records, columns, hints]
@@ -1928,7 +1932,7 @@ components:
 
     CountLine:
       type: object
-      required: [records]
+      description: Has `records`, except for the `warning` that ends a partial result.
       properties:
         records: {type: integer, format: int64}
         value:
@@ -1957,8 +1961,21 @@ components:
         p99: {type: number}
         max: {type: number}
         rounded: {type: boolean, description: Numbers with more than 15 digits were rounded.}
+        warning: {$ref: "#/components/schemas/Warning"}
       examples:
         - {value: web1, records: 76}
+
+    Warning:
+      description: The result is approximate or incomplete.
+      type: object
+      required: [message]
+      properties:
+        message: {type: string}
+        missing_shards:
+          description: With `partial`, up to 1,000 of the unavailable shards, as `STREAM/SHARD`.
+          type: array
+          items: {type: string}
+        missing_shard_count: {type: integer, format: int64}
 
     Chart:
       type: object
@@ -1968,6 +1985,7 @@ components:
         complete:
           type: boolean
           description: False if records were left uncounted, or the counts are approximate.
+        warning: {$ref: "#/components/schemas/Warning"}
         error_max:
           type: integer
           format: int64

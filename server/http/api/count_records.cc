@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
+#include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
 #include <cstddef>
@@ -17,6 +18,7 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/count_table.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/read_plan.h"
 #include "net/client/tail/tail_query.h"
 #include "net/wire/memory_meter.h"
@@ -74,7 +76,8 @@ Result<CountBy> count_by(const Request& request) {
   return by;
 }
 
-boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool complete) {
+boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool complete,
+                               const MissingShards* missing) {
   const char* const member = by.level ? "levels" : "values";
   boost::json::array rows;
   std::optional<WallTime> time;
@@ -96,6 +99,10 @@ boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool 
   boost::json::object chart{{"step_ms", to_millis(by.interval)},
                             {"complete", complete && stats.error_max() == 0}};
   if (stats.error_max() > 0) chart["error_max"] = stats.error_max();
+  if (const std::string line = partial_line(missing); !line.empty()) {
+    chart["complete"] = false;
+    chart["warning"] = boost::json::parse(line).at("warning");
+  }
   chart["rows"] = std::move(rows);
   return chart;
 }
@@ -158,10 +165,11 @@ Result<void> check_warnings(const Tail& tail) {
 
 HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
   const Request& request = exchange.request();
-  TRY(request.check_parameters(
-      {"query", "since", "until", "range_by", "by", "of", "step", "limit", "shard", "tz"}));
+  TRY(request.check_parameters({"query", "since", "until", "range_by", "by", "of", "step", "limit",
+                                "shard", "tz", "partial"}));
   TRY_ASSIGN(zone, parse_zone(request));
   TRY_ASSIGN(selection, parse_record_selection(request, backend.memory));
+  TRY(parse_partial(request, selection));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
   // The reply takes several times the memory of the table.
@@ -169,12 +177,13 @@ HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
                    std::min(CountTable::kBytesMax, backend.memory.limit() / 4));
   net::MemoryCharge charge(backend.memory);
   TRY_ASSIGN(tail, open_for_count(backend, selection, stats));
+  const MissingShards* const missing = selection.missing_shards.get();
   if (request.parameter("step")) {
     TRY_ASSIGN(complete, count_chart(exchange, *tail, stats, charge));
     TRY(check_warnings(*tail));
     stats.keep_most_frequent(limit.value_or(kChartValues));
     TRY(charge.set(stats.bytes() + stats.output_bytes()));
-    return Reply{.body = boost::json::serialize(chart_json(stats, by, complete)) + "\n"};
+    return Reply{.body = boost::json::serialize(chart_json(stats, by, complete, missing)) + "\n"};
   }
   while (true) {
     if (!exchange.is_open()) return fail(Errc::kShuttingDown, "not all records were counted");
@@ -190,7 +199,7 @@ HandlerResult count_records(const HandlerContext& backend, Exchange& exchange) {
   TRY(check_warnings(*tail));
   if (limit) stats.keep_most_frequent(*limit);
   TRY(charge.set(stats.bytes() + stats.output_bytes()));
-  return Reply{.type = "application/x-ndjson", .body = stats.json()};
+  return Reply{.type = "application/x-ndjson", .body = stats.json() + partial_line(missing)};
 }
 
 }  // namespace lignum::server::http

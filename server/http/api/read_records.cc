@@ -23,6 +23,7 @@
 #include "net/client/client.h"
 #include "net/client/consumer_cursor.h"
 #include "net/client/tail/missing_field_hints.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/read_plan.h"
 #include "net/client/tail/reverse_tail.h"
 #include "net/client/tail/stream_selector.h"
@@ -172,6 +173,27 @@ Result<RecordSelection> parse_record_selection(const Request& request, net::Memo
   return selection;
 }
 
+Result<void> parse_partial(const Request& request, ReadPlan& plan) {
+  TRY_ASSIGN(allowed, request.flag("partial"));
+  // A client of events ignores the kinds that it does not know, so it could miss the mark.
+  if (!request.header("accept").contains("text/event-stream") && !request.parameter("group"))
+    return plan.offer_partial({.allowed = allowed, .option = "partial=true"});
+  if (!allowed) return {};
+  return fail(Errc::kInvalidArgument,
+              "partial=true cannot be combined with group or server-sent events");
+}
+
+std::string partial_line(const MissingShards* missing) {
+  const auto message = missing != nullptr ? missing->warning() : std::nullopt;
+  if (!message) return {};
+  const std::vector<std::string> names = missing->names();
+  const boost::json::object warning{
+      {"message", *message},
+      {"missing_shards", boost::json::array(names.begin(), names.end())},
+      {"missing_shard_count", missing->count()}};
+  return fmt::format("{{\"warning\":{}}}\n", boost::json::serialize(warning));
+}
+
 Result<ReadSource> source_of(const RecordSelection& selection, Client& client,
                              net::MemoryMeter& memory) {
   TRY_ASSIGN(source, find_streams(client, selection));
@@ -259,6 +281,7 @@ void RecordSender::finish() {
   flush(tail_.short_cursor());
   send_stream_warnings();
   send_warnings();
+  if (const auto line = partial_line(options_.missing_shards); !line.empty()) exchange_.write(line);
   if (options_.summary) exchange_.write(options_.summary());
   if (options_.cursor) {
     json::object line;
@@ -431,7 +454,8 @@ Result<void> resume_from_group(const HandlerContext& backend, Request& request) 
   // The memory of a position while the offsets are loaded.
   constexpr std::size_t kLoadedPositionBytes = 256;
   const std::optional<std::string> name = request.parameter("group");
-  if (!name) return {};
+  // parse_partial() refuses the combination, which must not wait for unavailable offsets.
+  if (!name || request.flag("partial").value_or(false)) return {};
   if (request.flag("reverse").value_or(false) || request.parameter("order") == "event-time") {
     return fail(Errc::kInvalidArgument,
                 "group cannot be combined with reverse or order=event-time");
@@ -505,8 +529,10 @@ class ProgressLines {
   ProgressLines(const HandlerContext& backend, const RecordSelection& selection,
                 const ReadSource& source)
       : backend_(backend),
-        at_end_(TailOptions{
-            .streams = source.tail.streams, .shard = selection.shard, .skip_deleted = true}) {
+        at_end_(TailOptions{.streams = source.tail.streams,
+                            .shard = selection.shard,
+                            .skip_deleted = true,
+                            .missing_shards = selection.missing_shards}) {
     if (const auto until = selection.until ? selection.until : selection.event_until)
       at_end_->start = {.kind = TailStart::Kind::kTime, .time = *until};
   }
@@ -600,7 +626,7 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "range_by", "last", "limit", "reverse",
                                 "order", "follow", "shard", "from", "cursor", "after", "group",
-                                "tz", "summary", "derived", "progress"}));
+                                "tz", "summary", "derived", "progress", "partial"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   TRY(resume_from_group(backend, request));
@@ -617,6 +643,7 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
                        .reverse = "reverse",
                        .event_order = "order=event-time",
                        .range = "since and until"}));
+  TRY(parse_partial(request, selection));
   if (!selection.pipeline && request.parameter("summary")) {
     return fail(Errc::kInvalidArgument,
                 "summary requires a query with stages, as in '| top 10 host'");
@@ -633,7 +660,8 @@ HandlerResult read_records(const HandlerContext& backend, Exchange& exchange) {
                                 .derived = derived,
                                 .limit = limit,
                                 .memory = &backend.memory,
-                                .warnings = &warnings};
+                                .warnings = &warnings,
+                                .missing_shards = selection.missing_shards.get()};
   if (selection.pipeline) {
     return send_rows(backend, exchange, std::move(selection), std::move(source), options,
                      progress.get());

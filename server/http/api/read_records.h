@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/read_plan.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -38,6 +39,13 @@ struct RecordSelection : ReadPlan {
 // charged to `memory`.
 [[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request,
                                                              net::MemoryMeter& memory);
+
+// Reads the parameter partial. Call it once the rest of `plan` is set.
+[[nodiscard]] Result<void> parse_partial(const Request& request, ReadPlan& plan);
+
+// Returns the line {"warning":...} that marks a partial result. Empty if `missing` is null or has
+// no shards.
+[[nodiscard]] std::string partial_line(const MissingShards* missing);
 
 // Finds the streams, for open_records().
 [[nodiscard]] Result<ReadSource> source_of(const RecordSelection& selection, Client& client,
@@ -69,6 +77,8 @@ class RecordSender {
     // Optional, and for the line format only. Called while the tail is idle, and returns a line to
     // send, or an empty string.
     std::function<std::string()> progress = nullptr;
+    // Optional, and for the line format only. Its shards are named after the records.
+    const MissingShards* missing_shards = nullptr;
   };
 
   // `exchange` and `tail` must outlive this object.

@@ -608,6 +608,7 @@ Result<std::string> fields(LokiReader& reader) {
 
 Result<std::string> reply(const HandlerContext& backend, LokiReader& reader) {
   Request& request = reader.exchange().request();
+  TRY(reader.offer_partial());
   // The path after /loki/api/v1/.
   const std::string& what = request.path.at(3);
   if (what == "labels" || what == "label") {

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <functional>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,6 +16,7 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_query.h"
 #include "net/wire/memory_meter.h"
@@ -112,6 +114,16 @@ std::optional<LokiLine> loki_line(const logql::LokiQuery& query, const ReadRecor
   return LokiLine{.time = loki_timestamp(record), .row = std::move(row)};
 }
 
+// Grafana can add a header to every request of a data source, but not a parameter.
+Result<void> LokiReader::offer_partial() {
+  const std::string_view value = exchange_.request().header("x-lignum-partial");
+  if (!value.empty() && value != "true" && value != "false")
+    return fail(Errc::kInvalidArgument, "the header X-Lignum-Partial must be true or false");
+  missing_shards_ = std::make_shared<MissingShards>(MissingShards::Options{
+      .allowed = value == "true", .option = "the header X-Lignum-Partial: true"});
+  return {};
+}
+
 Result<void> LokiReader::drain(Tail& tail, const std::function<bool(const Tail::Item&)>& visit) {
   constexpr std::chrono::milliseconds kItemWait{250};
   while (exchange_.is_open()) {
@@ -131,6 +143,7 @@ Result<void> LokiReader::each_line(const logql::LokiQuery& query, const Selectio
                                    const std::function<bool(LokiLine)>& visit) {
   TRY_ASSIGN(options, loki_tail_options(client_, query, event_times_of(selection.range)));
   if (options.streams.empty()) return {};
+  options.missing_shards = missing_shards_;
   options.filter_stages = logql::line_request(query);
   const auto nanos = [&](const ReadRecord& record) -> std::optional<std::uint32_t> {
     const TimeNs time = loki_timestamp(record);
@@ -171,6 +184,7 @@ Result<void> LokiReader::aggregate(const logql::LokiQuery& query, const LokiRang
                                    const std::function<Result<void>(const Tail::Item&)>& visit) {
   TRY_ASSIGN(options, loki_tail_options(client_, query, range));
   if (options.streams.empty()) return {};
+  options.missing_shards = missing_shards_;
   options.count = by;
   options.results_only = true;
   TRY_ASSIGN(tail, client_.tail(std::move(options)));
@@ -193,6 +207,8 @@ Result<void> LokiReader::each_count(const logql::LokiQuery& query, const Timesta
 }
 
 Reply LokiReader::reply(Result<std::string> body) {
+  if (auto partial = missing_shards_ ? missing_shards_->warning() : std::nullopt)
+    warnings_.insert(*std::move(partial));
   if (body) return {.body = loki_with_warnings(*std::move(body), warnings_)};
   Reply failure = reply_to(body.error());
   failure.body = loki_error(json_error_code(body.error().code()), body.error().message());

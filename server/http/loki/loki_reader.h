@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -61,6 +63,10 @@ class LokiReader {
   // The arguments must outlive the reader. Its methods fail once `memory` has refused a charge.
   LokiReader(Client& client, Exchange& exchange, net::MemoryMeter& memory)
       : client_(client), exchange_(exchange), memory_(memory) {}
+
+  // Reads the header X-Lignum-Partial. The caller must then answer with reply(), which names the
+  // missing shards. kInvalidArgument unless it is absent, true or false.
+  [[nodiscard]] Result<void> offer_partial();
 
   // Which lines to return, and in which order.
   struct Selection {
@@ -108,6 +114,7 @@ class LokiReader {
   net::MemoryMeter& memory_;
   std::set<std::string> warnings_;
   std::vector<Gap> gaps_;
+  std::shared_ptr<MissingShards> missing_shards_;
 };
 
 }  // namespace lignum::server::http

@@ -27,6 +27,7 @@ namespace {
 Result<std::string> instant_query(const HandlerContext& backend, LokiReader& reader) {
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(request, backend.memory, {"query", "time", "limit", "direction"}));
+  TRY(reader.offer_partial());
   TRY_ASSIGN(time, loki_time(request, "time"));
   TRY(loki_count(request, "limit"));
   TRY(loki_is_backward(request));
@@ -47,6 +48,7 @@ Result<std::string> range_query(const HandlerContext& backend, LokiReader& reade
   TRY(take_loki_parameters(
       request, backend.memory,
       {"query", "start", "end", "since", "limit", "direction", "step", "interval"}));
+  TRY(reader.offer_partial());
   TRY_ASSIGN(range, loki_bounds(request));
   TRY_ASSIGN(step, loki_step(request, range));
   TRY_ASSIGN(interval, loki_duration(request, "interval"));
