@@ -11,14 +11,15 @@ import {derivedPairs, positionOf} from './records.js';
 import {invalidateResults} from './results.js';
 import {choose, following, pause, resume} from './rows.js';
 import {
-  addressOf, changed, filterTerms, hasResult, isLive, isStopped, live, readAddress, setDenied,
-  state, withTerms,
+  addressOf, changed, filterTerms, hasResult, isLive, isPartial, isStopped, live, readAddress,
+  setDenied, setOutage, state, withTerms,
 } from './state.js';
 import {rememberStreams} from './streams.js';
 
 // Unlike a retry, a new state forgets that the last one was denied.
 function showNewState() {
   setDenied('');
+  setOutage('');
   rememberStreams();
   loadColumns();
   show();
@@ -29,6 +30,7 @@ export function go(change) {
   if (change.streams) state.alert = null;
   Object.assign(state, change);
   if (change.at || splitPipeline(state.query).rest !== rest) state.tab = '';
+  state.partial = isPartial();
   history.pushState(null, '', addressOf(state));
   showNewState();
 }
@@ -99,6 +101,13 @@ export function chooseZone(zone) {
 export function useOrder(order) {
   const fixes = order === 'event-time' && (isLive() || state.at);
   go(fixes ? {order, since: chart.from, until: chart.to, at: null} : {order});
+}
+
+export function togglePartial() {
+  if (isPartial()) return go({partial: false});
+  const until = state.until || (state.at && chart.hasRange ? chart.to : now());
+  const since = state.since || until - state.span;
+  go({partial: true, order: 'event-time', since, until, at: null});
 }
 
 export function toggleLive() {

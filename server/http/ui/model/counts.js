@@ -1,12 +1,12 @@
 // The numbers of matching records over time.
 
-import {errorMessageOf, get, isZoneError, pathOf} from '../lib/api.js';
+import {errorMessageOf, isZoneError} from '../lib/api.js';
 import {kSeriesMax} from '../lib/charts.js';
 import {minute, plural, second} from '../lib/format.js';
 import {
   barEnd, barStart, isoTime, isZoneUnknown, kSteps, markZoneUnknown, now, zoneName,
 } from '../lib/time.js';
-import {groupOf, timeOf, valuesOf} from './records.js';
+import {getSearch, groupOf, noteMissingShards, timeOf, valuesOf} from './records.js';
 import {rejectQuery} from './rows.js';
 import {changed, isEmptySelection, isLive, kStopped, recordQuery, state} from './state.js';
 
@@ -132,7 +132,7 @@ export async function readCounts() {
     until: isoTime(Math.min(chart.to, liveSince)),
   };
   if (state.by !== 'level') Object.assign(parameters, {by: state.by, limit: kSeriesMax});
-  const pendingResponse = get(pathOf(state.streams, 'counts', parameters), request.signal);
+  const pendingResponse = getSearch(state.streams, 'counts', parameters, request.signal);
   const progressTimer = setTimeout(() => {
     chart.note = 'Counting …';
     changed('counts');
@@ -141,6 +141,7 @@ export async function readCounts() {
   let text = '';
   try {
     counts = await (await pendingResponse).json();
+    noteMissingShards(counts);
     if (!counts.complete) text = 'Not all records could be counted';
     if (counts.error_max) text = approximationText(counts.error_max);
   } catch (error) {

@@ -1,13 +1,15 @@
 // The fields of the loaded records, and the counts of their values.
 
-import {errorMessageOf, get, pathOf} from '../lib/api.js';
+import {errorMessageOf} from '../lib/api.js';
 import {second, sum} from '../lib/format.js';
 import {loadList, localSetting} from '../lib/storage.js';
 import {isoTime, now} from '../lib/time.js';
 import {chart, increase, mostFrequentFirst} from './counts.js';
 import {measureKind, percentilesIn} from './measures.js';
 import {canCountBy, canFilterBy} from './query.js';
-import {kBinary, kPathFields, kPosition, partsOf, timeOf, valuesOf} from './records.js';
+import {
+  getSearch, kBinary, kPathFields, kPosition, noteMissingShards, partsOf, timeOf, valuesOf,
+} from './records.js';
 import {isStale, kPage, loadedRecords, reach, rows} from './rows.js';
 import {
   changed, denied, hasSeveralStreams, isLive, kStopped, queryError, recordQuery, state,
@@ -165,16 +167,13 @@ async function readCountLines(parameters, signal) {
   ++counting;
   try {
     signal.throwIfAborted();
-    const path = pathOf(state.streams, 'counts', {
-      ...parameters,
-      since: isoTime(chart.from),
-      until: isoTime(chart.to),
-    });
-    const text = await (await get(path, signal)).text();
+    parameters = {...parameters, since: isoTime(chart.from), until: isoTime(chart.to)};
+    const text = await (await getSearch(state.streams, 'counts', parameters, signal)).text();
     return text
       .split('\n')
       .filter(Boolean)
-      .map(line => JSON.parse(line));
+      .map(line => JSON.parse(line))
+      .filter(line => !noteMissingShards(line));
   } finally {
     --counting;
     for (const wake of waitingToCount.splice(0)) wake();

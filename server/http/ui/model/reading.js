@@ -7,7 +7,7 @@ import {second} from '../lib/format.js';
 import {isoTime, now} from '../lib/time.js';
 import {chart, countLive, invalidateCounts, readCounts, stopCounts} from './counts.js';
 import {invalidateValues, sampleFields, stopFacets} from './fields.js';
-import {gapText, parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
+import {gapText, noteOutage, parse, positionOf, readRecords, rowsOf, timeOf} from './records.js';
 import {invalidateResults, results} from './results.js';
 import {
   appendRows, choose, clearRows, following, invalidateRows, isFull, isStale, kPage, kRowsMax,
@@ -16,7 +16,7 @@ import {
 import {recordRecentQuery} from './searches.js';
 import {
   changed, filterTerms, hasResult, isByEventTime, isEmptySelection, isLive, isStopped, recordQuery,
-  setDenied, setQueryError, setStopped, startsAtSince, state,
+  setDenied, setOutage, setQueryError, setStopped, startsAtSince, state,
 } from './state.js';
 import {isTierChosen} from './streams.js';
 import {findWords} from './words.js';
@@ -118,6 +118,7 @@ async function follow(after = '') {
     const response = await get(path, tail.signal, {Accept: 'text/event-stream'});
     tail.isOpen = true;
     retryMs = second;
+    if (!after) setOutage('');
     setDenied('');
     setConnected(true);
     if (!after) startLive();
@@ -135,7 +136,7 @@ async function follow(after = '') {
     else if (!error.status) setConnected(false);
     // A stream that does not exist yet may be created.
     else if (!isEmptySelection(error)) {
-      note(error.message, 'bad');
+      note(noteOutage(error).message, 'bad');
       // The chart and the other tabs would otherwise wait for the tail without saying why.
       if (error.status === 404 && !after) readCounts();
     }

@@ -2,6 +2,7 @@
 
 import {get, HttpError, pathOf} from '../lib/api.js';
 import {plural, second, stripAnsi} from '../lib/format.js';
+import {isPartial, setOutage} from './state.js';
 
 export function parse(line) {
   try {
@@ -26,12 +27,31 @@ export const gapText = ({stream, shard, from, to, reason}) =>
 export const warningsText = ([first, ...others]) =>
   first ? first + (others.length ? ` (and ${plural(others.length, 'more warning')})` : '') : '';
 
+// Lets the page offer a partial result if a request has failed for a lack of shards.
+export function noteOutage(error) {
+  const [shards] = error.message.match(/^shards? .+? unavailable|^timed out waiting for shard \S+/) || [];
+  if (shards) setOutage(`the search has failed: ${shards}`);
+  return error;
+}
+
+// Returns true if this line of a reply marks it as partial, which the page then shows.
+export function noteMissingShards({warning}) {
+  if (warning?.missing_shards) setOutage(warning.message);
+  return Boolean(warning?.missing_shards);
+}
+
+// Requests 'records' or 'counts'. The caller must pass the reply to noteMissingShards().
+export const getSearch = (names, what, parameters, signal) =>
+  get(pathOf(names, what, {...parameters, partial: isPartial()}), signal).catch(error => {
+    throw noteOutage(error);
+  });
+
 // Reads records and passes their rows to `take` as they arrive. Returns the cursor to resume from.
 // `warn` receives a sentence for each gap or warning. The optional `onProgress` is told how far a
 // slow search has come.
 export async function readRecords(names, parameters, signal, {take, warn, onProgress}) {
   parameters = {derived: true, progress: Boolean(onProgress), ...parameters};
-  const response = await get(pathOf(names, 'records', parameters), signal);
+  const response = await getSearch(names, 'records', parameters, signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   let cursor = null;
@@ -42,14 +62,14 @@ export async function readRecords(names, parameters, signal, {take, warn, onProg
     const isNotice = line => /^\{"(gap|warning|progress)":/.test(line);
     for (const {gap, warning, progress} of lines.filter(isNotice).map(parse)) {
       if (progress) onProgress(progress);
-      else warn(gap ? gapText(gap) : warning.message);
+      else if (!noteMissingShards({warning})) warn(gap ? gapText(gap) : warning.message);
     }
     const found = rowsOf(lines.filter(line => !isNotice(line)));
     if (found.at(-1)?.record.cursor) cursor = found.pop().record.cursor;
     // A read that fails after it has begun ends with the error instead of a record.
     const failure = found.at(-1)?.record.error && found.pop().record;
     if (found.length) take(found);
-    if (failure) throw new HttpError(500, failure.error, failure.code);
+    if (failure) throw noteOutage(new HttpError(500, failure.error, failure.code));
     if (done) return cursor;
   }
 }

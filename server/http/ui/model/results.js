@@ -1,11 +1,11 @@
 // Runs the stages of a query (docs/pipelines.md).
 
-import {errorMessageOf, get, HttpError, isZoneError, pathOf} from '../lib/api.js';
+import {errorMessageOf, HttpError, isZoneError} from '../lib/api.js';
 import {exactDuration, plural, second} from '../lib/format.js';
 import {isoTime, kSteps, now, zoneName} from '../lib/time.js';
 import {chart} from './counts.js';
 import {stagesOf} from './query.js';
-import {asRecord, gapText, parse} from './records.js';
+import {asRecord, gapText, getSearch, noteMissingShards, parse} from './records.js';
 import {kCharactersMax, rejectQuery} from './rows.js';
 import {recordRecentQuery} from './searches.js';
 import {
@@ -71,11 +71,12 @@ async function readTable(tab, signal) {
     summary: 'true',
     derived: true,
   };
-  const lines = await jsonLinesOf(await get(pathOf(state.streams, 'records', parameters), signal));
+  const lines = await jsonLinesOf(await getSearch(state.streams, 'records', parameters, signal));
   const {columns, hints, records, step_ms: step} = lines.pop().summary;
   const table = {rows: [], warnings: [], columns, hints, records, step, from, to};
   // A cell is never an object.
   for (const line of lines) {
+    noteMissingShards(line);
     if (line.warning?.message) table.warnings.push(line.warning.message);
     else if (line.gap?.stream) table.warnings.push(`incomplete: ${gapText(line.gap)}`);
     else table.rows.push(columns.length ? line : asRecord(line));

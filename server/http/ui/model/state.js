@@ -11,7 +11,7 @@ import {canCountBy, splitPipeline, stagesOf} from './query.js';
 // `by` is the field that the chart is grouped by. `order` applies only between `since` and `until`.
 // `tab` is 'records' or 'patterns', or empty for the default of the query.
 // `columns` replaces the user's own columns, unless it is null. `alert` names the rule whose
-// notification links to this search.
+// notification links to this search. `partial` lets it leave out unavailable shards.
 export const state = {};
 export const kSpan = 15 * minute;
 
@@ -28,6 +28,7 @@ export function stateOfAddress(address) {
   parsed.at = given.get('at');
   parsed.tab = ['records', 'patterns'].find(tab => tab === given.get('tab')) || '';
   parsed.order = given.get('order') === 'event-time' ? 'event-time' : 'append-time';
+  parsed.partial = given.get('partial') === 'true';
   parsed.by = canCountBy(given.get('by') || '') ? given.get('by') : 'level';
   return parsed;
 }
@@ -46,8 +47,9 @@ export function addressOf({
   tab,
   columns,
   alert,
+  partial,
 }) {
-  const parts = {q: query, at, tab, alert};
+  const parts = {q: query, at, tab, alert, partial};
   if (by !== 'level') parts.by = by;
   if (order === 'event-time') parts.order = order;
   parts.streams = streams;
@@ -76,6 +78,8 @@ export const isEmptySelection = ({status}) => status === 404 && !state.streams.i
 export const isLive = () => !state.since && !state.at;
 export const startsAtSince = () => Boolean(state.since) && !state.at;
 export const isByEventTime = () => state.order === 'event-time' && startsAtSince();
+// A partial read has no cursor. Only the pages in event-time order need none.
+export const isPartial = () => state.partial && isByEventTime();
 
 export const live = {since: null, until: null, at: null};
 
@@ -120,6 +124,12 @@ export let denied = ''; // the permission error, if any
 export let isSideShown = true;
 export let isStopped = false; // the user has stopped the search, so nothing more is loaded
 export const kStopped = 'the search was stopped';
+
+export let outage = ''; // which shards the search lacks, or why it has failed for a lack of them
+export function setOutage(text) {
+  outage = text;
+  changed('status');
+}
 
 export function setStopped(is) {
   isStopped = is;

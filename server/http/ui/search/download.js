@@ -12,7 +12,8 @@ import {messageOf, partsOf, readRecords, timeOf, warningsText} from '../model/re
 import {shownTable} from '../model/results.js';
 import {kCharactersMax, loadedRecords, reach, warnings} from '../model/rows.js';
 import {
-  activeTab, isByEventTime, isLive, queryError, recordQuery, startsAtSince, state, timeText,
+  activeTab, isByEventTime, isLive, isPartial, queryError, recordQuery, startsAtSince, state,
+  timeText,
 } from '../model/state.js';
 
 const kDownloadMax = 100000; // records; the user is told if there are more
@@ -144,7 +145,7 @@ async function download(format) {
     showToast(notes.filter(Boolean).join(' '));
     const name = state.streams.replace(/[^\w.-]+/g, '-').replace(/^[-.]+|-+$/g, '') || 'lignum';
     const time = displayDate(now()).toISOString().slice(0, 19).replaceAll(':', '');
-    make('a', {href, download: `${name}-${time}.${format}`}).click();
+    make('a', {href, download: `${name}-${time}${isPartial() ? '-partial' : ''}.${format}`}).click();
     setTimeout(() => URL.revokeObjectURL(href), minute);
     $('download').hidePopover();
   } catch (error) {

@@ -1,12 +1,14 @@
 // The progress of a slow search, and the button that stops it. Warnings remain in their place.
+// The banner offers a partial result, and marks one.
 
 import {$} from '../lib/dom.js';
 import {second} from '../lib/format.js';
 import {clock} from '../lib/time.js';
+import {togglePartial} from '../model/actions.js';
 import {isSearching, show, stopSearch} from '../model/reading.js';
 import {warningsText} from '../model/records.js';
 import {reach, warnings} from '../model/rows.js';
-import {isStopped, watch} from '../model/state.js';
+import {isPartial, isStopped, outage, watch} from '../model/state.js';
 
 let startedAt = null;
 
@@ -29,6 +31,15 @@ function showProgress() {
   $('progress-button').textContent = isStopped ? 'Search again' : 'Stop';
 }
 
+function showBanner() {
+  const text = outage || 'this search leaves out unavailable shards, if there are any';
+  $('partial').hidden = !outage && !isPartial();
+  $('partial-text').textContent = `${text[0].toUpperCase()}${text.slice(1)}.`;
+  $('partial-button').textContent = isPartial() ? 'Require all shards' : 'Show partial results';
+}
+
+$('partial-button').onclick = togglePartial;
+watch(['search', 'status'], showBanner);
 $('progress-button').onclick = () => (isStopped ? show() : stopSearch());
 watch(['search'], () => (startedAt = null));
 watch(['search', 'status', 'rows', 'counts', 'results', 'tick'], showProgress);
