@@ -117,7 +117,7 @@ class AppendListener {
 };
 
 struct ClientOptions {
-  // Bootstrap addresses (host:port), tried in order.
+  // Bootstrap addresses (host:port). They are dialed in order, 250 ms apart, until one responds.
   std::vector<std::string> endpoints = {"127.0.0.1:7400"};
   // A connection string, as printed by `logctl users add`. Any addresses in it replace `endpoints`.
   // Connections are encrypted, and only nodes of the cluster that it identifies are accepted.

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -30,6 +31,20 @@ namespace {
 // Token of the requests that start() sends. Calls count from 1.
 constexpr std::uint64_t kStartToken = 0;
 constexpr Duration kRefreshTimeout = 5 * kSecond;
+constexpr Duration kDialEvery = 250 * kMillisecond;
+
+// Combines the errors of all endpoints.
+Error start_error(const std::map<std::size_t, Error>& errors) {
+  const auto denied = [](const auto& each) {
+    return each.second.code() == Errc::kPermissionDenied;
+  };
+  if (std::ranges::all_of(errors, denied)) return errors.begin()->second;
+  std::string text;
+  for (const auto& [index, error] : errors) text += (index == 0 ? "" : "; ") + error.message();
+  const Errc last = errors.rbegin()->second.code();
+  return {last == Errc::kUnsupported ? last : Errc::kUnavailable,
+          "no endpoint can be reached (" + text + ")"};
+}
 
 bool suggests_stale_routing(const Call& call, const CallResult& result) {
   if (!result.error) return false;
@@ -53,59 +68,57 @@ ClientCore::ClientCore(Options options)
 }
 
 void ClientCore::start(std::function<void(std::optional<Error>)> done, MonotonicTime now) {
-  starting_ = Starting{.done = std::move(done), .errors = {}, .tried = 0};
-  wire::Request request;
-  request.set_acts_for(options_.own_name);
-  request.mutable_routing();
+  std::vector<std::string> addresses;
+  for (const std::string& address : endpoints_) {
+    if (std::ranges::count(addresses, address) == 0) addresses.push_back(address);
+  }
+  starting_ = Starting{.done = std::move(done), .addresses = std::move(addresses)};
   if (!options_.only_endpoints) refresh_at_ = now + kRefreshEvery;
-  // If an endpoint is listed twice, its connection may already be backing off. submit() then fails
-  // immediately, and the next endpoint is tried.
-  endpoint(0).use_full_connect_timeout();
-  endpoint(0).submit(kStartToken, std::move(request), {}, now + 2 * options_.connect_timeout, now);
+  dial_next_endpoint(now);
   drain(now);
 }
 
-void ClientCore::on_start_result(CallResult result, MonotonicTime now) {
-  if (!starting_) {
-    return;
-  }
-  // Any response, even a failure, shows that the handshake has succeeded.
-  if (!result.error || result.response.has_failure()) {
-    observe(result.response, now);
-    end_start(std::nullopt);
-    return;
-  }
-  const Errc code = result.error->code();
-  // All nodes know the same users.
-  if (code == Errc::kUnauthenticated) {
-    end_start(std::move(result.error));
-    return;
-  }
-  const std::string& address = endpoints_.at(starting_->tried);
-  std::string why = result.error->message();
-  // Most messages already begin with the address.
-  if (!why.starts_with(address)) why.insert(0, address + ": ");
-  starting_->errors += (starting_->errors.empty() ? "" : "; ") + why;
-  if (code == Errc::kPermissionDenied) {
-    ++starting_->refused;
-    if (!starting_->refusal) starting_->refusal.emplace(code, std::move(why));
-  }
-  if (++starting_->tried == endpoints_.size()) {
-    if (starting_->refused == endpoints_.size()) {
-      end_start(std::move(starting_->refusal));
-    } else {
-      end_start(Error(code == Errc::kUnsupported ? code : Errc::kUnavailable,
-                      "no endpoint can be reached (" + starting_->errors + ")"));
-    }
-    return;
-  }
-  current_endpoint_ = starting_->tried;
+void ClientCore::dial_next_endpoint(MonotonicTime now) {
+  CHECK(starting_.has_value());
+  starting_->dial_at = MonotonicTime::max();
+  if (starting_->dialed == starting_->addresses.size()) return;
+  starting_->dial_at = now + kDialEvery;
+  ConnectionCore& connection = endpoint(starting_->addresses.at(starting_->dialed++));
   wire::Request request;
   request.set_acts_for(options_.own_name);
   request.mutable_routing();
-  endpoint(current_endpoint_).use_full_connect_timeout();
-  endpoint(current_endpoint_)
-      .submit(kStartToken, std::move(request), {}, now + 2 * options_.connect_timeout, now);
+  connection.use_full_connect_timeout();
+  connection.submit(kStartToken, std::move(request), {}, now + 2 * options_.connect_timeout, now);
+}
+
+void ClientCore::on_start_result(const std::string& address, CallResult result, MonotonicTime now) {
+  if (!starting_) return;
+  Starting& start = *starting_;
+  const auto index_in = [&address](const std::vector<std::string>& list) {
+    return static_cast<std::size_t>(std::ranges::find(list, address) - list.begin());
+  };
+  const std::size_t index = index_in(start.addresses);
+  // Any response, even a failure, shows that the handshake has succeeded.
+  if (!result.error || result.response.has_failure()) {
+    // An endpoint that was overtaken counts as unreachable, which releases the calls that wait for
+    // it. Later ones may be healthy and lead groups, so they get the usual time.
+    for (std::size_t i = 0; i < start.dialed; ++i) {
+      endpoint(start.addresses.at(i))
+          .limit_attempt(i < index ? Duration::zero() : ConnectionCore::kInitialConnectTimeout,
+                         now);
+    }
+    current_endpoint_ = index_in(endpoints_);
+    observe(result.response, now);
+    return end_start(std::nullopt);
+  }
+  // All nodes know the same users.
+  if (result.error->code() == Errc::kUnauthenticated) return end_start(std::move(result.error));
+  std::string why = result.error->message();
+  // Most messages already begin with the address.
+  if (!why.starts_with(address)) why.insert(0, address + ": ");
+  start.errors.emplace(index, Error(result.error->code(), std::move(why)));
+  if (start.errors.size() == start.addresses.size()) return end_start(start_error(start.errors));
+  dial_next_endpoint(now);
 }
 
 void ClientCore::end_start(std::optional<Error> error) {
@@ -186,8 +199,10 @@ bool ClientCore::is_endpoint(std::string_view address) const {
   return std::ranges::find(endpoints_, address) != endpoints_.end();
 }
 
-ConnectionCore& ClientCore::endpoint(std::size_t index) {
-  const auto id = connection_to(endpoints_.at(index));
+ConnectionCore& ClientCore::endpoint(std::size_t index) { return endpoint(endpoints_.at(index)); }
+
+ConnectionCore& ClientCore::endpoint(std::string_view address) {
+  const auto id = connection_to(address);
   CHECK(id.has_value());  // the limit does not apply to endpoints
   return *connections_.at(*id);
 }
@@ -307,10 +322,6 @@ bool ClientCore::should_try_another_node(Pending& pending, const CallResult& res
 }
 
 void ClientCore::on_result(std::uint64_t token, CallResult result, MonotonicTime now) {
-  if (token == kStartToken) {
-    on_start_result(std::move(result), now);
-    return;
-  }
   const auto found = pending_.find(token);
   if (found == pending_.end()) {
     return;
@@ -505,6 +516,7 @@ void ClientCore::on_message(ConnectionId connection, std::uint64_t generation,
 
 void ClientCore::on_tick(MonotonicTime now) {
   if (now >= cancel_poll_at_) end_cancelled_calls(now);
+  if (starting_ && now >= starting_->dial_at) dial_next_endpoint(now);
   if (now >= refresh_at_) refresh_routing(now);
   for (const auto& connection : connections_) {
     connection->on_tick(now);
@@ -531,7 +543,11 @@ void ClientCore::drain(MonotonicTime now) {
     for (std::size_t i = 0; i < connections_.size(); ++i) {
       for (auto& finished : connections_.at(i)->take_finished()) {
         busy = true;
-        on_result(finished.token, std::move(finished.result), now);
+        if (finished.token == kStartToken) {
+          on_start_result(connections_.at(i)->address(), std::move(finished.result), now);
+        } else {
+          on_result(finished.token, std::move(finished.result), now);
+        }
       }
     }
   }
@@ -547,6 +563,7 @@ void ClientCore::drain(MonotonicTime now) {
 MonotonicTime ClientCore::next_wakeup() const {
   MonotonicTime at = parked_.empty() ? refresh_at_ : std::min(refresh_at_, parked_.begin()->first);
   at = std::min(at, cancel_poll_at_);
+  if (starting_) at = std::min(at, starting_->dial_at);
   for (const auto& connection : connections_) {
     at = std::min(at, connection->next_wakeup());
   }

@@ -46,7 +46,7 @@ namespace lignum::net {
 class ClientCore {
  public:
   struct Options {
-    // Node addresses as host:port, tried in order. There must be at least one.
+    // Node addresses as host:port, in order of preference. There must be at least one.
     std::vector<std::string> endpoints;
     // The name by which the client introduces itself in the handshake.
     std::string client_name;
@@ -99,9 +99,9 @@ class ClientCore {
 
   explicit ClientCore(Options options);
 
-  // Must be called first, once. Tries each endpoint once until one completes the handshake, then
-  // calls `done` without an error. If none does, the error is kUnavailable and names the problem of
-  // each endpoint.
+  // Must be called first, once. Dials the endpoints in order, the next one after 250 ms or when one
+  // fails, as in RFC 8305, and calls `done` without an error when the first one responds. If none
+  // does, the error is kUnavailable and names the problem of each endpoint.
   void start(std::function<void(std::optional<Error>)> done, MonotonicTime now);
 
   // Starts a call. Its result is returned by take_ended().
@@ -160,11 +160,12 @@ class ClientCore {
   };
   struct Starting {
     std::function<void(std::optional<Error>)> done;
-    std::string errors;
-    std::size_t tried = 0;
-    // The first refusal, and the number of them.
-    std::optional<Error> refusal;
-    std::size_t refused = 0;
+    // The distinct endpoints. The first `dialed` ones have been sent a request.
+    std::vector<std::string> addresses{};
+    std::size_t dialed = 0;
+    MonotonicTime dial_at = MonotonicTime::max();
+    // By index into `addresses`.
+    std::map<std::size_t, Error> errors{};
   };
 
   // The view in the result is valid until the routing cache changes.
@@ -172,6 +173,7 @@ class ClientCore {
   // Prefers endpoints that are not known to be unreachable, and probes those that it skips.
   [[nodiscard]] std::optional<ConnectionId> any_connection(MonotonicTime now);
   [[nodiscard]] ConnectionCore& endpoint(std::size_t index);
+  [[nodiscard]] ConnectionCore& endpoint(std::string_view address);
   // Returns nullopt if the connection limit is reached and none can be reused.
   [[nodiscard]] std::optional<ConnectionId> connection_to(std::string_view address);
   // An idle connection that is not to an endpoint.
@@ -197,7 +199,8 @@ class ClientCore {
   void refresh_routing(MonotonicTime now);
   // Collects the results of all connections and retries calls that failed on them.
   void drain(MonotonicTime now);
-  void on_start_result(CallResult result, MonotonicTime now);
+  void dial_next_endpoint(MonotonicTime now);
+  void on_start_result(const std::string& address, CallResult result, MonotonicTime now);
   void end_start(std::optional<Error> error);
   [[nodiscard]] std::uint64_t next_seed() { return seed_ += 0x9E3779B97F4A7C15ULL; }
 

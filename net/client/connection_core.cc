@@ -154,6 +154,13 @@ void ConnectionCore::move_to(std::string address) {
   limits_ = {};
 }
 
+void ConnectionCore::limit_attempt(Duration left, MonotonicTime now) {
+  attempt_timeout_ = std::min(kInitialConnectTimeout, options_.connect_timeout);
+  if (state_ != State::kConnecting && state_ != State::kHandshaking) return;
+  timer_ = std::min(timer_, now + left);
+  on_tick(now);
+}
+
 void ConnectionCore::open(MonotonicTime now) {
   state_ = State::kConnecting;
   ++generation_;

@@ -141,6 +141,9 @@ class ConnectionCore {
   [[nodiscard]] bool busy() const { return !waiting_.empty() || !sent_.empty(); }
   // Gives the next connection attempt the full connect_timeout.
   void use_full_connect_timeout() { attempt_timeout_ = options_.connect_timeout; }
+  // Undoes use_full_connect_timeout(). An attempt in progress fails after at most `left`, which may
+  // be zero.
+  void limit_attempt(Duration left, MonotonicTime now);
   // Connects without a request, unless already connected or backing off.
   void probe(MonotonicTime now) {
     if (state_ == State::kIdle) open(now);

@@ -201,6 +201,37 @@ TEST(ClientCoreTest, StartUsesFirstEndpointThatCompletesHandshake) {
   EXPECT_FALSE(*started);
 }
 
+TEST(ClientCoreTest, SilentEndpointsDelayStartAndEarlyCallsBy250MsEach) {
+  Wire wire(ClientCore::Options{.endpoints = {"a:1", "a:1", "b:2", "c:3", "d:4"}});
+  bool started = false;
+  wire.core.start([&](const std::optional<Error>& error) { started = !error; }, wire.now);
+  wire.call(Retry::kUnlessStarted);
+  wire.pass(500 * kMillisecond);
+  ASSERT_EQ(wire.opened.back().second.address, "c:3");
+  wire.accept();
+  wire.answer(wire.take(), stat_reply());
+  EXPECT_TRUE(started);
+  EXPECT_EQ(wire.closed, 2);
+  wire.pass(300 * kMillisecond);
+  ASSERT_EQ(wire.sent.size(), 1U);
+  wire.answer(wire.take(), stat_reply());
+  EXPECT_EQ(wire.code(), "ok");
+  EXPECT_EQ(wire.opened.size(), 3U);
+}
+
+TEST(ClientCoreTest, StartWaitsForSlowEndpointIfOthersFail) {
+  Wire wire(ClientCore::Options{.endpoints = {"a:1", "b:2"}});
+  bool started = false;
+  wire.core.start([&](const std::optional<Error>& error) { started = !error; }, wire.now);
+  wire.pass(kSecond);
+  wire.refuse();
+  wire.pass(3 * kSecond);
+  wire.opened.pop_back();
+  wire.accept();
+  wire.answer(wire.take(), stat_reply());
+  EXPECT_TRUE(started);
+}
+
 TEST(ClientCoreTest, NothingIsSentBeforeTheHandshake) {
   Wire wire;
   wire.call(Retry::kIdempotent);
