@@ -46,6 +46,12 @@ Error start_error(const std::map<std::size_t, Error>& errors) {
           "no endpoint can be reached (" + text + ")"};
 }
 
+// True if the error may be specific to the node that was asked, or to the route to it.
+bool may_succeed_elsewhere(Errc code) {
+  return code == Errc::kNotLeader || code == Errc::kUnavailable || code == Errc::kTimeout ||
+         code == Errc::kShuttingDown || code == Errc::kUnknownOutcome;
+}
+
 bool suggests_stale_routing(const Call& call, const CallResult& result) {
   if (!result.error) return false;
   const Errc code = result.error->code();
@@ -53,7 +59,8 @@ bool suggests_stale_routing(const Call& call, const CallResult& result) {
     // The target node is down or not responding.
     return code == Errc::kUnavailable || code == Errc::kTimeout || code == Errc::kPermissionDenied;
   }
-  if (code == Errc::kNotLeader) return true;
+  // A forwarder reports a silent leader as an unknown outcome, and so does a deposed leader.
+  if (code == Errc::kNotLeader || code == Errc::kUnknownOutcome) return true;
   // For a call without a shard, kNotFound means that the stream is not in the cluster metadata,
   // regardless of the leader.
   const bool of_shards = call.shard || call.request.has_bulk() || call.request.has_watch();
@@ -182,7 +189,8 @@ std::optional<ClientCore::ConnectionId> ClientCore::connection_to(std::string_vi
       .connect_timeout = options_.connect_timeout,
       .backoff = options_.backoff,
       .seed = next_seed(),
-      .admit_cluster = std::bind_front(&RoutingCache::admit_cluster, &routing_)}));
+      .admit_cluster = std::bind_front(&RoutingCache::admit_cluster, &routing_),
+      .on_unreachable = std::bind_front(&RoutingCache::forget_node, &routing_)}));
   by_address_.emplace(address, id);
   return id;
 }
@@ -207,20 +215,22 @@ ConnectionCore& ClientCore::endpoint(std::string_view address) {
   return *connections_.at(*id);
 }
 
-std::optional<ClientCore::ConnectionId> ClientCore::any_connection(MonotonicTime now) {
+std::optional<std::size_t> ClientCore::choose_endpoint(std::size_t first, MonotonicTime now) {
   const std::size_t count = endpoints_.size();
   std::optional<std::size_t> chosen;
   for (std::size_t i = 0; i < count; ++i) {
-    const std::size_t candidate = (current_endpoint_ + i) % count;
+    const std::size_t candidate = (first + i) % count;
     ConnectionCore& connection = endpoint(candidate);
     if (!connection.usable()) continue;
-    if (!connection.unreachable()) {
-      chosen = candidate;
-      break;
-    }
+    if (!connection.unreachable(now)) return candidate;
     connection.probe(now);
-    if (!chosen) chosen = candidate;
+    if (!chosen || connection.state() == ConnectionCore::State::kReady) chosen = candidate;
   }
+  return chosen;
+}
+
+std::optional<ClientCore::ConnectionId> ClientCore::any_connection(MonotonicTime now) {
+  const auto chosen = choose_endpoint(current_endpoint_, now);
   if (!chosen) return std::nullopt;
   current_endpoint_ = *chosen;
   return connection_to(endpoints_.at(*chosen));
@@ -239,11 +249,17 @@ ClientCore::Route ClientCore::route_for(const Call& call, MonotonicTime now) {
   const auto id = leader ? connection_to(*leader) : std::nullopt;
   if (!leader || !id) return {.connection = any_connection(now)};
   ConnectionCore& direct = *connections_.at(*id);
-  if (direct.unreachable()) {
+  // The failure has erased this node from the cache, so another node has named it since. If it were
+  // dead, the others would name its successor, and forwarding would not delay the failover.
+  if (direct.unreachable(now)) {
     direct.probe(now);
-    return {.connection = any_connection(now), .forward_to = *leader};
+    std::size_t& forwarder = forwarders_.try_emplace(*id, current_endpoint_).first->second;
+    if (const auto chosen = choose_endpoint(forwarder, now)) {
+      forwarder = *chosen;
+      const auto via = connection_to(endpoints_.at(forwarder));
+      if (via != id) return {.connection = via, .forward_to = *leader, .bypassed = id};
+    }
   }
-  // A leader that could be reached before has probably failed, and another node takes over.
   if (!direct.usable()) return {.connection = any_connection(now)};
   return {.connection = id, .forward_to = addresses_differ_ ? *leader : std::string_view()};
 }
@@ -253,6 +269,7 @@ void ClientCore::attempt(std::uint64_t token, Pending& pending, MonotonicTime no
   const Route route = route_for(pending.call, now);
   pending.endpoint_index = current_endpoint_;
   pending.connection = route.connection;
+  pending.bypassed = route.bypassed;
   if (route.connection) {
     // Keep the request for another attempt, or for learn(). The payload is shared, not copied.
     const bool again =
@@ -383,28 +400,35 @@ void ClientCore::learn(const Pending& pending, const CallResult& result, Monoton
   // routes. A user who forwards requests could otherwise keep erasing the leaders that others need.
   if (!pending.call.address.empty()) return;
   const auto group = operation_of(pending.call.request).leader;
-  if (!pending.call.shard && !group) {
-    // No leader is needed, so another node may serve this call.
-    const Errc code = result.error->code();
-    const bool try_another = code == Errc::kTimeout || code == Errc::kNotLeader;
-    if (try_another && pending.endpoint_index == current_endpoint_) leave_endpoint();
+  const bool needs_leader = pending.call.shard || group;
+  if (needs_leader && suggests_stale_routing(pending.call, result)) {
+    const wire::Failure& failure = result.response.failure();
+    if (pending.connection && !pending.bypassed &&
+        failure.leader() == connections_.at(*pending.connection)->address()) {
+      addresses_differ_ = true;
+    }
+    const auto hint = leader_hint_of(result.response);
+    if (const auto shard = pending.call.shard) {
+      routing_.correct_group(*shard, failure);
+      if (routing_.correct_leader(*shard, hint)) return;
+    } else if (group && routing_.correct_leader(*group, hint)) {
+      return;
+    }
+  } else if (!may_succeed_elsewhere(result.error->code())) {
     return;
   }
-  if (!suggests_stale_routing(pending.call, result)) return;
-  if (pending.connection &&
-      result.response.failure().leader() == connections_.at(*pending.connection)->address()) {
-    addresses_differ_ = true;
-  }
-  if (pending.call.shard) routing_.correct_group(*pending.call.shard, result.response.failure());
-  const bool corrected =
-      pending.call.shard
-          ? routing_.correct_leader(*pending.call.shard, leader_hint_of(result.response))
-          : routing_.correct_leader(*group, leader_hint_of(result.response));
-  if (!corrected) {
-    // Another node may know the leader.
-    leave_endpoint();
-    refresh_routing(now);
-  }
+  // Another node may serve the call, know the leader, or reach it.
+  leave_route(pending);
+  if (needs_leader) refresh_routing(now);
+}
+
+void ClientCore::leave_route(const Pending& pending) {
+  // Calls that fail together advance by one step. A step for each could end at the same node.
+  if (pending.endpoint_index == current_endpoint_) leave_endpoint();
+  if (!pending.bypassed) return;
+  std::size_t& forwarder = forwarders_.at(*pending.bypassed);
+  if (connection_to(endpoints_.at(forwarder % endpoints_.size())) == pending.connection)
+    ++forwarder;
 }
 
 void ClientCore::leave_endpoint() {

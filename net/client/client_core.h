@@ -31,8 +31,9 @@ namespace lignum::net {
 // The logic of the client, without sockets, threads or a clock. It keeps one ConnectionCore (the
 // protocol state of a connection) for each address, sends each call to the leader of its shard or
 // to any endpoint, retries calls until their deadline, and refreshes the routing cache. A call is
-// one request together with its retries (call.h). If the client has never been able to connect to a
-// leader, another node forwards the calls to that leader (Request.forward_to).
+// one request together with its retries (call.h). If the connection to a leader has failed, and
+// another node has since named the same leader, an endpoint forwards the calls to it
+// (Request.forward_to) until a probe succeeds.
 //
 // The owner, AsioClient or a simulator, performs the I/O and calls this object from one thread.
 // Every call ends exactly once and is then returned by take_ended(). The owner runs the handlers,
@@ -149,6 +150,8 @@ class ClientCore {
     std::size_t refused = 0;
     // The connection of the last attempt.
     std::optional<ConnectionId> connection{};
+    // If that attempt was forwarded: the failed connection that it bypassed.
+    std::optional<ConnectionId> bypassed{};
     // One unit of slots_. The client's own routing refresh needs none.
     Grant slot{};
   };
@@ -157,6 +160,8 @@ class ClientCore {
     std::optional<ConnectionId> connection;
     // If set, the host:port to which the connected node must forward the request.
     std::string_view forward_to{};
+    // As in Pending.
+    std::optional<ConnectionId> bypassed{};
   };
   struct Starting {
     std::function<void(std::optional<Error>)> done;
@@ -170,7 +175,9 @@ class ClientCore {
 
   // The view in the result is valid until the routing cache changes.
   [[nodiscard]] Route route_for(const Call& call, MonotonicTime now);
-  // Prefers endpoints that are not known to be unreachable, and probes those that it skips.
+  // Returns the index of the first usable endpoint from `first` on, wrapping around. Prefers those
+  // that are not known to be unreachable, and probes those that it skips.
+  [[nodiscard]] std::optional<std::size_t> choose_endpoint(std::size_t first, MonotonicTime now);
   [[nodiscard]] std::optional<ConnectionId> any_connection(MonotonicTime now);
   [[nodiscard]] ConnectionCore& endpoint(std::size_t index);
   [[nodiscard]] ConnectionCore& endpoint(std::string_view address);
@@ -194,6 +201,8 @@ class ClientCore {
   void expire(std::uint64_t token, const Pending& pending);
   void end_cancelled_calls(MonotonicTime now);
   void learn(const Pending& pending, const CallResult& result, MonotonicTime now);
+  // Makes later calls use another endpoint and forwarder than the last attempt of this one.
+  void leave_route(const Pending& pending);
   // Makes the next endpoint in the list the current one.
   void leave_endpoint();
   void refresh_routing(MonotonicTime now);
@@ -216,6 +225,9 @@ class ClientCore {
   std::map<std::string, ConnectionId, std::less<>> by_address_;
   // Index into endpoints_.
   std::size_t current_endpoint_ = 0;
+  // For each bypassed connection, the index of the endpoint that forwards instead, modulo the
+  // number of endpoints. It changes only when forwarding fails, so that batches keep their order.
+  std::map<ConnectionId, std::size_t> forwarders_;
   ConnectionCore::Limits limits_;
   std::optional<Starting> starting_;
   bool refreshing_ = false;

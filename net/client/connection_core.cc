@@ -27,6 +27,9 @@ constexpr std::int64_t kDeadlineMsMax = 3'600'000;
 // A tick this late means that the client itself was stalled and may have unread replies, so the
 // node is pinged again.
 constexpr Duration kLate = kSecond;
+// A path that drops only large packets completes every handshake. It is therefore avoided for long
+// enough that the requests which it has lost are repeated on another one.
+constexpr Duration kAvoidAfterSilence = 5 * kSecond;
 // The memory of a queued message beyond its bytes, including that of a message that cancels it.
 constexpr std::size_t kQueuedOverheadBytes = 512;
 
@@ -93,6 +96,8 @@ void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload 
   waiting_.push_back(std::move(waiting));
   if (state_ == State::kIdle) {
     open(now);
+  } else if (now >= wait_until_) {
+    expire_waiting(now);
   }
 }
 
@@ -150,7 +155,8 @@ void ConnectionCore::move_to(std::string address) {
   backoff_.reset();
   attempt_timeout_ = std::min(kInitialConnectTimeout, options_.connect_timeout);
   last_error_.reset();
-  reached_ = false;
+  failed_ = false;
+  avoid_until_ = MonotonicTime::min();
   limits_ = {};
 }
 
@@ -164,6 +170,7 @@ void ConnectionCore::limit_attempt(Duration left, MonotonicTime now) {
 void ConnectionCore::open(MonotonicTime now) {
   state_ = State::kConnecting;
   ++generation_;
+  wait_until_ = failed_ ? now + kInitialConnectTimeout : MonotonicTime::max();
   timer_ = now + attempt_timeout_;
   effects_.emplace_back(OpenSocket{.generation = generation_, .address = options_.address});
 }
@@ -239,7 +246,7 @@ void ConnectionCore::on_hello(const wire::Response& response, MonotonicTime now)
   take(limits_.batch_bytes, hello.batch_bytes_max());
   take(limits_.record_bytes, hello.record_bytes_max());
   state_ = State::kReady;
-  reached_ = true;
+  failed_ = false;
   timer_ = MonotonicTime::max();
   last_error_.reset();
   backoff_.reset();
@@ -314,6 +321,10 @@ void ConnectionCore::on_lost(std::uint64_t generation, const Error& error, Monot
 }
 
 void ConnectionCore::lose(const Error& error, MonotonicTime now) {
+  if (!failed_ && (state_ != State::kReady || busy() || now < avoid_until_)) {
+    failed_ = true;
+    if (options_.on_unreachable) options_.on_unreachable(options_.address);
+  }
   // Closing the socket discards its queue.
   release_abandoned(next_id_ - 1);
   // Keep the original message, but use a code that allows a retry.
@@ -359,6 +370,7 @@ void ConnectionCore::on_tick(MonotonicTime now) {
   const bool missed = expire_sent(now) && on_missed_deadline(now);
   const MonotonicTime end = silence_end();
   if (missed || (pinged_at_ && now >= end && now < end + kLate)) {
+    avoid_until_ = now + kAvoidAfterSilence;
     lose(Error(Errc::kUnavailable, options_.address + " stopped responding"), now);
   } else if (now >= end) {
     ping(now);
@@ -408,6 +420,9 @@ void ConnectionCore::expire_waiting(MonotonicTime now) {
            false);
     return true;
   });
+  if (!waiting_.empty() && now >= wait_until_) {
+    abandon(Error(Errc::kUnavailable, options_.address + " did not respond in time"));
+  }
 }
 
 bool ConnectionCore::expire_sent(MonotonicTime now) {
@@ -423,7 +438,7 @@ bool ConnectionCore::expire_sent(MonotonicTime now) {
 MonotonicTime ConnectionCore::next_wakeup() const {
   MonotonicTime at = std::min(timer_, silence_end());
   for (const Waiting& waiting : waiting_) {
-    at = std::min(at, waiting.deadline);
+    at = std::min({at, waiting.deadline, wait_until_});
   }
   if (!sent_deadlines_.empty()) {
     at = std::min(at, sent_deadlines_.begin()->first);

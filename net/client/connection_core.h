@@ -47,7 +47,8 @@ namespace lignum::net {
 // The first connection attempt times out after kInitialConnectTimeout, so that a dead node does not
 // delay requests that another node can serve. The timeout doubles with each attempt, up to
 // `connect_timeout`. After an attempt with no reply, the backoff lasts long enough for ClientCore
-// to find another node.
+// to find another node. Requests wait only for the first kInitialConnectTimeout of a repeated
+// attempt, and fail during the rest of it.
 //
 // Idle connections are not pinged, nor are those with so many outstanding requests that the server
 // has stopped reading.
@@ -81,6 +82,9 @@ class ConnectionCore {
     // Called with the cluster ID from each hello reply, before any request is sent. An error closes
     // the connection. If null, any cluster is accepted.
     std::function<Result<void>(const std::string&)> admit_cluster = nullptr;
+    // Called with the address when the connection fails, but not for further attempts that fail
+    // too. May be null.
+    std::function<void(const std::string&)> on_unreachable = nullptr;
   };
 
   // The largest sizes that the server accepts, from its reply to the hello. The defaults apply
@@ -172,8 +176,9 @@ class ConnectionCore {
   [[nodiscard]] State state() const { return state_; }
   // True unless the connection is backing off after a failure.
   [[nodiscard]] bool usable() const { return state_ != State::kBackoff; }
-  // True if attempts to connect have failed, and none has ever succeeded.
-  [[nodiscard]] bool unreachable() const { return !reached_ && last_error_.has_value(); }
+  // True from a failure until the next successful handshake, and for at least 5 s after the node
+  // has stopped responding. The end of an idle connection is not a failure.
+  [[nodiscard]] bool unreachable(MonotonicTime now) const { return failed_ || now < avoid_until_; }
   // When the backoff ends. Only valid while !usable().
   [[nodiscard]] MonotonicTime pause_end() const { return timer_; }
   // Why the last connection ended.
@@ -259,7 +264,11 @@ class ConnectionCore {
   // The cluster ID in the last reply to a hello.
   std::string cluster_;
   std::optional<Error> last_error_;
-  bool reached_ = false;
+  // See unreachable().
+  bool failed_ = false;
+  MonotonicTime avoid_until_ = MonotonicTime::min();
+  // When requests stop waiting for the current connection attempt.
+  MonotonicTime wait_until_ = MonotonicTime::max();
   Budget slots_ = Budget({.name = "request", .units = 2 * kOutstandingMax});
   // All requests in waiting_ and sent_, by token.
   std::map<std::uint64_t, Unfinished> unfinished_;

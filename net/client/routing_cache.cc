@@ -122,4 +122,9 @@ bool RoutingCache::correct_leader(GroupId group, std::optional<std::string> hint
   return true;
 }
 
+void RoutingCache::forget_node(const std::string& address) {
+  if (meta_leader_ == address) meta_leader_.reset();
+  std::erase_if(leaders_, [&address](const auto& each) { return each.second == address; });
+}
+
 }  // namespace lignum::net

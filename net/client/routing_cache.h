@@ -58,6 +58,9 @@ class RoutingCache {
   // Like the overload above, for a request that was addressed to a group.
   bool correct_leader(GroupId group, std::optional<std::string> hint);
 
+  // Forgets that the node at `address` leads any group, until a reply names it again.
+  void forget_node(const std::string& address);
+
   // The version of the newest routing table seen.
   [[nodiscard]] Epoch epoch() const { return epoch_; }
 

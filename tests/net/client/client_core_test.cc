@@ -546,6 +546,9 @@ TEST(ClientCoreTest, KeepsMetadataLeaderAfterTransientError) {
   wire.accept();
   const auto first = wire.take();
   wire.reply_with_failure(first, Errc::kUnavailable);
+  // It may have been deposed, so the client also asks for the leaders.
+  ASSERT_TRUE(wire.sent.back().request.has_routing());
+  wire.answer(wire.take(), stat_reply());
   wire.pass(kSecond);
   ASSERT_EQ(wire.sent.size(), 1U);
   EXPECT_TRUE(wire.sent.front().request.has_create_stream());
@@ -598,16 +601,34 @@ TEST(ClientCoreTest, SwitchesNodeAfterTimeout) {
   EXPECT_EQ(wire.opened.back().second.address, "b:2");
 }
 
-TEST(ClientCoreTest, SwitchesNodeAfterNotLeaderOnUnroutedCall) {
-  Wire wire({"a:1", "b:2"});
-  wire.call(Retry::kIdempotent, 10 * kSecond);
+TEST(ClientCoreTest, UnroutedCallLeavesNodeThatCannotServe) {
+  for (const Errc code : {Errc::kNotLeader, Errc::kUnavailable, Errc::kShuttingDown}) {
+    Wire wire({"a:1", "b:2"});
+    wire.call(Retry::kIdempotent, 10 * kSecond);
+    wire.accept();
+    wire.reply_with_failure(wire.take(), code);
+    wire.pass(kSecond / 2);
+    ASSERT_EQ(wire.opened.back().second.address, "b:2");
+    wire.accept();
+    wire.answer(wire.take(), stat_reply());
+    EXPECT_EQ(wire.code(0), "ok");
+  }
+}
+
+TEST(ClientCoreTest, CallWaitsOneSecondForConnectionThatHasFailedBefore) {
+  Wire wire(ClientCore::Options{.endpoints = {"a:1"}});
+  wire.call(Retry::kNever);
+  wire.pass(3 * kSecond);
+  wire.call(Retry::kNever);
+  wire.pass(kSecond);
+  ASSERT_EQ(wire.code(1), "unavailable");
+  EXPECT_FALSE(wire.results.back().maybe_processed);
+  wire.call(Retry::kNever);
+  EXPECT_EQ(wire.code(2), "unavailable");
+  // The attempt continues, because the link may only be slow.
   wire.accept();
-  wire.reply_with_failure(wire.take(), Errc::kNotLeader);
-  wire.pass(kSecond / 2);
-  ASSERT_EQ(wire.opened.back().second.address, "b:2");
-  wire.accept();
-  wire.answer(wire.take(), stat_reply());
-  EXPECT_EQ(wire.code(0), "ok");
+  wire.call(Retry::kNever);
+  EXPECT_EQ(wire.sent.size(), 1U);
 }
 
 // Other nodes may join the cluster.

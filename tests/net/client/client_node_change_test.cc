@@ -1,5 +1,5 @@
-// Tests a client that outlives the nodes it knows: failed routing refreshes, leader changes, and
-// rolling node replacement.
+// Tests a client that outlives the nodes it knows: failed routing refreshes, leader changes,
+// broken links, and rolling node replacement.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -43,6 +43,13 @@ class World {
   bool names_leader = false;
   // Nodes accept requests but do not reply.
   bool silent = false;
+  // The client's packets to this node vanish: all of them, or everything from an append on.
+  std::string cut;
+  std::string drops_appends;
+  // This node cannot reach the others.
+  std::string cannot_forward;
+  // Requests that a node was asked to forward.
+  int forwarded = 0;
   // Requests to a node that does not lead the shard.
   int refusals = 0;
   // Number of connection IDs that the client has used.
@@ -101,6 +108,7 @@ class World {
   struct Socket {
     std::string address;
     std::uint64_t generation = 0;
+    bool stalled = false;
   };
 
   void lose(ClientCore::ConnectionId connection, const Socket& socket) {
@@ -126,18 +134,32 @@ class World {
     if (const auto* open = std::get_if<ConnectionCore::OpenSocket>(&effect.what)) {
       const Socket socket{.address = open->address, .generation = open->generation};
       sockets_.insert_or_assign(connection, socket);
+      if (open->address == cut) return;
       const bool up = std::ranges::find(leaders, open->address) != leaders.end();
       if (!up) return lose(connection, socket);
       core_.on_connected(connection, open->generation, now_);
     } else if (const auto* send = std::get_if<ConnectionCore::SendMessage>(&effect.what)) {
       const auto socket = sockets_.find(connection);
       if (silent || socket == sockets_.end()) return;
-      wire::Response response = answer(socket->second.address, send->request);
+      const std::string& node = socket->second.address;
+      if (node == cut || (node == drops_appends && send->request.has_append()))
+        socket->second.stalled = true;
+      if (socket->second.stalled) return;
+      wire::Response response = answer_or_forward(node, send->request);
       response.set_id(send->request.id());
       core_.on_message(connection, send->generation, std::move(response), {}, now_);
     } else {
       sockets_.erase(connection);
     }
+  }
+  [[nodiscard]] wire::Response answer_or_forward(const std::string& node,
+                                                 const wire::Request& request) {
+    if (request.forward_to().empty()) return answer(node, request);
+    ++forwarded;
+    if (node != cannot_forward) return answer(request.forward_to(), request);
+    wire::Response response;
+    response.mutable_failure()->set_code(static_cast<std::uint32_t>(Errc::kNotLeader));
+    return response;
   }
   [[nodiscard]] wire::Response answer(const std::string& node, const wire::Request& request) {
     wire::Response response;
@@ -234,6 +256,48 @@ TEST(ClientNodeChange, FindsUnknownShardDespiteLeaderHints) {
   World world;
   world.names_leader = true;
   ASSERT_NO_FATAL_FAILURE(world.expect_to_append());
+}
+
+TEST(ClientNodeChange, ForwardsThroughAWorkingNodeUntilTheLinkIsRepaired) {
+  for (const char* const cannot_forward : {"", "a:1", "c:1"}) {
+    SCOPED_TRACE(cannot_forward);
+    World world;
+    ASSERT_FALSE(world.resolve());
+    world.expect_to_append();
+    world.cut = "b:1";
+    world.cannot_forward = cannot_forward;
+    world.expect_to_append();
+    const auto forwarded_in_20_s = [&world] {
+      world.forwarded = 0;
+      for (int i = 0; i < 20; ++i) {
+        world.pass(kSecond);
+        world.expect_to_append();
+      }
+      return world.forwarded;
+    };
+    EXPECT_EQ(forwarded_in_20_s(), 20);
+    world.cut.clear();
+    EXPECT_LT(forwarded_in_20_s(), 10);
+  }
+}
+
+TEST(ClientNodeChange, AvoidsLinkThatPassesOnlyHandshakes) {
+  World world;
+  ASSERT_FALSE(world.resolve());
+  world.drops_appends = "b:1";
+  world.cannot_forward = "c:1";
+  for (int i = 0; i < 5; ++i) world.expect_to_append();
+}
+
+// A forwarded change would have an unknown outcome, although a new leader exists.
+TEST(ClientNodeChange, DoesNotForwardToLeaderThatNoNodeHasNamedSinceItFailed) {
+  World world;
+  world.names_leader = true;
+  ASSERT_FALSE(world.resolve());
+  world.cut = std::exchange(world.leaders.front(), "c:1");
+  ASSERT_FALSE(world.resolve());
+  world.expect_to_append();
+  EXPECT_EQ(world.forwarded, 0);
 }
 
 }  // namespace
