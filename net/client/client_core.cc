@@ -52,6 +52,14 @@ bool may_succeed_elsewhere(Errc code) {
          code == Errc::kShuttingDown || code == Errc::kUnknownOutcome;
 }
 
+// True if any replica could serve the request, and the caller has not chosen one. A forwarded
+// request keeps the choice of its client.
+bool is_routed_read(const Call& call, const wire::Request& request) {
+  if (!call.address.empty()) return request.may_redirect();
+  if (request.has_read() || request.has_offsets()) return call.shard || request.has_group();
+  return request.has_bulk() || request.has_watch();
+}
+
 bool suggests_stale_routing(const Call& call, const CallResult& result) {
   if (!result.error) return false;
   const Errc code = result.error->code();
@@ -275,6 +283,7 @@ void ClientCore::attempt(std::uint64_t token, Pending& pending, MonotonicTime no
     const bool again =
         pending.call.retry != Retry::kNever || operation_of(pending.call.request).leader;
     wire::Request request = again ? pending.call.request : std::move(pending.call.request);
+    request.set_may_redirect(!options_.only_endpoints && is_routed_read(pending.call, request));
     if (!route.forward_to.empty()) request.set_forward_to(std::string(route.forward_to));
     connections_.at(*route.connection)
         ->submit(token, std::move(request), pending.call.payload, pending.call.deadline, now);

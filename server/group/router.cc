@@ -200,6 +200,14 @@ std::optional<NodeId> Router::meta_leader() const {
 
 Now Router::now() const { return meta_->env().now(); }
 
+std::optional<NodeId> Router::fitter_leader(GroupId group) const {
+  if (fitness_->rank() == kRankFit) return std::nullopt;
+  const HostedGroup* const hosted = hosted_group(group);
+  const Group* const local = hosted == nullptr ? nullptr : hosted->group();
+  const auto leader = local == nullptr ? std::nullopt : local->leader();
+  return leader && leader != node_ && fitness_->ranks_below(*leader) ? leader : std::nullopt;
+}
+
 std::optional<NodeId> Router::other_replica_node(GroupId group) const {
   const TablePtr routing = table();
   if (routing == nullptr) return std::nullopt;

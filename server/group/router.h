@@ -215,6 +215,9 @@ class Router {
   [[nodiscard]] HostedGroup* hosted_group(GroupId group) const EXCLUDES(mutex_);
   // The leader of the metadata group, if this node knows it. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> meta_leader() const;
+  // Returns the leader of `group` if the local replica follows it, and this node is less fit. Such
+  // a replica may lag without bound, so readers should move. May be called from any thread.
+  [[nodiscard]] std::optional<NodeId> fitter_leader(GroupId group) const;
   // Returns another node that should have a replica of `group`, or nullopt if there is none.
   // Successive calls rotate through these nodes. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> other_replica_node(GroupId group) const;

@@ -196,7 +196,10 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                              cancel_wait();
                            }));
       }
-      // If the group is not here, each of them reports that.
+      // A read that is dropped, here or because the group is elsewhere, reports
+      // NOT_LEADER_OR_FOLLOWER. A consumer would otherwise stay with a former leader until it
+      // refreshes its metadata.
+      if (job_.router().fitter_leader(group)) continue;
       static_cast<void>(
           job_.router().on_group(group, [reads = std::move(reads)](DataGroup& data) mutable {
             for (auto& [request, back] : reads) data.read(request, std::move(back));

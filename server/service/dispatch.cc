@@ -164,6 +164,8 @@ void serve(const ServiceContext& context, Call&& call, Respond respond) {
     return respond(failure(formed.error()));
   if (is_for_another_node(context, call))
     return forward_request(context, std::move(call), std::move(respond));
+  if (auto referral = redirect_read(context.router, call.request))
+    return respond(*std::move(referral));
   const FeatureLevel needed(call.request.min_feature_level());
   if (const FeatureLevel supported = context.router.max_feature_level(); needed > supported) {
     return respond(failure(

@@ -22,8 +22,10 @@
 #include "raft/base/types.h"
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
+#include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/tier_usage.h"
+#include "server/replica/node_fitness.h"
 #include "server/service/added_shards.h"
 #include "server/service/call.h"
 #include "server/service/request_handlers.h"
@@ -417,6 +419,25 @@ ServiceReply for_shard(const Router& router, ShardKey shard, const net::Section&
     refusal.set_leader_node(leader->value());
   }
   return outcome;
+}
+
+std::optional<ServiceReply> redirect_read(const Router& router, const wire::Request& request) {
+  if (!request.may_redirect() || router.fitness().rank() == kRankFit) return std::nullopt;
+  const auto referral = [&router](GroupId group) {
+    return router.fitter_leader(group).transform([](NodeId leader) {
+      return failure(Refusal{
+          .error = Error(Errc::kNotLeader, "this node's replica may lag; read from the leader"),
+          .leader = leader});
+    });
+  };
+  if (const auto group = net::operation_of(request).leader) return referral(*group);
+  const ShardKey shard = net::shard_named_by(request);
+  const auto table = router.table();
+  const net::StreamRoute* const stream = table->find(shard);
+  if (stream == nullptr) return std::nullopt;
+  const net::Section newest = router.newest_section(*stream, shard.shard);
+  return referral(newest.group)
+      .transform(std::bind_front(for_shard, std::cref(router), shard, newest));
 }
 
 void serve_in_sections(const Router& router, Call call, Respond respond) {

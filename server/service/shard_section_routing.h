@@ -8,6 +8,9 @@
 // metadata may mistake a sealed section for the newest one; the reply of a sealed section never
 // claims to be the end of the shard. The functions are thread-safe.
 
+#include <optional>
+
+#include "net/proto/client.pb.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/types.h"
 #include "server/group/router.h"
@@ -23,5 +26,9 @@ void serve_in_sections(const Router& router, Call call, Respond respond);
 // shard. A kNotLeader refusal then names the group in which the shard continues.
 [[nodiscard]] ServiceReply for_shard(const Router& router, ShardKey shard,
                                      const net::Section& section, ServiceReply outcome);
+
+// Returns a referral to Router::fitter_leader(), if there is one and Request.may_redirect is set.
+[[nodiscard]] std::optional<ServiceReply> redirect_read(const Router& router,
+                                                        const wire::Request& request);
 
 }  // namespace lignum::server

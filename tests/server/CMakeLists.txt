@@ -73,7 +73,7 @@ lignum_test(server_eviction_tests
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_balancer_tests
-  SOURCES service/balancer_test.cc
+  SOURCES service/balancer_test.cc service/redirect_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer LABELS server)
 lignum_test(server_snapshot_tests
   SOURCES replica/snapshot_test.cc

@@ -665,6 +665,18 @@ TEST(ClientCoreTest, OnlyEndpointsIgnoresDiscoveredNodes) {
   for (const auto& [connection, open] : wire.opened) EXPECT_EQ(open.address, "a:1");
 }
 
+TEST(ClientCoreTest, ReadMayBeRedirectedUnlessItsNodeWasChosen) {
+  for (const bool pinned : {false, true}) {
+    Wire wire(ClientCore::Options{.endpoints = {"a:1"}, .only_endpoints = pinned});
+    Call call{.shard = shard_zero(), .deadline = wire.now + kSecond};
+    call.request.mutable_read();
+    wire.core.call(std::move(call), wire.now);
+    wire.collect();
+    wire.accept();
+    EXPECT_EQ(wire.take().request.may_redirect(), !pinned);
+  }
+}
+
 TEST(ClientCoreTest, ProxyClientSendsOwnRequestsUnderOwnName) {
   Wire wire(ClientCore::Options{.endpoints = {"a:1"}, .client_name = "test", .own_name = "node"});
   wire.core.start([](const std::optional<Error>&) {}, wire.now);

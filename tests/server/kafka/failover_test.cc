@@ -8,6 +8,7 @@
 #include <optional>
 #include <variant>
 
+#include "net/peer/fitness_report.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -16,6 +17,7 @@
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
+#include "server/replica/node_fitness.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/kafka/memory_broker.h"
@@ -97,6 +99,13 @@ TEST_F(KafkaFailover, FollowerServesOnlyFetches) {
   EXPECT_EQ(first_of(call(follower, produce_of(testing::make_batch(1, std::nullopt)))).error,
             Code::kNotLeaderOrFollower);
   EXPECT_EQ(first_of(call(follower, fetch_of({0}))).records.buffers.size(), 1U);
+}
+
+TEST_F(KafkaFailover, UnfitFollowerRefusesFetches) {
+  const std::size_t follower = (old + 1) % 3;
+  cluster.node(follower).host().router().fitness().inject(
+      FitnessView{.own = {.reasons = {{.cause = net::Unfit::kSlowDisk, .rank = kRankImpaired}}}});
+  EXPECT_EQ(first_of(call(follower, fetch_of({0}))).error, Code::kNotLeaderOrFollower);
 }
 
 // In these tests the node still considers itself the leader when the request arrives.

@@ -1,0 +1,53 @@
+// Tests that nodes lead clients away from replicas that cannot serve them.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <variant>
+
+#include "net/peer/fitness_report.h"
+#include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "raft/messages.h"
+#include "server/group/router.h"
+#include "server/replica/node_fitness.h"
+#include "tests/server/cluster_fixture.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+class Redirect : public testing::ClusterTest {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(serve());
+    // By then leadership has settled on the preferred leaders.
+    cluster.advance(60 * kSecond);
+  }
+  NodeId id_of(std::size_t node) { return cluster.cell(node).self.node; }
+};
+
+TEST_F(Redirect, FollowerRefersUnpinnedReadsToAFitterLeader) {
+  const std::size_t leads = cluster.leader(testing::kData).value();
+  const std::size_t follows = (leads + 1) % 3;
+  NodeFitness& fitness = cluster.node(follows).host().router().fitness();
+  const NodeVerdict slow{.reasons = {{.cause = net::Unfit::kSlowDisk, .rank = kRankImpaired}}};
+  wire::Request watch;
+  watch.mutable_watch()->set_group(testing::kData.value());
+  for (wire::Request request : {testing::read_request(stream, 0, 0), watch}) {
+    fitness.inject(FitnessView{.own = slow});
+    EXPECT_EQ(testing::code_of(cluster.call(follows, request)), Errc{});
+    request.set_may_redirect(true);
+    const auto referral = cluster.call(follows, request);
+    ASSERT_EQ(testing::code_of(referral), Errc::kNotLeader);
+    EXPECT_EQ(referral->response.failure().leader_node(), id_of(leads).value());
+    fitness.inject(FitnessView{.own = slow, .peers = {{id_of(leads), slow}}});
+    EXPECT_EQ(testing::code_of(cluster.call(follows, request)), Errc{});
+  }
+}
+
+}  // namespace
+}  // namespace lignum::server
