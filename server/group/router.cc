@@ -218,6 +218,8 @@ std::optional<NodeId> Router::other_replica_node(GroupId group) const {
     if (replica.node != node_) others.push_back(replica.node);
   }
   if (others.empty()) return std::nullopt;
+  const auto is_silent = [this](NodeId node) { return fitness_->is_silent(node); };
+  if (!std::ranges::all_of(others, is_silent)) std::erase_if(others, is_silent);
   return others[next_replica_node_++ % others.size()];
 }
 

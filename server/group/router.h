@@ -219,7 +219,8 @@ class Router {
   // a replica may lag without bound, so readers should move. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> fitter_leader(GroupId group) const;
   // Returns another node that should have a replica of `group`, or nullopt if there is none.
-  // Successive calls rotate through these nodes. May be called from any thread.
+  // Successive calls rotate through these nodes, and skip silent ones unless all are. May be called
+  // from any thread.
   [[nodiscard]] std::optional<NodeId> other_replica_node(GroupId group) const;
   // The totals appended on this node, for the metrics.
   [[nodiscard]] AppendCounters& appended() { return appended_; }

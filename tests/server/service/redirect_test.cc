@@ -49,5 +49,16 @@ TEST_F(Redirect, FollowerRefersUnpinnedReadsToAFitterLeader) {
   }
 }
 
+TEST_F(Redirect, ReferralsSkipSilentNodes) {
+  const Router& router = cluster.node(0).host().router();
+  FitnessView view;
+  view.peers[id_of(1)].silent = true;
+  router.fitness().inject(view);
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(router.other_replica_node(testing::kData), id_of(2));
+  view.peers[id_of(2)].silent = true;
+  router.fitness().inject(view);
+  EXPECT_TRUE(router.other_replica_node(testing::kData));
+}
+
 }  // namespace
 }  // namespace lignum::server
