@@ -307,6 +307,11 @@ void MetaGroup::reconcile_changes_at(MonotonicTime monotonic) {
 void MetaGroup::when_current(MonotonicTime deadline, ReadWaiters::Callback use) {
   // In a single-member group, no other node can have changed the metadata.
   if (replica_.leads_alone()) return use({});
+  // A follower that hears its leader but cannot store entries would use up the client's whole
+  // deadline, although any other node could answer.
+  constexpr Duration kFollowerWaitMax = 3 * kSecond;
+  if (replica_.other_leader())
+    deadline = std::min(deadline, env_.now().monotonic + kFollowerWaitMax);
   replica_.confirm_read(deadline, std::move(use));
 }
 

@@ -245,6 +245,7 @@ class MetaGroup final : public Group {
 
   // Calls `use` when the local metadata and the router's table contain everything that was
   // committed on any node before the call. If that cannot be confirmed, calls `use` with the error.
+  // A follower gives up with kTimeout after at most 3 s.
   void when_current(MonotonicTime deadline, ReadWaiters::Callback use);
 
   // Calls `waiter.callback` as soon as the epoch (version) of the routing table exceeds

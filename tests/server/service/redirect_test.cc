@@ -60,5 +60,21 @@ TEST_F(Redirect, ReferralsSkipSilentNodes) {
   EXPECT_TRUE(router.other_replica_node(testing::kData));
 }
 
+TEST_F(Redirect, FollowerThatReceivesNoMetadataLeavesTimeForAnotherNode) {
+  const std::size_t leads = cluster.leader(kMetaGroup).value();
+  const std::size_t follows = (leads + 1) % 3;
+  cluster.on_deliver([node = id_of(follows)](net::PeerMessage& message) {
+    const auto* const inner = std::get_if<raft::Message>(&message.body);
+    return inner == nullptr || inner->to.node != node ||
+           !std::holds_alternative<raft::AppendEntries>(inner->body);
+  });
+  ASSERT_EQ(testing::code_of(cluster.call(leads, testing::create_request("new"))), Errc{});
+  wire::Request list;
+  list.mutable_list_streams();
+  const MonotonicTime asked = cluster.now();
+  EXPECT_EQ(testing::code_of(cluster.call(follows, list)), Errc::kTimeout);
+  EXPECT_LT(cluster.now() - asked, 4 * kSecond);
+}
+
 }  // namespace
 }  // namespace lignum::server
