@@ -67,10 +67,9 @@ Result<void> check_survivors(std::span<const Survivor> survivors) {
 
 }  // namespace
 
-Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
-  TRY(check_survivors(survivors));
-  const Survivor& seed = choose_seed(survivors);
-  const Membership& before = seed.membership;
+bool survivors_have_quorum(std::span<const Survivor> survivors) {
+  if (!check_survivors(survivors)) return false;
+  const Membership& before = choose_seed(survivors).membership;
   // A survivor that has persisted an abandoned recovery, which no log contains, cannot help to
   // elect a leader.
   const VoteResult left = vote_result(before, [&](const ReplicaId& voter) {
@@ -78,7 +77,14 @@ Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
     return std::optional<bool>(survivor != nullptr &&
                                survivor->hard_state.recovery == before.recovery);
   });
-  if (left == VoteResult::kWon) {
+  return left == VoteResult::kWon;
+}
+
+Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
+  TRY(check_survivors(survivors));
+  const Survivor& seed = choose_seed(survivors);
+  const Membership& before = seed.membership;
+  if (survivors_have_quorum(survivors)) {
     return fail(
         Errc::kInvalidArgument,
         "the survivors are a majority of the voters and need no recovery; start them normally");

@@ -67,6 +67,9 @@ struct RecoveryPlan {
   bool may_lose_acknowledged = false;
 };
 
+// True if the reports are consistent, and the survivors can elect a leader without a recovery.
+[[nodiscard]] bool survivors_have_quorum(std::span<const Survivor> survivors);
+
 // Returns kInvalidArgument if there are no survivors; if one is listed twice, belongs to another
 // group, is not in the seed's configuration, or was excluded by an earlier recovery; or if the
 // survivors still form a quorum and need no recovery.

@@ -115,6 +115,11 @@ Result<Plans> read_plans(const RecoverRequest& request, const RecoverDeps& deps)
         "--survivors: no group found in these files; write them with 'logd recover-group' on "
         "each surviving node");
   }
+  // With more than three nodes, only some groups lose their quorum. If none has, planning says so.
+  const auto is_intact = [](const auto& group) {
+    return raft::survivors_have_quorum(group.second.survivors);
+  };
+  if (!std::ranges::all_of(plans, is_intact)) std::erase_if(plans, is_intact);
   for (auto& [group, each] : plans) {
     auto plan = raft::plan_recovery(each.survivors);
     if (!plan) {
@@ -129,10 +134,17 @@ Result<Plans> read_plans(const RecoverRequest& request, const RecoverDeps& deps)
 Result<void> carry_out(const Plans& plans, const RecoverDeps& deps) {
   TRY_ASSIGN(opened, open_node(deps));
   const NodeId node = opened.node->node();
+  std::vector<GroupId> hosted = opened.node->unread();
+  for (const GroupSurvivor& each : opened.node->survivors()) hosted.push_back(each.group);
   for (const auto& [group, each] : plans) {
     const auto report = std::ranges::find_if(
         each.survivors, [&](const raft::Survivor& survivor) { return survivor.self.node == node; });
     if (report == each.survivors.end()) {
+      if (std::ranges::count(hosted, group) == 0) {
+        deps.print(fmt::format("group {}: node {} has no usable replica, so it has no part\n",
+                               group.value(), node.value()));
+        continue;
+      }
       return fail(Errc::kInvalidArgument,
                   fmt::format("group {}: this data directory belongs to node {}, which is not in "
                               "the --survivors files",

@@ -45,11 +45,12 @@ class RecoverCommand : public ::testing::Test {
   }
   ~RecoverCommand() override { std::filesystem::remove_all(directory); }
 
-  // Creates the data directory of node 1 in a three-node cluster.
-  void make_node() const {
+  // Creates the data directory of a node in a three-node cluster.
+  void make_node(std::uint32_t self = 1, std::uint32_t groups = kGroups) const {
     const auto storage = NodeStorage::open(data);
     ASSERT_TRUE(storage) << storage.error().message();
-    BootstrapOptions options{.groups = kGroups, .incarnation = NodeIncarnation(101)};
+    BootstrapOptions options{
+        .groups = groups, .incarnation = NodeIncarnation(100 + self), .node = NodeId(self)};
     for (std::uint32_t node = 1; node <= 3; ++node) {
       options.members.push_back({.node = NodeId(node), .incarnation = NodeIncarnation(100 + node)});
     }
@@ -113,6 +114,24 @@ TEST_F(RecoverCommand, RecoversWithOneOfThreeNodes) {
   const auto created = (*client)->create_stream("app", {});
   EXPECT_TRUE(created) << created.error().message();
   EXPECT_TRUE(app.stop());
+}
+
+// As in a larger cluster, the second survivor lacks a group, and only that one has no quorum.
+TEST_F(RecoverCommand, RecoversOnlyTheGroupsWithoutAQuorum) {
+  make_node();
+  ASSERT_EQ(run({}), std::nullopt);
+  const std::string first = write("node1.facts", out);
+  data = directory + "/second";
+  make_node(2, kGroups - 1);
+  ASSERT_EQ(run({}), std::nullopt);
+  const std::string second = write("node2.facts", out);
+  EXPECT_THAT(run({.survivors = {first}}).value().message(), HasSubstr("not in the --survivors"));
+  ASSERT_EQ(run({.survivors = {first, second}}), std::nullopt);
+  EXPECT_THAT(out, HasSubstr("group 2: node 2 has no usable replica"));
+  data = directory + "/data";
+  ASSERT_EQ(run({.survivors = {first, second}}), std::nullopt);
+  EXPECT_THAT(out, HasSubstr("group 2: node 1's part is done\n"));
+  EXPECT_THAT(out, Not(HasSubstr("group 0")));
 }
 
 TEST_F(RecoverCommand, ReportsInvalidInput) {
