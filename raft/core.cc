@@ -339,6 +339,14 @@ void Core::suspend_campaigning() {
 
 void Core::resume_campaigning() { state_->campaigning_suspended = false; }
 
+void Core::set_priority_delay(Ticks ticks) {
+  CHECK(ticks <= kTicksMax);
+  const Ticks before = std::exchange(state_->options.priority_delay_ticks, ticks);
+  // A buggified timeout does not include the delay.
+  state_->election_timeout =
+      std::max(state_->election_timeout + ticks, state_->options.election_ticks + before) - before;
+}
+
 Result<void> Core::transfer_leadership(ReplicaId to) {
   return checked(*this, [&] { return state_->transfer_leadership(to); });
 }

@@ -153,6 +153,9 @@ class Core {
   // as always, its votes and acknowledgments wait until they are durable.
   void suspend_campaigning();
   void resume_campaigning();
+  // Changes Options::priority_delay_ticks, also for the running election timeout. At most kTicksMax
+  // (CHECKed).
+  void set_priority_delay(Ticks ticks);
   // Follower only. Forgets a leader whose process is known to be gone, so that this replica grants
   // votes without waiting for the leader lease (the time after hearing from a leader in which a
   // follower refuses votes) to expire.
