@@ -227,6 +227,7 @@ void Connection::on_read(const error_code& error, std::size_t bytes) {
     return charge_buffers();
   }
   if (error) {
+    timed_out_ = error == asio::error::timed_out;
     close();
     return;
   }
@@ -315,6 +316,7 @@ bool Connection::write_some() {
   const std::size_t bytes = socket_.write_some(gathered_, error);
   if (error == asio::error::would_block) return false;
   if (error) {
+    timed_out_ = error == asio::error::timed_out;
     close();
     return false;
   }

@@ -55,6 +55,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // `logins`, and is closed unless it becomes trusted within kLoginDeadline.
   void on_tick(MonotonicTime now, const LoginSlots& logins, bool requires_login);
   [[nodiscard]] bool closed() const { return closed_->load(std::memory_order_relaxed); }
+  // True if the kernel has ended the connection because the peer acknowledged nothing.
+  [[nodiscard]] bool timed_out() const { return timed_out_; }
 
  private:
   static constexpr std::size_t kGatherMax = 64;
@@ -98,6 +100,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::vector<boost::asio::const_buffer> gathered_;
   bool reading_ = false;
   bool writing_ = false;
+  bool timed_out_ = false;
   // pump_later() has queued a turn; nothing is read before it.
   bool pump_posted_ = false;
   // Everything was sent; what the peer still sends is discarded.
