@@ -104,6 +104,8 @@ lignum_library(lignum_group
     replica/snapshot/snapshot_receiver.cc
     replica/snapshot/snapshot_sender.cc
     replica/node_fitness.cc
+    replica/fitness_judge.cc
+    group/host/fitness_monitor.cc
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
     lignum_text lignum_wire lignum_wire_schema fmt::fmt)
 

@@ -3,7 +3,6 @@
 // The message in which a node tells another how fit it is (server/replica/node_fitness.h).
 
 #include <array>
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -44,6 +43,8 @@ struct UnfitReason {
   Duration typical{};
   // For kBrokenLink and kCutOff: the nodes that it does not reach.
   std::vector<NodeId> peers{};
+  // For kRecovering: the fault that has ended.
+  Unfit after = Unfit::kStopping;
   friend bool operator==(const UnfitReason&, const UnfitReason&) = default;
 };
 
@@ -56,9 +57,6 @@ struct GroupLeader {
 
 // Sent to every other node once a second, and when the reasons change. Since feature level 2.
 struct FitnessReport {
-  // The limit for each list.
-  static constexpr std::size_t kItemsMax = 65'536;
-
   ReplicaId from{};
   ReplicaId to{};
   // The sender's monotonic clock; the `sent` of the receiver's latest report; and how long ago that

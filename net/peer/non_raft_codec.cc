@@ -6,6 +6,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/peer/peer_field_codec.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
@@ -32,6 +33,7 @@ class SnapshotEncoder {
 
   // Encoded by peer_codec.cc.
   void operator()(const raft::Message& /*message*/) { CHECK(false); }
+  void operator()(const FitnessReport& /*report*/) { CHECK(false); }
   void operator()(const NodeGossip& /*news*/) { CHECK(false); }
   void operator()(const SnapshotOffer& body) {
     CHECK(body.snapshot.id == body.last.id);

@@ -2,6 +2,7 @@
 
 #include <google/protobuf/arena.h>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -10,6 +11,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/peer/non_raft_codec.h"
 #include "net/peer/peer_field_codec.h"
 #include "net/peer/peer_message.h"
@@ -135,6 +137,33 @@ std::optional<std::uint32_t> known_payload_crc(const peer::PeerHeader& header) {
   return crc;
 }
 
+void put_fitness(const FitnessReport& report, peer::FitnessReport& out) {
+  out.set_sent_us(to_micros(report.sent));
+  if (report.echo) out.set_echo_us(to_micros(*report.echo));
+  out.set_held_us(to_micros(report.held));
+  out.set_confirmed(report.confirmed);
+  out.set_timed_out(report.timed_out);
+  out.set_was_slow(report.was_slow);
+  for (const Duration median : report.medians) out.add_medians_us(to_micros(median));
+  for (const NodeId node : report.reached) out.add_reached(node.value());
+  for (const UnfitReason& each : report.reasons) {
+    peer::UnfitReason& reason = *out.add_reasons();
+    reason.set_cause(std::to_underlying(each.cause));
+    reason.set_rank(each.rank);
+    reason.set_since_us(to_micros(each.since));
+    reason.set_measured_us(to_micros(each.measured));
+    reason.set_typical_us(to_micros(each.typical));
+    for (const NodeId node : each.peers) reason.add_peers(node.value());
+    reason.set_after(std::to_underlying(each.after));
+  }
+  for (const GroupLeader& each : report.leaders) {
+    peer::GroupLeader& leader = *out.add_leaders();
+    leader.set_group(each.group.value());
+    leader.set_node(each.node.value());
+    leader.set_term(each.term.value());
+  }
+}
+
 void put_gossip(const NodeGossip& gossip, peer::NodeGossip& out) {
   CHECK(gossip.addresses.size() <= NodeGossip::kAddressesMax);
   out.set_wall_us(to_micros(gossip.clock.wall));
@@ -202,6 +231,47 @@ Result<NodeGossip> decode(const peer::PeerHeader& header) {
   for (const peer::KnownAddress& each : in.addresses()) {
     out.addresses.push_back(
         {.node = NodeId(each.node()), .address = each.address(), .start = each.start()});
+  }
+  return out;
+}
+
+Result<FitnessReport> decode_fitness(const peer::PeerHeader& header) {
+  const peer::FitnessReport& in = header.fitness_report();
+  FitnessReport out{.from = replica_of(header.from()),
+                    .to = replica_of(header.to()),
+                    .sent = monotonic_time(in.sent_us()),
+                    .held = Duration(in.held_us()),
+                    .confirmed = in.confirmed(),
+                    .timed_out = in.timed_out(),
+                    .was_slow = in.was_slow()};
+  const auto in_range = [](const auto& times) {
+    return std::ranges::all_of(times, is_time_in_range);
+  };
+  if (!in_range(std::array{in.sent_us(), in.echo_us(), in.held_us()}) ||
+      !in_range(in.medians_us()) || std::cmp_not_equal(in.medians_us_size(), out.medians.size())) {
+    return broken("a time out of bounds");
+  }
+  if (in.has_echo_us()) out.echo = monotonic_time(in.echo_us());
+  std::ranges::transform(in.medians_us(), out.medians.begin(),
+                         [](auto us) { return Duration(us); });
+  for (const std::uint32_t node : in.reached()) out.reached.emplace_back(node);
+  for (const peer::UnfitReason& each : in.reasons()) {
+    if (std::max(each.cause(), each.after()) > std::to_underlying(Unfit::kRecovering) ||
+        each.rank() > UnfitReason::kRankMax ||
+        !in_range(std::array{each.since_us(), each.measured_us(), each.typical_us()})) {
+      return broken("an invalid reason");
+    }
+    out.reasons.push_back({.cause = static_cast<Unfit>(each.cause()),
+                           .rank = each.rank(),
+                           .since = wall_time(each.since_us()),
+                           .measured = Duration(each.measured_us()),
+                           .typical = Duration(each.typical_us()),
+                           .after = static_cast<Unfit>(each.after())});
+    for (const std::uint32_t node : each.peers()) out.reasons.back().peers.emplace_back(node);
+  }
+  for (const peer::GroupLeader& each : in.leaders()) {
+    out.leaders.push_back(
+        {.group = GroupId(each.group()), .node = NodeId(each.node()), .term = Term(each.term())});
   }
   return out;
 }
@@ -282,6 +352,7 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
     case Body::kStalledLearner:
     case Body::kEvictionRequest:
     case Body::kNodeGossip:
+    case Body::kFitnessReport:
     case Body::kAppendEntries:
     case Body::BODY_NOT_SET:
       break;
@@ -311,6 +382,8 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
     std::visit(Encoder(message.incarnation, header, encoded.payload), sent->body);
   } else if (const auto* const gossip = std::get_if<NodeGossip>(&message.body)) {
     put_gossip(*gossip, *header.mutable_node_gossip());
+  } else if (const auto* const report = std::get_if<FitnessReport>(&message.body)) {
+    put_fitness(*report, *header.mutable_fitness_report());
   } else {
     encode_non_raft_message(message, header, encoded.payload);
   }
@@ -345,6 +418,11 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
     if (!payload.empty()) return broken("payload belongs to no entry");
     TRY_ASSIGN(gossip, decode(header));
     message.body = std::move(gossip);
+    return message;
+  }
+  if (header.has_fitness_report() && payload.empty()) {
+    TRY_ASSIGN(report, decode_fitness(header));
+    message.body = std::move(report);
     return message;
   }
   TRY_ASSIGN(body, decode_body(header, payload));

@@ -1,9 +1,10 @@
 #pragma once
 
 // The messages that nodes exchange, as plain values; net/peer/peer_codec.h encodes them. Every
-// message but NodeGossip belongs to one Raft group. Data groups store the shards of streams, and
-// the *metadata leader* leads the group that stores the cluster metadata. A ReplicaId is a node ID
-// and an incarnation, which distinguishes a recreated data directory from its predecessor.
+// message but NodeGossip and FitnessReport belongs to one Raft group. Data groups store the shards
+// of streams, and the *metadata leader* leads the group that stores the cluster metadata. A
+// ReplicaId is a node ID and an incarnation, which distinguishes a recreated data directory from
+// its predecessor.
 
 #include <cstddef>
 #include <cstdint>
@@ -12,6 +13,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/time.h"
@@ -203,7 +205,7 @@ struct PeerMessage {
   std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLogChunk, SnapshotFileChunk,
                RepairRequest, RepairReply, RepairSnapshotFileRequest, RepairSnapshotFile,
                LeaveRequest, LeaveReply, SizeReport, TrimPoints, KeyUse, StalledLearner,
-               EvictionRequest, NodeGossip>
+               EvictionRequest, NodeGossip, FitnessReport>
       body;
 
   [[nodiscard]] ReplicaId from() const {

@@ -65,6 +65,7 @@
 #include "server/process/resource_limits.h"
 #include "server/process/supervisor_interface.h"
 #include "server/process/work_pool.h"
+#include "server/replica/node_fitness.h"
 #include "server/service/authorization.h"
 #include "server/service/catch_up_monitor.h"
 #include "server/service/dispatch.h"
@@ -233,7 +234,6 @@ void App::Impl::watch_directory() {
     links_->on_tick();
     watch_disk_size();
     if (const auto valid = check_token(); !valid) end(valid.error());
-    refresh_users(host_->router());
     if (host_->router().knows_users()) warn_if_no_users();
     if (++expiry_ticks_ % kTicksPerExpiryCheck == 1) remove_expired_users(host_->router());
     services_->audit->on_tick();
@@ -521,15 +521,15 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   services_->ingest_rules = std::make_shared<NodeIngestRules>();
   services_->audit = std::make_shared<AuditLog>(host_->router(), audit_options());
   host_->router().set_auditor(std::bind_front(&AuditLog::note_deletion, services_->audit));
-  front_ends_ = std::make_unique<FrontEnds>(
-      FrontEnds::Deps{.node = *services_,
-                      .logging = logging_,
-                      .latencies = latencies_,
-                      .is_alive = [this](NodeId node) { return links_->is_alive(node); },
-                      .defaults = stream_defaults(settings_.options),
-                      .cluster_id = host_->identity().cluster.text(),
-                      .outbound = outbound_policy(settings_.options),
-                      .kafka_external_address = settings_.options.kafka_external_address});
+  front_ends_ = std::make_unique<FrontEnds>(FrontEnds::Deps{
+      .node = *services_,
+      .logging = logging_,
+      .latencies = latencies_,
+      .is_alive = [this](NodeId node) { return !host_->router().fitness().is_silent(node); },
+      .defaults = stream_defaults(settings_.options),
+      .cluster_id = host_->identity().cluster.text(),
+      .outbound = outbound_policy(settings_.options),
+      .kafka_external_address = settings_.options.kafka_external_address});
   options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
   server_ =
@@ -609,7 +609,15 @@ Result<void> App::Impl::start_groups() {
     logging_.write(Severity::kWarn, "the token has no second copy until the next start: " +
                                         copied.error().message());
   }
-  refresh_users(host_->router());
+  // The main thread may block on the disk, and the peers must hear of that.
+  const auto tick = [this] {
+    host_->on_tick();
+    boot_env_->wake_at(clock_.now().monotonic + kSecond);
+  };
+  boot_env_->on_wake(tick);
+  boot_env_->post(tick);
+  // The first requests may arrive before that tick.
+  host_->router().refresh_users();
   front_ends_->handler().open();
   return {};
 }

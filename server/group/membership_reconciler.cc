@@ -14,6 +14,7 @@
 #include "raft/core.h"
 #include "raft/membership.h"
 #include "server/base/env.h"
+#include "server/replica/node_fitness.h"
 #include "server/replica/replica.h"
 
 namespace lignum::server {
@@ -199,14 +200,10 @@ bool MembershipReconciler::move_leadership() {
   const raft::Core& core = replica_.core();
   const std::vector<raft::PeerStatus> peers = core.peers();
   const DesiredMembers wanted = keep_members(metadata_.wanted(), core.membership(), peers);
-  for (const ReplicaId& replica : wanted.voters) {
-    if (replica == core.self() || !core.membership().is_voter(replica)) continue;
-    if (!ready(peers, replica, core.last().index, kLagMax)) continue;
-    // A refused transfer is retried at the next tick.
-    static_cast<void>(replica_.transfer_leadership(replica));
-    return true;
-  }
-  return false;
+  const std::vector<ReplicaId> successors = replica_.ready_voters(wanted.voters);
+  // A refused transfer is retried at the next tick.
+  if (!successors.empty()) static_cast<void>(replica_.transfer_leadership(successors.front()));
+  return !successors.empty();
 }
 
 ReplicaId preferred_leader(GroupId group, const raft::Membership& members) {
@@ -214,12 +211,8 @@ ReplicaId preferred_leader(GroupId group, const raft::Membership& members) {
 }
 
 bool LeaderBalancer::successor_ready(ReplicaId preferred) const {
-  const raft::Core& core = replica_.core();
-  if (!replica_.admitting() || core.membership().joint() || preferred == core.self()) return false;
-  return std::ranges::any_of(core.peers(), [&](const raft::PeerStatus& peer) {
-    return peer.replica == preferred && peer.recently_active &&
-           peer.match + MembershipReconciler::kLagMax >= core.last().index;
-  });
+  return !replica_.core().membership().joint() && !replica_.ready_voters({preferred}).empty() &&
+         replica_.fitness().rank_of(preferred.node) == kRankFit;
 }
 
 ReplicaId LeaderBalancer::preferred() const {

@@ -115,9 +115,9 @@ class MembershipReconciler {
 //
 // Every group has a preferred leader: the first replica that the cluster metadata assigns to it or,
 // if there is none, a voter chosen by the group's number. Any other leader transfers leadership
-// after the preferred leader has been ready, that is responsive and caught up, for 30 s. This delay
-// doubles after each transfer, so a node that keeps giving up leadership (because of a slow disk or
-// a wrong clock) receives it less and less often.
+// after the preferred leader has been ready, that is fit, responsive and caught up, for 30 s. This
+// delay doubles after each transfer, so a node that keeps giving up leadership (because of a slow
+// disk or a wrong clock) receives it less and less often.
 //
 // Owned by a group; called on its reactor.
 class LeaderBalancer {
@@ -138,7 +138,7 @@ class LeaderBalancer {
   void on_tick(const Now& now);
 
  private:
-  // True if `preferred` is another replica that is responsive and caught up.
+  // True if `preferred` is another replica that is fit, responsive and caught up.
   [[nodiscard]] bool successor_ready(ReplicaId preferred) const;
 
   [[nodiscard]] ReplicaId preferred() const;

@@ -167,7 +167,22 @@ bool Router::knows_users_within(Duration age) const {
 }
 
 void Router::note_users_known(MonotonicTime requested_at) const {
+  const bool first = !knows_users();
   users_confirmed_at_.store(std::max(requested_at, users_confirmed_at_.load()));
+  if (first && !fitness_->attracts_traffic()) fitness_->request_renewal();
+}
+
+void Router::refresh_users(Task confirmed) const {
+  static constexpr Duration kRefreshWithin = 10 * kSecond;
+  on_meta([this, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
+    const MonotonicTime requested = now().monotonic;
+    meta.when_current(requested + kRefreshWithin, [this, requested, then = std::move(confirmed)](
+                                                      const Result<void>& current) mutable {
+      if (!current) return;
+      note_users_known(requested);
+      then();
+    });
+  });
 }
 
 bool Router::may_report_key_use(MonotonicTime monotonic) const {

@@ -145,6 +145,9 @@ class Router {
   // Records that the metadata group has confirmed, with a Raft read index requested at
   // `requested_at`, that users() was current at that time. Called on the metadata group's reactor.
   void note_users_known(MonotonicTime requested_at) const;
+  // Asks the metadata group for such a confirmation, so that requests need not wait for one. If it
+  // arrives, `confirmed` is called on that group's reactor. May be called from any thread.
+  void refresh_users(Task confirmed = [] {}) const;
   // Returns true if the caller may now report to the metadata group that a user's login key was
   // used. Returns true at most 20 times per second. `monotonic` is the current time. May be called
   // from any thread.

@@ -29,12 +29,6 @@ net::ClockReading ClockOffsetMonitor::reading_for(NodeId node, const Now& now) c
   return reading;
 }
 
-std::optional<MonotonicTime> ClockOffsetMonitor::last_reading_at(NodeId node) const {
-  const MutexLock lock(mutex_);
-  const auto peer = peers_.find(node);
-  return peer == peers_.end() ? std::nullopt : std::optional(peer->second.received);
-}
-
 void ClockOffsetMonitor::observe(NodeId from, const net::ClockReading& reading, const Now& now) {
   const MutexLock lock(mutex_);
   Peer& peer = peers_[from];

@@ -47,9 +47,6 @@ class ClockOffsetMonitor {
   // Records a reading that has just arrived from another node.
   void observe(NodeId from, const net::ClockReading& reading, const Now& now) EXCLUDES(mutex_);
 
-  // When the last reading of the node arrived; empty if none has.
-  [[nodiscard]] std::optional<MonotonicTime> last_reading_at(NodeId node) const EXCLUDES(mutex_);
-
   // Returns how far this node's clock is ahead of the reference time. Empty if there is no recent
   // reading from another node.
   [[nodiscard]] std::optional<Duration> own(const Now& now) const EXCLUDES(mutex_);

@@ -265,6 +265,7 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
   }
   self->wake_ = nullptr;
   self->established_ = false;
+  if (self->connection_->timed_out()) self->deps_.timed_out(self->to_);
   self->connection_.reset();
   if (self->refused_) co_return End::kRefused;
   if (self->welcome_) co_return End::kEstablished;
@@ -289,7 +290,8 @@ Peers::Peers(const Options& options, const std::vector<boost::asio::io_context*>
                                                         .outdated = options.outdated,
                                                         .protection = options.protection,
                                                         .report = options.report,
-                                                        .counters = counters_});
+                                                        .counters = counters_,
+                                                        .timed_out = options.timed_out});
     // One report is enough, and the first reactor greets every node.
     if (i != 0) reactors_[i].deps->report = [](const std::string&) {};
   }

@@ -78,6 +78,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
     std::function<void(std::string)> report;
     net::ConnectionCounters& counters;
+    std::function<void(NodeId)> timed_out = [](NodeId /*node*/) {};
   };
 
   PeerLink(const Deps& deps, NodeId to);
@@ -180,6 +181,8 @@ class Peers {
     // Logs why a node cannot be reached, once per reason, and then that it is reachable again.
     // Called on the first reactor, which greets every node.
     std::function<void(std::string)> report;
+    // Called when a connection has ended because the node acknowledged nothing for kSilenceMax.
+    std::function<void(NodeId)> timed_out = [](NodeId /*node*/) {};
   };
 
   Peers(const Options& options, const std::vector<boost::asio::io_context*>& reactors);

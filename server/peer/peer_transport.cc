@@ -83,7 +83,8 @@ PeerTransport::PeerTransport(const Deps& deps)
               .gone = [this](NodeId node) { host_.gone(node); },
               .outdated = deps.outdated,
               .protection = [this](const DialedNode& to) { return protection(to); },
-              .report = deps.report},
+              .report = deps.report,
+              .timed_out = [this](NodeId node) { host_.timed_out(node); }},
              deps.reactors) {
   address_table_.learn(address_of_route(self_));
   for (const std::string& seed : deps.seed_addresses) {
@@ -228,18 +229,13 @@ net::PeerMessage PeerTransport::gossip(NodeId to) {
 }
 
 void PeerTransport::observe(const net::NodeGossip& gossip) {
+  host_.greeted(gossip.from.node);
   clocks_.observe(gossip.from.node, gossip.clock, clock_());
   for (const net::KnownAddress& each : gossip.addresses) {
     if (each.node != self_.replica.node) learn(each);
   }
   const MutexLock lock(mutex_);
   address_hashes_.insert_or_assign(gossip.from.node, gossip.addresses_hash);
-}
-
-bool PeerTransport::is_alive(NodeId node) const {
-  constexpr Duration kSilent = (2 * kTicksPerGossip + 2) * kSecond;
-  return node == self_.replica.node ||
-         clock_().monotonic - clocks_.last_reading_at(node).value_or(created_at_) < kSilent;
 }
 
 std::vector<NodeId> PeerTransport::others() const {

@@ -98,9 +98,6 @@ class PeerTransport {
   [[nodiscard]] std::optional<std::string> address_of(NodeId node) const;
   // The members except this one, as far as they are known.
   [[nodiscard]] std::vector<NodeId> others() const;
-  // False if the node has sent no gossip for more than two gossip periods (12 seconds). May be
-  // called from any thread.
-  [[nodiscard]] bool is_alive(NodeId node) const;
   // Returns how far this node's wall clock is ahead of the cluster's time, or nullopt if there is
   // no recent reading from another node.
   [[nodiscard]] std::optional<Duration> clock_ahead() const { return clocks_.own(clock_()); }
@@ -153,7 +150,6 @@ class PeerTransport {
   const std::function<Now()> clock_;
   const std::function<void(const ClockCheck&)> correct_clock_;
   ClockOffsetMonitor clocks_;
-  const MonotonicTime created_at_ = clock_().monotonic;
   int ticks_ = 0;
   // True if anything was received since the last tick.
   std::atomic<bool> received_any_{false};

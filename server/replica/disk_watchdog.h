@@ -3,9 +3,7 @@
 // Detects a disk that has stopped responding.
 //
 // Each replica of a Raft group counts its own waits in DiskWaits, in ticks of its Raft timer, and
-// all replicas of a node share one DiskWatchdog. The metadata replica is the node's replica of the
-// group that stores the cluster metadata. A halted replica has stopped, for example on corruption,
-// while its node keeps running.
+// all replicas of a node share one DiskWatchdog.
 
 #include <algorithm>
 #include <array>
@@ -68,8 +66,6 @@ class DiskWatchdog {
 
   explicit DiskWatchdog(raft::Ticks election_ticks);
 
-  // The largest timeout, in ticks.
-  [[nodiscard]] raft::Ticks timeout_max() const { return kLimitMax * election_ticks_; }
   // Returns true if a replica with these waits has waited longer than the limit for some operation.
   [[nodiscard]] bool too_long(const DiskWaits& waits) const;
   // An operation has completed after `waited` ticks.
@@ -80,12 +76,6 @@ class DiskWatchdog {
   void end_stuck() { --stuck_; }
   [[nodiscard]] bool stuck() const { return stuck_ > 0; }
 
-  // Records that the local metadata replica is halted, or that it lags because it is installing a
-  // snapshot or waiting for a stuck disk. Without current metadata the node refuses appends.
-  void set_metadata_halted(bool away) { metadata_halted_ = away; }
-  void set_metadata_lagging(bool behind) { metadata_lagging_ = behind; }
-  [[nodiscard]] bool without_metadata() const { return metadata_halted_ || metadata_lagging_; }
-
  private:
   // The limit for one kind of operation, and the number of quick operations in a row.
   struct Timeout {
@@ -95,8 +85,6 @@ class DiskWatchdog {
   const raft::Ticks election_ticks_;
   std::array<Timeout, kDiskWaits> timeouts_;
   std::atomic<std::uint32_t> stuck_ = 0;
-  std::atomic<bool> metadata_halted_ = false;
-  std::atomic<bool> metadata_lagging_ = false;
 };
 
 }  // namespace lignum::server

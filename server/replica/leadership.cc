@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -10,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
@@ -19,15 +21,38 @@
 #include "raft/quorum.h"
 #include "server/base/env.h"
 #include "server/replica/disk_watchdog.h"
+#include "server/replica/node_fitness.h"
 
 namespace lignum::server {
+
+namespace {
+
+// A successor may lack this many entries, which it must fetch while appends are paused.
+constexpr std::uint64_t kSuccessorLagMax = 1000;
+// Nodes with a common fault notice it up to one round of gossip apart.
+constexpr Duration kOutrankedMin = 1200 * kMillisecond;
+// A transfer expires after an election timeout, which a slow link may need just for its backlog.
+constexpr std::size_t kAsideTransfersMax = 2;
+// Attempts pause appends, so they become rarer.
+constexpr Duration kAsideIntervalMin = 4 * kSecond;
+constexpr Duration kAsideIntervalMax = 32 * kSecond;
+
+bool can_elect(const raft::Membership& members, const std::vector<ReplicaId>& voters) {
+  return raft::VoteResult::kWon == raft::vote_result(members, [&](const ReplicaId& voter) {
+           return std::optional<bool>(std::ranges::count(voters, voter) > 0);
+         });
+}
+
+}  // namespace
 
 Leadership::Leadership(const Deps& deps, Host& host)
     : group_(deps.group),
       tick_(deps.tick),
+      options_(deps.options),
       env_(deps.env),
       core_(deps.core),
       disk_(deps.disk),
+      fitness_(deps.fitness),
       host_(host) {}
 
 // ---------------------------------------------------------------- leadership transfer
@@ -51,10 +76,11 @@ std::optional<ReplicaId> Leadership::successor() const {
     return !core_.membership().is_voter(peer.replica);
   });
   if (voters.empty()) return std::nullopt;
-  // Prefer responsive voters, then those with the longest log. Each retry picks the next one.
-  std::ranges::sort(voters, [](const raft::PeerStatus& left, const raft::PeerStatus& right) {
-    return std::tuple(left.recently_active, left.match, right.replica) >
-           std::tuple(right.recently_active, right.match, left.replica);
+  // Prefer responsive voters, then fit ones, then the longest log. Each retry picks the next one.
+  const auto view = fitness_.view();
+  std::ranges::sort(voters, {}, [&](const raft::PeerStatus& peer) {
+    return std::tuple(!peer.recently_active, view->handicap_of(peer.replica.node),
+                      core_.last().index.value() - peer.match.value(), peer.replica);
   });
   return voters.at(hand_overs_tried_ % voters.size()).replica;
 }
@@ -78,6 +104,89 @@ void Leadership::on_clock_step(Duration by) {
   transfer_to_next();
 }
 
+// ---------------------------------------------------------------- fitness
+
+std::vector<ReplicaId> Leadership::ready_voters(std::vector<ReplicaId> among) const {
+  const std::vector<raft::PeerStatus> peers = core_.peers();
+  std::erase_if(among, [&](const ReplicaId& voter) {
+    const auto peer = std::ranges::find(peers, voter, &raft::PeerStatus::replica);
+    return peer == peers.end() || !core_.membership().is_voter(voter) || !peer->recently_active ||
+           peer->match == Index(0) || peer->match + kSuccessorLagMax < core_.last().index;
+  });
+  const auto view = fitness_.view();
+  const std::vector<ReplicaId> order = among;
+  std::ranges::sort(among, {}, [&](const ReplicaId& each) {
+    return std::pair(view->handicap_of(each.node), std::ranges::find(order, each));
+  });
+  return among;
+}
+
+bool Leadership::has_fitter_rival() const {
+  return std::ranges::any_of(core_.membership().voters, [this](const ReplicaId& voter) {
+    return voter.node != last_leader_ && fitness_.ranks_below(voter.node);
+  });
+}
+
+std::vector<ReplicaId> Leadership::fitter_successors() const {
+  // watch_disk() deals with a stuck disk, whatever the peers say of themselves.
+  if (fitness_.rank() == kRankFit || core_.role() != raft::Role::kLeader || disk_.stuck())
+    return {};
+  const auto view = fitness_.view();
+  const auto worst_is = [&](net::Unfit cause) {
+    return !fitness_.stopping() && !view->own.reasons.empty() &&
+           view->own.reasons.front().cause == cause;
+  };
+  // After a common fault, the node whose hold expires first would otherwise get every group.
+  if (worst_is(net::Unfit::kRecovering)) return {};
+  std::vector<ReplicaId> fitter = core_.membership().voters;
+  std::erase_if(fitter, [this](const ReplicaId& each) { return !fitness_.ranks_below(each.node); });
+  if (fitter.empty()) return {};
+  // The groups of this node spread over equally fit successors.
+  std::ranges::rotate(fitter,
+                      fitter.begin() + static_cast<std::ptrdiff_t>(group_.value() % fitter.size()));
+  // Without a quorum that has space, an election would only use up the reserve for trims.
+  if (worst_is(net::Unfit::kDiskFull) && !can_elect(core_.membership(), fitter)) return {};
+  return ready_voters(std::move(fitter));
+}
+
+void Leadership::step_aside() {
+  const std::vector<ReplicaId> fitter = fitter_successors();
+  outranked_for_ = fitter.empty() ? Duration::zero() : outranked_for_ + tick_;
+  if (fitter.empty()) aside_transfers_ = 0;
+  if (fitter.empty() || core_.transferring() || handing_over()) return;
+  if (aside_transfers_ == 0) {
+    const MonotonicTime now = env_.now().monotonic;
+    if (now < aside_again_at_ || (outranked_for_ <= kOutrankedMin && !fitness_.stopping())) return;
+    const bool repeats = now < aside_again_at_ + aside_interval_;
+    aside_interval_ =
+        repeats ? std::min(2 * aside_interval_, kAsideIntervalMax) : kAsideIntervalMin;
+    aside_again_at_ = now + aside_interval_;
+  }
+  if (aside_transfers_ < kAsideTransfersMax) {
+    static_cast<void>(core_.transfer_leadership(fitter.at(aside_transfers_++ % fitter.size())));
+    return;
+  }
+  aside_transfers_ = 0;
+  // The last entries do not get through. A sick leader must not be worse than a dead one, so it
+  // steps down if the others do not need its vote.
+  if (!can_elect(core_.membership(), fitter)) return;
+  core_.suspend_campaigning();
+  core_.resume_campaigning();
+}
+
+void Leadership::watch_fitness() {
+  deposed_for_ = core_.role() == raft::Role::kLeader ? Duration::zero() : deposed_for_ + tick_;
+  const raft::Ticks delay = has_fitter_rival() ? 2 * options_.election_ticks : 0;
+  core_.set_priority_delay(std::min(options_.priority_delay_ticks + delay, raft::kTicksMax));
+  step_aside();
+}
+
+// A successor usually reveals the outcome at once, but this node may be unable to store its
+// entries.
+bool Leadership::abandons_proposals() const {
+  return deposed_for_ > (core_.leader() ? 3 * kSecond : kSecond);
+}
+
 // ---------------------------------------------------------------- a stuck disk
 
 // A leader serves appends and reads once an entry of its own term is committed (Raft thesis 6.4).
@@ -85,15 +194,15 @@ bool Leadership::has_clients() const {
   return core_.role() != raft::Role::kLeader || core_.term_at(core_.commit()) == core_.term();
 }
 
-// A leadership change must be useful. That requires that entries are waiting for this disk, in this
-// or another group; that a majority responds, counting this node only if its disk does; and that
-// another voter has stored everything sent to it, or more than this node. If all disks are stuck, a
-// change would only interrupt the reads that are still served.
+// A leadership change must be useful. That requires that entries are waiting for this disk, or
+// that another voter is fitter; that a majority responds, counting this node only if its disk does;
+// and that another voter has stored everything sent to it, or more than this node. If all disks are
+// stuck, a change would only interrupt the reads that are still served.
 bool Leadership::others_make_progress() const {
   const DiskWork work = host_.disk_work();
-  const bool refuses = group_ != kMetaGroup && disk_.without_metadata();
-  const bool any_waits = refuses || work.space || work.entries || work.snapshot ||
-                         core_.last().index > core_.durable();
+  const bool refuses = group_ != kMetaGroup && fitness_.rank() == kRankOut;
+  const bool any_waits = refuses || has_fitter_rival() || work.space || work.entries ||
+                         work.snapshot || core_.last().index > core_.durable();
   if (stuck_ && !any_waits) return false;
   const std::vector<raft::PeerStatus> peers = core_.peers();
   const raft::Membership& members = core_.membership();
@@ -135,14 +244,10 @@ void Leadership::count_waits() {
 
 void Leadership::watch_disk() {
   count_waits();
-  if (group_ == kMetaGroup) {
-    const bool entries_wait = stuck_ && core_.last().index > core_.durable();
-    disk_.set_metadata_lagging(host_.disk_work().restore || entries_wait);
-  }
   const bool before = std::exchange(disk_was_stuck_, disk_.stuck());
   if (!disk_was_stuck_) {
     if (before) core_.resume_campaigning();
-    return watch_metadata();
+    return;
   }
   if (!before) hand_overs_tried_ = 0;
   if (core_.alone()) return;
@@ -156,19 +261,6 @@ void Leadership::watch_disk() {
   if (++not_taken_over_for_ < kStuckHandOverAgain) return;
   not_taken_over_for_ = 0;
   hand_overs_tried_ = 0;
-}
-
-// The replica remains a candidate, because the group may need its log, and it still serves reads.
-// The transfer is delayed, because a repair usually finishes sooner, and because leadership would
-// circulate if every node lacked its metadata.
-void Leadership::watch_metadata() {
-  const bool leads = core_.role() == raft::Role::kLeader && group_ != kMetaGroup && !core_.alone();
-  if (!leads || !disk_.without_metadata()) {
-    without_metadata_ = 0;
-  } else if (++without_metadata_ >= disk_.timeout_max()) {
-    without_metadata_ = 0;
-    if (!core_.transferring() && others_make_progress()) transfer_to_next();
-  }
 }
 
 void Leadership::on_disk_completion(DiskWait what) {
@@ -209,13 +301,15 @@ void Leadership::on_gone(NodeId node) {
   // Stagger the campaigns to avoid split votes. The order differs by group, so that the groups of
   // the failed node spread over the others.
   const auto pos = static_cast<std::uint64_t>(self - voters.begin()) + group_.value();
-  campaign_at_ = env_.now().monotonic + kSuccessorNotice +
-                 static_cast<std::int64_t>(pos % voters.size()) * kSuccessorPace;
+  const std::uint64_t turn = pos % voters.size() + (has_fitter_rival() ? voters.size() : 0);
+  campaign_at_ =
+      env_.now().monotonic + kSuccessorNotice + static_cast<std::int64_t>(turn) * kSuccessorPace;
   campaigns_left_ = kSuccessorCampaigns;
   host_.wake_by(*campaign_at_);
 }
 
 void Leadership::on_role_change(const raft::RoleChange& change) {
+  if (change.leader) last_leader_ = change.leader->node;
   if (!change.leader || change.leader->node != ended_leader_ || change.term != ended_term_) return;
   // Messages from the exited leader may still arrive, but it cannot lead again in this term.
   core_.forget_leader();

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -18,14 +19,16 @@
 
 namespace lignum::server {
 
+class NodeFitness;
+
 // Changes the leader of a group in cases where Raft would do so late or never.
 //
 // A leader transfers leadership before it stops, when its wall clock has jumped, when its disk is
-// stuck (an operation has not completed for too long), and when its node lacks current cluster
-// metadata. Followers would not notice the last two cases, because heartbeats continue. A follower
-// campaigns immediately when the leader's process has exited. All of this is only advice to the
-// core (raft::Core, the replica's Raft implementation); safety does not depend on it. A hand-over
-// is a leadership transfer.
+// stuck (an operation has not completed for too long), and when another voter is fitter
+// (node_fitness.h). Followers would not notice the last two cases, because heartbeats continue. A
+// follower campaigns immediately when the leader's process has exited. All of this is only advice
+// to the core (raft::Core, the replica's Raft implementation); safety does not depend on it. A
+// hand-over is a leadership transfer.
 //
 // Part of a replica; called on its reactor.
 class Leadership {
@@ -59,8 +62,6 @@ class Leadership {
     std::uint64_t snapshot_reads = 0;
     // An entry is waiting for disk space in the log.
     bool space = false;
-    // This replica receives or installs a snapshot.
-    bool restore = false;
   };
 
   // Implemented by the replica.
@@ -83,10 +84,12 @@ class Leadership {
     GroupId group;
     // The length of a tick of the Raft core.
     Duration tick{};
+    raft::Options options;
     Env& env;
     raft::Core& core;
     // Decides when a wait for the disk has lasted too long.
     DiskWatchdog& disk;
+    const NodeFitness& fitness;
   };
   Leadership(const Deps& deps, Host& host);
   ~Leadership() { forget_disk(); }
@@ -107,6 +110,19 @@ class Leadership {
   // Reports that the wall clock has jumped by `by`, relative to the monotonic clock, since the last
   // log entry. Logs a warning, and transfers leadership if another voter can take over.
   void on_clock_step(Duration by);
+
+  // ---- Fitness.
+
+  [[nodiscard]] const NodeFitness& fitness() const { return fitness_; }
+  // Called every tick, after the core's. If another voter is fitter, a leader transfers leadership
+  // to it, and a follower lets it campaign first.
+  void watch_fitness();
+  // Returns those of `among` that could take over from this leader: the other voters that respond
+  // and have nearly caught up. The fittest come first; otherwise the order is kept.
+  [[nodiscard]] std::vector<ReplicaId> ready_voters(std::vector<ReplicaId> among) const;
+  // True if this replica stopped leading so long ago that clients should no longer wait for it to
+  // learn the outcome of their entries.
+  [[nodiscard]] bool abandons_proposals() const;
 
   // ---- A stuck disk (disk_watchdog.h).
 
@@ -140,16 +156,21 @@ class Leadership {
   [[nodiscard]] bool has_clients() const;
   // A majority of the voters is active, and another voter stores what this disk cannot.
   [[nodiscard]] bool others_make_progress() const;
-  // Transfers leadership if this node lacks current metadata and therefore refuses appends.
-  void watch_metadata();
+  // True if a voter other than the last leader is fitter than this node.
+  [[nodiscard]] bool has_fitter_rival() const;
+  // The ready voters to which this leader should yield, the best first.
+  [[nodiscard]] std::vector<ReplicaId> fitter_successors() const;
+  void step_aside();
   void count_waits();
   void count_wait(DiskWait what, bool waits);
 
   const GroupId group_;
   const Duration tick_;
+  const raft::Options options_;
   Env& env_;
   raft::Core& core_;
   DiskWatchdog& disk_;
+  const NodeFitness& fitness_;
   Host& host_;
 
   // The deadline of the transfer while a stopping leader hands over.
@@ -166,8 +187,17 @@ class Leadership {
   bool disk_was_stuck_ = false;
   // Ticks since the last other voter failed to take over.
   raft::Ticks not_taken_over_for_ = 0;
-  // Ticks for which this replica has led without current metadata.
-  raft::Ticks without_metadata_ = 0;
+
+  // These durations advance with the ticks: for how long this replica has not led, and for how long
+  // it has led although a fitter voter was ready.
+  Duration deposed_for_{};
+  Duration outranked_for_{};
+  // The transfers of the current attempt to step aside, when the next attempt may begin, and the
+  // interval between the two.
+  std::size_t aside_transfers_ = 0;
+  MonotonicTime aside_again_at_;
+  Duration aside_interval_{};
+  std::optional<NodeId> last_leader_;
 
   // The leader whose process has ended, its term, and when to campaign because of that.
   std::optional<NodeId> ended_leader_;

@@ -187,6 +187,7 @@ void LogWriter::launch() {
 }
 
 void LogWriter::flush(const PendingFlush& pending) {
+  const auto began = flush_time_ ? std::nullopt : std::optional(env_.now().monotonic);
   // The writer owns the job, and the worker uses it only until `done` is posted. A replica is
   // destroyed after its pools.
   auto shortage = std::make_shared<std::optional<Error>>();
@@ -210,7 +211,8 @@ void LogWriter::flush(const PendingFlush& pending) {
         *blocked = true;
         return {};
       },
-      lifetime_.guard([this, shortage](const Result<void>& outcome) {
+      lifetime_.guard([this, shortage, began](const Result<void>& outcome) {
+        if (began) flush_time_ = env_.now().monotonic - *began;
         if (!*shortage) return flushed(outcome);
         wait_for_resources(**shortage);
       }));

@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -110,6 +111,8 @@ class LogWriter {
   // Starts a flush of the staged operations, unless the log prefers to wait for more.
   void launch();
 
+  // Returns the duration of the first flush since the last call, if it has completed.
+  [[nodiscard]] std::optional<Duration> take_flush_time() { return std::exchange(flush_time_, {}); }
   // True if a flush is running.
   [[nodiscard]] bool flushing() const { return !flushes_.empty(); }
   // True if the running flush installs a snapshot. Its duration depends on the size of the
@@ -177,6 +180,7 @@ class LogWriter {
   std::shared_ptr<std::atomic<bool>> blocked_ = std::make_shared<std::atomic<bool>>(false);
   std::optional<MonotonicTime> sync_marker_at_;
   std::optional<MonotonicTime> idle_at_;
+  std::optional<Duration> flush_time_;
   // Set after a divergence or a failed write.
   bool broken_ = false;
   Lifetime lifetime_;

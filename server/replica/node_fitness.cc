@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -26,6 +27,19 @@ Rank NodeVerdict::rank() const {
 
 bool NodeVerdict::has(net::Unfit cause) const {
   return std::ranges::count(reasons, cause, &net::UnfitReason::cause) > 0;
+}
+
+std::uint32_t FitnessView::handicap_of(NodeId node) const {
+  // By net::Unfit. A node that has merely recovered must be able to relieve a slow one, for
+  // example.
+  static constexpr std::array<std::uint32_t, 13> kHarm = {0, 0, 0, 5, 5, 5, 4, 3, 2, 2, 2, 1, 0};
+  constexpr std::uint32_t kPerRank = 10;
+  if (node != self && !peers.contains(node)) return 0;
+  const NodeVerdict& verdict = node == self ? own : peers.at(node);
+  std::uint32_t worst = kPerRank * verdict.rank();
+  for (const net::UnfitReason& each : verdict.reasons)
+    worst = std::max(worst, kPerRank * each.rank + kHarm.at(static_cast<std::size_t>(each.cause)));
+  return worst;
 }
 
 std::string describe(const net::UnfitReason& reason) {
@@ -64,7 +78,10 @@ Rank NodeFitness::rank_of(NodeId node) const {
 }
 
 bool NodeFitness::ranks_below(NodeId peer) const {
-  return rank() != kRankFit && (stopping_ || view()->comparable) && rank_of(peer) < rank();
+  if (rank() == kRankFit) return false;
+  if (stopping_) return rank_of(peer) < kRankOut;
+  const auto now = view();
+  return now->comparable && now->handicap_of(peer) < now->handicap_of(now->self);
 }
 
 bool NodeFitness::is_silent(NodeId node) const {
@@ -82,13 +99,17 @@ bool NodeFitness::is_dead(GroupId group) const {
 }
 
 void NodeFitness::set_stopping() {
-  const MutexLock lock(mutex_);
-  if (!stopping_.exchange(true) && on_stopping_) on_stopping_();
+  if (!stopping_.exchange(true)) request_renewal();
 }
 
-void NodeFitness::on_stopping(std::function<void()> callback) {
+void NodeFitness::request_renewal() {
   const MutexLock lock(mutex_);
-  on_stopping_ = std::move(callback);
+  if (on_request_) on_request_();
+}
+
+void NodeFitness::on_request(std::function<void()> callback) {
+  const MutexLock lock(mutex_);
+  on_request_ = std::move(callback);
 }
 
 void NodeFitness::publish(FitnessView view) {

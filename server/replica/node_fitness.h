@@ -54,6 +54,9 @@ struct FitnessView {
   // empty at feature level 1.
   std::map<GroupId, NodeId> leaders{};
   std::set<GroupId> dead_groups{};
+
+  // Orders the nodes as leaders, the best first: by rank, and then by how much the cause hurts.
+  [[nodiscard]] std::uint32_t handicap_of(NodeId node) const;
 };
 
 // Returns a clause for operators, such as "its disk is full".
@@ -73,7 +76,7 @@ class NodeFitness {
   [[nodiscard]] Rank rank() const { return stopping_ ? kRankOut : rank_.load(); }
   // The rank of any node, including this one.
   [[nodiscard]] Rank rank_of(NodeId node) const;
-  // True if `peer` is known to be strictly fitter than this node.
+  // True if `peer` is known to be strictly fitter than this node (FitnessView::handicap_of()).
   [[nodiscard]] bool ranks_below(NodeId peer) const;
   [[nodiscard]] bool is_silent(NodeId node) const;
   // False at kRankOut, at kRankFailing while a majority of the nodes ranks better, and until
@@ -89,8 +92,10 @@ class NodeFitness {
   // Gives this node kRankOut for good. The peers are told, and leadership moves, at once.
   void set_stopping() EXCLUDES(mutex_);
   [[nodiscard]] bool stopping() const { return stopping_; }
-  // Sets the function that set_stopping() calls, under the lock.
-  void on_stopping(std::function<void()> callback) EXCLUDES(mutex_);
+  // Asks for a new verdict before the next tick, because a fact has changed.
+  void request_renewal() EXCLUDES(mutex_);
+  // Sets the function that request_renewal() calls, under the lock.
+  void on_request(std::function<void()> callback) EXCLUDES(mutex_);
 
   // Replaces the verdict, unless one is injected.
   void publish(FitnessView view) EXCLUDES(mutex_);
@@ -106,7 +111,7 @@ class NodeFitness {
   std::atomic<bool> any_dead_ = false;
   mutable Mutex mutex_;
   std::shared_ptr<const FitnessView> view_ GUARDED_BY(mutex_) = std::make_shared<FitnessView>();
-  std::function<void()> on_stopping_ GUARDED_BY(mutex_);
+  std::function<void()> on_request_ GUARDED_BY(mutex_);
   bool injected_ GUARDED_BY(mutex_) = false;
 };
 

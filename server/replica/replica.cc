@@ -558,7 +558,13 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
       space_guard_({.group = group_, .env = env_, .log = *log_, .housekeeper = housekeeper_},
                    *this),
       follower_space_(group_, env_, core_, deps.raft.election_ticks),
-      leadership_({.group = group_, .tick = tick_, .env = env_, .core = core_, .disk = deps.disk},
+      leadership_({.group = group_,
+                   .tick = tick_,
+                   .options = deps.raft,
+                   .env = env_,
+                   .core = core_,
+                   .disk = deps.disk,
+                   .fitness = deps.fitness},
                   *this),
       sender_({.group = group_,
                .incarnation = incarnation_,
@@ -667,6 +673,7 @@ MonotonicTime Replica::next_tick(MonotonicTime now) const {
 }
 
 void Replica::tick(MonotonicTime now) {
+  tick_delay_ = now - tick_at_.value_or(now);
   tick_at_.reset();
   if (!ticks()) return;
   // Count one tick, however late the timer was. A pause of this process must not be blamed on
@@ -679,6 +686,8 @@ void Replica::tick(MonotonicTime now) {
   // Any snapshot recipient is no longer a member.
   if (leads_alone()) return sender_.clear();
   core_.tick();
+  leadership_.watch_fitness();
+  if (leadership_.abandons_proposals()) waiters_.fail_all();
   sender_.tick(core_);
   receiver_.tick(core_.commit());
   catch_up_.retry();
@@ -693,8 +702,7 @@ Leadership::DiskWork Replica::disk_work() const {
           .entries = catch_up_.reading(),
           .snapshot = sender_.reading(),
           .snapshot_reads = sender_.reads_done(),
-          .space = space_guard_.missed(),
-          .restore = receiver_.installing() || receiver_.receiving()};
+          .space = space_guard_.missed()};
 }
 
 // ---------------------------------------------------------------- members

@@ -101,11 +101,12 @@ struct ReplicaDeps {
   Duration tick = 50 * kMillisecond;
   // Size of one chunk of a snapshot, at most net::kSnapshotChunkBytes.
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
-  // The next three are shared by the replicas of a node and must outlive them. `pace` limits the
-  // rate at which snapshots are sent, `disk` detects a stuck disk, and `max_append_time` is the
-  // highest append time that the node has seen.
+  // The next four are shared by the replicas of a node and must outlive them. `pace` limits the
+  // rate at which snapshots are sent, `disk` detects a stuck disk, `fitness` ranks the nodes, and
+  // `max_append_time` is the highest append time that the node has seen.
   TransferRateLimiter& pace;
   DiskWatchdog& disk;
+  const NodeFitness& fitness;
   MaxAppendTime& max_append_time;
   // How long the wall clock must keep a stable distance from the group's confirmed time (its age as
   // measured by monotonic clocks) before retention trusts the wall clock (ConfirmedClock). Only
@@ -164,7 +165,7 @@ struct ReplicaStatus {
 // A leader sends its messages at the same time, so disks and network work in parallel.
 //
 // When this replica stops leading, it admits no more entries. Callers still wait for in-flight
-// entries, because these may be committed later; at the deadline they get kUnknown.
+// entries, because these may be committed later; if that takes too long, they get kUnknown.
 //
 // A follower that needs entries that the leader's log no longer has gets a snapshot: the newest
 // snapshot file and the retained log before it (snapshot_sender.h, snapshot_receiver.h). When the
@@ -261,6 +262,19 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // kUnavailable if the log has no space yet.
   Result<LogId> change_membership(std::span<const raft::MemberChange> changes);
   Result<void> transfer_leadership(ReplicaId to);
+  // See Leadership::ready_voters().
+  [[nodiscard]] std::vector<ReplicaId> ready_voters(std::vector<ReplicaId> among) const {
+    return leadership_.ready_voters(std::move(among));
+  }
+  [[nodiscard]] const NodeFitness& fitness() const { return leadership_.fitness(); }
+  // How late a tick was and how long a flush took, if there was one since the last call.
+  struct Timings {
+    std::optional<Duration> tick_delay{};
+    std::optional<Duration> flush{};
+  };
+  [[nodiscard]] Timings take_timings() {
+    return {.tick_delay = std::exchange(tick_delay_, {}), .flush = writer_.take_flush_time()};
+  }
   // Makes the timer fire at this time or earlier.
   void wake_by(MonotonicTime monotonic) override;
 
@@ -507,6 +521,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   std::vector<raft::Message> commit_updates_;
   MonotonicTime commit_updates_at_;
   std::optional<MonotonicTime> tick_at_;
+  std::optional<Duration> tick_delay_;
   std::optional<MonotonicTime> armed_for_;
   std::string corruption_;
   bool log_corrupt_ = false;

@@ -190,17 +190,6 @@ bool trusts_users(const Router& router, const AccessPolicy& policy) {
   return router.knows_users_within(*policy.staleness_max);
 }
 
-void refresh_users(const Router& router) {
-  static constexpr Duration kRefreshWithin = 10 * kSecond;
-  router.on_meta([&router](MetaGroup& meta) {
-    const MonotonicTime requested = router.now().monotonic;
-    meta.when_current(requested + kRefreshWithin,
-                      [&router, requested](const Result<void>& current) {
-                        if (current) router.note_users_known(requested);
-                      });
-  });
-}
-
 bool is_revoked(const Router& router, const net::Login& login) {
   const auto users = router.users();
   const std::optional<WallTime> expires = expiry_of(*users, login);

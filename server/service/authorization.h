@@ -78,10 +78,6 @@ inline constexpr int kResolveNamesMax = 256;
 // caller. Thread-safe.
 void note_key_use(const Router& router, const AccessTable& users, const net::Login& login);
 
-// Asks the metadata group to confirm that this node's user table is current. Does not block. Called
-// about once a second, so that requests need not wait for a confirmation. Thread-safe.
-void refresh_users(const Router& router);
-
 // True if the key of `login` does not exist (any more), or the login has expired. May be called
 // from any thread.
 [[nodiscard]] bool is_revoked(const Router& router, const net::Login& login);

@@ -37,7 +37,7 @@ Result<std::shared_ptr<const ingest::IngestRules>> NodeIngestRules::current(
     const ServiceContext& node, std::chrono::milliseconds wait) {
   constexpr std::chrono::milliseconds kPollEvery{10};
   for (std::chrono::milliseconds waited{0}; !trusts_ingest_rules(node); waited += kPollEvery) {
-    if (waited.count() == 0) refresh_users(node.router);
+    if (waited.count() == 0) node.router.refresh_users();
     if (waited >= wait) {
       return fail(Errc::kUnavailable,
                   "this node has not reached a quorum of the metadata group, and may have missed "

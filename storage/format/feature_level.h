@@ -42,6 +42,8 @@ inline constexpr FeatureLevel kAlertExtensionsLevel{2};
 inline constexpr FeatureLevel kSsoExtensionsLevel{2};
 // The nodes' retentions in a backup location (net/backup/repository.h).
 inline constexpr FeatureLevel kRetentionMarkerLevel{2};
+// FitnessReport (net/peer/fitness_report.h).
+inline constexpr FeatureLevel kFitnessLevel{2};
 // EvictionRequest::epoch (net/peer/peer_message.h).
 inline constexpr FeatureLevel kEvictionEpochLevel{2};
 // Since version 1.1, the metadata stores stream policies, saved searches, ingest rules, the markers

@@ -24,6 +24,7 @@ lignum_test(server_replica_tests
     replica/snapshot_fetcher_test.cc
     replica/snapshot_throttle_test.cc
     replica/replica_test.cc
+    replica/fitness_judge_test.cc
   LIBRARIES lignum_service lignum_sim lignum_peer LABELS server)
 lignum_test(server_peer_tests
   SOURCES peer/clock_offset_monitor_test.cc group/membership_reconciler_test.cc
@@ -45,7 +46,7 @@ lignum_test(server_cluster_tests
   SOURCES group/address_test.cc group/age_retention_test.cc group/cluster_random_test.cc
     service/user_cluster_test.cc group/clock_skew_test.cc group/cluster_test.cc
     group/full_disks_test.cc group/leader_spread_test.cc group/lost_quorum_test.cc
-    group/replica_allocator_test.cc replica/stuck_disk_test.cc
+    group/replica_allocator_test.cc replica/stuck_disk_test.cc replica/unfit_leader_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server stress)
 lignum_test(server_move_tests

@@ -112,6 +112,10 @@ class SimCluster {
   // `look` sees and may modify every message on delivery. Returning false drops the message.
   void on_deliver(std::function<bool(net::PeerMessage&)> look) { look_ = std::move(look); }
 
+  // From now on, calls GroupHost::on_tick() of every node once a second, as logd does. Until then
+  // no node renews its lease or judges its fitness.
+  void tick_hosts() { next_tick_ = now_; }
+
   // Nodes that start from now on are given the same seed.
   void seed_alike() { alike_ = true; }
 
@@ -139,7 +143,7 @@ class SimCluster {
     const MonotonicTime end = now_ + duration;
     run();
     while (true) {
-      const MonotonicTime next = next_wake(end);
+      const MonotonicTime next = next_wake(std::min(end, next_tick_));
       now_ = std::max(now_, next);
       if (!advance_nodes()) return;
       run();
@@ -226,12 +230,15 @@ class SimCluster {
   }
   // Advances every node to the current time. Returns false if one died unexpectedly.
   bool advance_nodes() {
+    const bool ticks = now_ >= next_tick_;
+    if (ticks) next_tick_ = now_ + kSecond;
     for (auto& each : nodes_) {
       if (each == nullptr) continue;
       each->world.advance(now_ - each->world.now.monotonic);
       if (each->world.dead && deaths_expected_) continue;
       EXPECT_EQ(each->world.death, "");
       if (each->world.dead) return false;
+      if (ticks) each->host().on_tick();
     }
     return true;
   }
@@ -293,6 +300,7 @@ class SimCluster {
   std::deque<PendingMessage> wire_;
   std::set<std::pair<std::size_t, std::size_t>> cut_;
   MonotonicTime now_{kSecond};
+  MonotonicTime next_tick_ = MonotonicTime::max();
   std::uint64_t starts_ = 0;
   std::size_t delivered_ = 0;
   bool deaths_expected_ = false;

@@ -6,8 +6,10 @@
 #include <map>
 #include <memory>
 #include <utility>
+#include <variant>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -17,6 +19,7 @@
 #include "server/group/group.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/feature_level_gate.h"
+#include "server/group/host/fitness_monitor.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/host_context.h"
 #include "server/group/host/hosted_group.h"
@@ -112,6 +115,7 @@ Result<BootReport> GroupHost::open() {
   if (meta == nullptr || !meta->replica().alone()) shared_.router.set_node(identity.node, false);
   shared_.router.set_hosted_groups(std::move(table));
   watch_metadata();
+  fitness_ = std::make_unique<FitnessMonitor>(shared_);
   return report;
 }
 
@@ -179,6 +183,8 @@ void GroupHost::start(Task serving) {
 void GroupHost::receive(net::PeerMessage message) {
   if (message.to().node != shared_.self().node) return;
   if (!level_gate_->admit(message.feature_level)) return;
+  if (auto* const report = std::get_if<net::FitnessReport>(&message.body))
+    return fitness_->on_report(std::move(*report));
   // Drop messages for groups that are not on this node.
   if (HostedGroup* const hosted_group = shared_.router.hosted_group(message.group))
     hosted_group->receive(std::move(message));
@@ -191,6 +197,12 @@ void GroupHost::unreachable(NodeId node) {
 void GroupHost::gone(NodeId node) {
   for (HostedGroup* const hosted_group : hosted_groups()) hosted_group->gone(node);
 }
+
+void GroupHost::timed_out(NodeId node) { fitness_->on_timeout(node); }
+
+void GroupHost::greeted(NodeId node) { fitness_->on_greeting(node); }
+
+void GroupHost::on_tick() { fitness_->on_tick(hosted_groups()); }
 
 void GroupHost::stop(Task stopped) {
   reconciler_->stop([this, stopped = std::move(stopped)]() mutable {

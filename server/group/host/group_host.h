@@ -25,6 +25,7 @@
 namespace lignum::server {
 
 class FeatureLevelGate;
+class FitnessMonitor;
 class HostedGroup;
 class LocalReplicas;
 class ReplicaReconciler;
@@ -79,6 +80,13 @@ class GroupHost {
   void unreachable(NodeId node);
   // The process of `node` has ended. May be called from any thread.
   void gone(NodeId node);
+  // A connection to `node` has timed out. May be called from any thread.
+  void timed_out(NodeId node);
+  // `node` has sent a NodeGossip. May be called from any thread.
+  void greeted(NodeId node);
+  // Has group 0 confirm the metadata, renews the verdict on this node's fitness, and reports it to
+  // the peers. Called once a second after start(), from any thread.
+  void on_tick();
 
   [[nodiscard]] Router& router() { return shared_.router; }
   // The node has no disk limit until one is set here.
@@ -108,6 +116,7 @@ class GroupHost {
   // Holds the hosted groups created later.
   std::unique_ptr<ReplicaReconciler> reconciler_;
   std::unique_ptr<FeatureLevelGate> level_gate_;
+  std::unique_ptr<FitnessMonitor> fitness_;
 };
 
 }  // namespace lignum::server

@@ -98,7 +98,6 @@ Result<void> HostedGroup::install(OpenedGroup opened) {
                 fmt::format("the metadata group (group 0) {}, so this node cannot serve: {}",
                             opened.unread() ? "cannot be read" : "is corrupt", corruption_));
   }
-  shared_.disk.set_metadata_halted(true);
   return {};
 }
 
@@ -160,6 +159,7 @@ ReplicaDeps HostedGroup::replica_deps(OpenedGroup& opened) {
           .snapshot_chunk_bytes = host.snapshot_chunk_bytes,
           .pace = shared_.pace,
           .disk = shared_.disk,
+          .fitness = shared_.router.fitness(),
           .max_append_time = shared_.max_append_time,
           .clock_stability_period = host.clock_stability_period,
           .repaired = repaired_,
@@ -310,7 +310,6 @@ bool HostedGroup::finish_if_stopping() {
 }
 
 void HostedGroup::on_corrupt() {
-  if (id_ == kMetaGroup) shared_.disk.set_metadata_halted(true);
   if (repairing_) return;
   note_members(group()->replica().core().membership().members());
   if (!may_repair()) return;
@@ -445,7 +444,6 @@ void HostedGroup::on_reopened(OpenedGroup opened) {
   env_->report(Severity::kInfo,
                fmt::format("group {}: the log is intact; the replica is rejoining", id_.value()));
   install_group(opened);
-  if (id_ == kMetaGroup) shared_.disk.set_metadata_halted(false);
   group()->start(settled_ ? std::exchange(settled_, nullptr) : Task([] {}));
 }
 

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/peer/peer_codec.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
@@ -274,6 +275,37 @@ TEST(RaftCodecTest, GossipRoundTripsAndIsValidated) {
   NodeGossip wild = news;
   wild.clock.wall = WallTime::min();
   EXPECT_FALSE(received(wild));
+}
+
+TEST(RaftCodecTest, FitnessReportRoundTripsAndIsValidated) {
+  FitnessReport report{.from = kOne,
+                       .to = kTwo,
+                       .sent = monotonic_time(1),
+                       .echo = monotonic_time(2),
+                       .held = Duration(3),
+                       .reasons = {{.cause = Unfit::kRecovering,
+                                    .rank = 1,
+                                    .since = wall_time(4),
+                                    .measured = Duration(5),
+                                    .typical = Duration(6),
+                                    .peers = {NodeId(7)},
+                                    .after = Unfit::kHalted}},
+                       .confirmed = true,
+                       .timed_out = true,
+                       .was_slow = true,
+                       .medians = {Duration(8), Duration(9), Duration(10)},
+                       .reached = {NodeId(11)},
+                       .leaders = {{.group = GroupId(12), .node = NodeId(13), .term = Term(14)}}};
+  const auto received = [&] {
+    const Cut bytes = cut(encode_peer_message({.group = kMetaGroup, .body = report}));
+    return decode_peer_message(bytes.header, bytes.payload);
+  };
+  EXPECT_EQ(std::get<FitnessReport>(received().value().body), report);
+  report.reasons[0].rank = UnfitReason::kRankMax + 1;
+  EXPECT_FALSE(received());
+  report.reasons.clear();
+  report.medians[0] = Duration::max();
+  EXPECT_FALSE(received());
 }
 
 // After the maximum value, no replica could campaign or recover again.

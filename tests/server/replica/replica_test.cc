@@ -27,6 +27,7 @@
 #include "server/replica/append_time_clocks.h"
 #include "server/replica/disk_watchdog.h"
 #include "server/replica/initial_state.h"
+#include "server/replica/node_fitness.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/replica/snapshot/snapshot_sender.h"
@@ -136,6 +137,7 @@ class ReplicaTest : public ::testing::Test {
                     .raft = {},
                     .pace = pace,
                     .disk = watch,
+                    .fitness = fitness,
                     .max_append_time = max_append_time},
         restored->position, machine, *env, owner);
   }
@@ -178,6 +180,7 @@ class ReplicaTest : public ::testing::Test {
   Owner owner;
   MemoryLog* log = nullptr;
   TransferRateLimiter pace{0};
+  NodeFitness fitness;
   DiskWatchdog watch{raft::Options{}.election_ticks};
   MaxAppendTime max_append_time;
   std::unique_ptr<Replica> replica;

@@ -158,13 +158,14 @@ TEST_P(UnreadableLog, ANewLeaderStepsDown) {
 // Its own log is intact, but without metadata it cannot route appends.
 TEST_F(ClusterTest, LeaderWithoutMetadataTransfersLeadership) {
   serve();
+  cluster.tick_hosts();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
   const auto replicas = cluster.node(old).host().replicas();
   cluster.node(old).world.slow(Pool::kBackground, Duration(std::int64_t{1} << 40U));
   (*std::ranges::find(replicas, kMetaGroup, &Replica::group))
       ->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
-  cluster.advance(4 * kElection);
+  cluster.advance(2 * kElection);
   EXPECT_EQ(cluster.leader(kData), old);
   cluster.advance(8 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
@@ -303,6 +304,7 @@ TEST_F(ClusterTest, WhenAllDisksAreStuckTheLeaderStays) {
 // Every flush is followed by a sync marker, which no entry waits for.
 TEST_F(ClusterTest, DiskStuckInSyncMarkerEndsLeadership) {
   serve();
+  cluster.tick_hosts();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
   const Index before = leading_replica().core().last().index;
@@ -359,6 +361,7 @@ TEST_F(ClusterTest, MetadataLeaderWithUnreadableLogStepsDown) {
 // Its own vote and that of the transfer target form the majority.
 TEST_F(ClusterTest, LeaderWithoutMetadataVotesForSuccessor) {
   serve();
+  cluster.tick_hosts();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
   const std::size_t next = (old + 1) % 3;
