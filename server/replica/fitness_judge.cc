@@ -116,6 +116,8 @@ void FitnessJudge::next_round(const std::vector<Duration>& delays,
     // This node stops vouching for a peer one round before others could find that peer silent.
     if (round_ - peer.echoed >= kSilentRounds || !peer.report)
       peer.steady_from = std::max(peer.steady_from, round_ + kStartRounds);
+    // An outage explains the timeouts, so no doubt remains after it.
+    if (round_ - peer.echoed > kStartRounds) peer.steady_from = round_ + kStartRounds;
   }
   blame_links();
   compare_speeds();
