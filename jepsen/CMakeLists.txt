@@ -13,7 +13,8 @@ lignum_library(lignum_check
   SOURCES check/final_log.cc check/history.cc
           check/history_text.cc check/history_tokenizer.cc check/linearizability_checker.cc
           check/real_time_order_check.cc check/reader_check.cc check/violation.cc
-  PUBLIC lignum_base)
+          check/availability_checker.cc
+  PUBLIC lignum_base PRIVATE fmt::fmt)
 
 # The deterministic cluster simulator.
 lignum_library(lignum_simulator
@@ -55,9 +56,10 @@ lignum_library(lignum_live FRONT_END
     live/features/feature.cc live/features/alerts.cc live/features/backups.cc
     live/features/compaction.cc live/features/erasure.cc live/features/kafka.cc
     live/features/disk_limit.cc live/features/tier.cc
-    live/features/users.cc live/features/webhook_receiver.cc
-  PUBLIC lignum_processes lignum_check lignum_client lignum_routing
-  PRIVATE lignum_live_report lignum_simulator lignum_files lignum_log lignum_text CLI11::CLI11 fmt::fmt)
+    live/features/users.cc live/features/webhook_receiver.cc live/availability_probes.cc
+  PUBLIC lignum_processes lignum_check lignum_client lignum_outbound lignum_routing
+  PRIVATE lignum_live_report lignum_simulator lignum_files lignum_log lignum_text Boost::json
+    CLI11::CLI11 fmt::fmt)
 
 # Preloaded into logd, so it must not depend on the other libraries.
 add_library(lignum_faults SHARED live/fault_shim.cc)

@@ -183,6 +183,16 @@ void Network::join(std::uint32_t from, std::uint32_t to) {
   run_tool(fmt::format("ip -n {} neigh del {} dev eth0", space(from), address(to)));
 }
 
+void Network::close_port(std::uint32_t from, std::uint32_t to) {
+  // The rule drops the replies, so that the connecting node gets no error.
+  run_tool(fmt::format("ip -n {} rule add priority 1 to {} ipproto tcp sport {} blackhole",
+                       space(to), address(from), kNodePort));
+}
+
+void Network::open_port(std::uint32_t to) {
+  run_tool(fmt::format("ip -n {} rule del priority 1", space(to)));
+}
+
 void Network::slow_down(std::uint32_t node, std::uint32_t bytes) {
   run_tool(
       fmt::format("tc -n {} qdisc replace dev eth0 root tbf rate {}bps burst 3000 latency 500ms",

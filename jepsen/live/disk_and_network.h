@@ -55,6 +55,7 @@ class Network {
  public:
   // The address of the harness and its clients.
   static constexpr const char* kBridgeAddress = "10.77.0.254";
+  static constexpr std::uint16_t kNodePort = 7400;
 
   // Nodes are numbered from 1.
   explicit Network(std::uint32_t nodes);
@@ -67,6 +68,11 @@ class Network {
   void cut(std::uint32_t from, std::uint32_t to);
   // Undoes cut().
   void join(std::uint32_t from, std::uint32_t to);
+  // Blocks the connections that node `from` opens to node `to`, like a firewall. Those that `to`
+  // opens still work. (After cut(), TCP works in neither direction.)
+  void close_port(std::uint32_t from, std::uint32_t to);
+  // Undoes close_port().
+  void open_port(std::uint32_t to);
   // Limits the node's outgoing traffic to `bytes` per second. Packets are queued for up to 500 ms
   // and dropped beyond that.
   void slow_down(std::uint32_t node, std::uint32_t bytes);

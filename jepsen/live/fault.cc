@@ -158,6 +158,15 @@ void relink(FaultContext& fault_context, const Nodes& nodes) {
   fault_context.live_cluster.network().join(*nodes.rbegin(), *nodes.begin());
 }
 
+Nodes close_port(FaultContext& fault_context, const Nodes& nodes) {
+  fault_context.live_cluster.network().close_port(*nodes.begin(), *nodes.rbegin());
+  return nodes;
+}
+
+void open_port(FaultContext& fault_context, const Nodes& nodes) {
+  fault_context.live_cluster.network().open_port(*nodes.rbegin());
+}
+
 Nodes slow_network(FaultContext& fault_context, const Nodes& nodes) {
   constexpr std::uint32_t kBytesPerSecond = 20000;
   for (const std::uint32_t node : nodes)
@@ -220,6 +229,7 @@ constexpr std::int64_t kSecondsPerYear = std::int64_t{365} * 24 * kSecondsPerHou
 
 using enum FaultKind::Track;
 using enum FaultKind::Choice;
+using enum FaultKind::Steady;
 using Needs = FaultKind::Needs;
 
 constexpr std::array kKinds = {
@@ -227,18 +237,21 @@ constexpr std::array kKinds = {
               .begins = "killed (kill -9)",
               .ends = "started again",
               .choice = kAny,
+              .steady = kDisables,
               .begin = kill,
               .end = start},
     FaultKind{.name = "stop",
               .begins = "stopped (SIGSTOP)",
               .ends = "continued",
               .choice = kAny,
+              .steady = kDisables,
               .begin = stop,
               .end = go_on},
     FaultKind{.name = "rolling-restart",
               .begins = "restarted, one after the other",
               .ends = "running",
               .choice = kAll,
+              .steady = kPlanned,
               .begin = restart_all,
               .end = start},
     FaultKind{.name = "few-files",
@@ -285,6 +298,7 @@ constexpr std::array kKinds = {
               .track = kNetwork,
               .choice = kSome,
               .needs = Needs::kNetwork,
+              .steady = kDisables,
               .begin = part<Way::kBoth>,
               .end = unite<Way::kBoth>},
     FaultKind{.name = "no-send",
@@ -309,8 +323,27 @@ constexpr std::array kKinds = {
               .track = kNetwork,
               .choice = kPair,
               .needs = Needs::kNetwork,
+              .steady = kDegrades,
               .begin = unlink,
               .end = relink},
+    FaultKind{.name = "one-way-link",
+              .begins = "able to connect to each other in only one direction",
+              .ends = "connected again",
+              .track = kNetwork,
+              .choice = kPair,
+              .needs = Needs::kNetwork,
+              .steady = kDegrades,
+              .begin = close_port,
+              .end = open_port},
+    FaultKind{.name = "flapping",
+              .begins = "cut off from the other nodes for 3 s of every 8",
+              .ends = "connected again",
+              .track = kNetwork,
+              .needs = Needs::kNetwork,
+              .steady = kDisables,
+              .flaps = true,
+              .begin = part<Way::kBoth>,
+              .end = unite<Way::kBoth>},
     FaultKind{.name = "slow-network",
               .begins = "limited to 20 kB a second",
               .ends = "back to normal speed",
@@ -325,6 +358,7 @@ constexpr std::array kKinds = {
               .track = kDisk,
               .choice = kAny,
               .needs = Needs::kDisk,
+              .steady = kDegrades,
               .begin = fill,
               .end = make_space},
     FaultKind{.name = "slow-disk",
@@ -334,11 +368,19 @@ constexpr std::array kKinds = {
               .choice = kAny,
               .begin = slow_disk<100>,
               .end = fast_disk},
+    FaultKind{.name = "slower-disk",
+              .begins = "slow to write: 500 ms for each sync",
+              .ends = "back to normal speed",
+              .track = kDisk,
+              .steady = kDegrades,
+              .begin = slow_disk<500>,
+              .end = fast_disk},
     FaultKind{.name = "hung-disk",
               .begins = "waiting for the disk",
               .ends = "back to normal speed",
               .track = kDisk,
               .choice = kAny,
+              .steady = kDisables,
               .begin = slow_disk<3'600'000>,
               .end = fast_disk},
     FaultKind{.name = "lying-disk",

@@ -50,6 +50,13 @@ struct FaultKind {
     kSpare,    // four nodes: replicas of groups can move
     kRequest,  // only on request: may lose records, which the checker must detect
   };
+  // What `jepsen live --steady` expects of the affected nodes (check/availability_checker.h).
+  enum class Steady : std::uint8_t {
+    kNo,        // it does not inject this fault
+    kDegrades,  // they must still serve clients that use no other node
+    kDisables,  // they need not
+    kPlanned,   // as kDisables, but no other client may see a failure
+  };
 
   // The name in scripts and on the command line, such as "kill".
   std::string_view name;
@@ -60,6 +67,9 @@ struct FaultKind {
   Track track = Track::kProcess;
   Choice choice = Choice::kOne;
   Needs needs = Needs::kNothing;
+  Steady steady = Steady::kNo;
+  // The fault is healed for 5 s of every 8.
+  bool flaps = false;
   // Injects the fault into `nodes`. Returns the affected nodes, which are none if the fault is not
   // allowed at present.
   Nodes (*begin)(FaultContext& fault_context, const Nodes& nodes) = nullptr;

@@ -63,9 +63,9 @@ std::optional<double> parse_seconds(const std::string& text) {
   return good ? std::optional(value) : std::nullopt;
 }
 
-// "leader", "all", or different numbers of nodes, separated by '+'.
+// "leader", "meta", "all", or different numbers of nodes, separated by '+'.
 bool is_target(const std::string& text, std::uint32_t nodes) {
-  if (text == "leader" || text == "all") return true;
+  if (text == "leader" || text == "meta" || text == "all") return true;
   std::istringstream numbers(text);
   std::set<std::string> seen;
   for (std::string number; std::getline(numbers, number, '+');) {
@@ -99,6 +99,23 @@ std::vector<PlannedFault> draw_plan(const PlanOptions& options) {
     }
   }
   sort(plan);
+  return plan;
+}
+
+std::vector<PlannedFault> draw_steady_plan(const PlanOptions& options) {
+  // The previous culprit has caught up by then, but still counts as recovering.
+  constexpr double kQuietSeconds = 10;
+  Random random(options.seed, "steady");
+  std::vector<PlannedFault> plan;
+  for (auto kinds = options.kinds; !kinds.empty(); kinds.pop_back()) {
+    std::swap(kinds[random.below(kinds.size())], kinds.back());
+    const char* const target = random.chance(1, 2) ? "meta" : "leader";
+    plan.push_back({.at = kQuietSeconds,
+                    .length = options.seconds,
+                    .kind = kinds.back(),
+                    .target = kinds.back()->choice == FaultKind::Choice::kAll ? "all" : target});
+    plan.back().at += static_cast<double>(plan.size() - 1) * (options.seconds + kQuietSeconds);
+  }
   return plan;
 }
 

@@ -23,8 +23,9 @@ struct PlannedFault {
   double at = 0;      // seconds since the faults begin
   double length = 0;  // seconds until it ends
   const FaultKind* kind = nullptr;
-  // The nodes to affect: "leader" (the node that leads the most Raft groups at that time), "all",
-  // or node numbers from 1, joined by '+': "2", "1+3".
+  // The nodes to affect: "leader" (the node that leads the most Raft groups at that time), "meta"
+  // (the leader of group 0), "all", or node numbers from 1, joined by '+': "2", "1+3". If a link
+  // has only one node, its other end is the next node.
   std::string target;
 };
 
@@ -38,6 +39,9 @@ struct PlanOptions {
 // Generates random faults of the given kinds, ordered by time; all end within `options.seconds`.
 // The same options give the same plan.
 [[nodiscard]] std::vector<PlannedFault> draw_plan(const PlanOptions& options);
+
+// Plans each of the kinds once, in a random order, for `options.seconds` each.
+[[nodiscard]] std::vector<PlannedFault> draw_steady_plan(const PlanOptions& options);
 
 // Parses a script for a cluster of `nodes` nodes. kInvalidArgument names the invalid line.
 [[nodiscard]] Result<std::vector<PlannedFault>> parse_script(std::string_view text,

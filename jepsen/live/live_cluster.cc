@@ -32,7 +32,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr std::uint16_t kPort = 7400;
 constexpr milliseconds kStartTimeout{60000};
 constexpr milliseconds kStartPause{500};
 constexpr milliseconds kStopTimeout{20000};
@@ -82,7 +81,7 @@ LiveCluster::NodeSlot LiveCluster::make_slot(std::uint32_t number) {
   if (network_) {
     options.under = Network::inside(number);
     options.host = Network::address(number);
-    options.port = kPort;
+    options.port = Network::kNodePort;
   }
   options.under.insert(
       options.under.end(),
@@ -105,6 +104,8 @@ std::vector<std::string> LiveCluster::flags(std::optional<std::uint32_t> join) c
     flags.insert(flags.end(), {"--backup-url", backup_directory(), "--backup-interval", "5s",
                                "--backup-retention", "1m"});
   }
+  if (options_.steady)
+    flags.insert(flags.end(), {"--access-max-staleness=10s", "--shutdown-delay=3s"});
   // Ignored by a node that has its data.
   if (join) flags.insert(flags.end(), {"--join", slots_.at(*join - 1).node->endpoint()});
   return flags;

@@ -40,6 +40,8 @@ class LiveCluster {
     bool disk_limit = false;
     // The nodes back up to backup_directory() every 5 seconds.
     bool backups = false;
+    // The nodes drain before they stop, and their lease on the users is shorter than a fault.
+    bool steady = false;
   };
   static constexpr std::uint64_t kDiskLimitBytes = std::uint64_t{64} << 20;
 

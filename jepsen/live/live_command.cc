@@ -41,6 +41,7 @@ struct Words {
   std::optional<std::uint64_t> seed;
   std::string script;
   std::string report = "report.html";
+  bool steady = false;
   bool keep = false;
 };
 
@@ -49,17 +50,18 @@ int refuse(const std::string& why) {
   return kUsage;
 }
 
-bool wanted(const FaultKind& kind, const std::vector<std::string>& names) {
-  if (names.empty()) return kind.needs != FaultKind::Needs::kRequest;
-  return std::ranges::find(names, kind.name) != names.end();
+bool wanted(const FaultKind& kind, const Words& words) {
+  if (!words.faults.empty()) return std::ranges::count(words.faults, kind.name) > 0;
+  return words.steady ? kind.steady != FaultKind::Steady::kNo
+                      : kind.needs != FaultKind::Needs::kRequest;
 }
 
 std::vector<PlannedFault> draw_plan(const Words& words, double seconds, std::uint64_t seed) {
   PlanOptions options{.seed = seed, .nodes = words.nodes, .seconds = seconds};
   for (const FaultKind& kind : fault_kinds()) {
-    if (wanted(kind, words.faults)) options.kinds.push_back(&kind);
+    if (wanted(kind, words)) options.kinds.push_back(&kind);
   }
-  return draw_plan(options);
+  return words.steady ? draw_steady_plan(options) : draw_plan(options);
 }
 
 // Removes what this machine does not allow, and prints it.
@@ -87,6 +89,19 @@ std::vector<const FeatureKind*> chosen_features(const std::vector<std::string>& 
   return chosen;
 }
 
+int run_supported(LiveOptions options, const Sandbox& sandbox) {
+  if (options.steady && (options.nodes < 3 || sandbox.kind == Sandbox::Kind::kPlain))
+    return refuse("--steady needs at least three nodes, and the permission to create namespaces");
+  for (const PlannedFault& fault : options.plan) {
+    if (!options.steady || fault.kind->steady != FaultKind::Steady::kNo) continue;
+    return refuse(fmt::format("--steady does not support the fault '{}'; see 'jepsen live --help'",
+                              fault.kind->name));
+  }
+  fmt::print("seed {}\n", options.seed);
+  remove_unsupported(options.plan, sandbox, options.nodes);
+  return live_run(options, sandbox);
+}
+
 int run(const Words& words, std::string command) {
   for (const std::string& name : words.faults) {
     if (find_fault(name) == nullptr) {
@@ -108,6 +123,7 @@ int run(const Words& words, std::string command) {
                       .seed = seed,
                       .nodes = words.nodes,
                       .seconds = seconds,
+                      .steady = words.steady,
                       .features = chosen_features(words.features),
                       .evidence = std::filesystem::absolute(fmt::format("jepsen-live-{}", seed)),
                       .keep = words.keep};
@@ -122,18 +138,15 @@ int run(const Words& words, std::string command) {
       options.seconds = std::max(options.seconds, fault.at + fault.length);
     }
   }
-  return run_in_sandbox([&](const Sandbox& sandbox) {
-    fmt::print("seed {}\n", seed);
-    remove_unsupported(options.plan, sandbox, words.nodes);
-    return live_run(options, sandbox);
-  });
+  return run_in_sandbox([&](const Sandbox& sandbox) { return run_supported(options, sandbox); });
 }
 
 // The kinds of faults, the features and some examples.
 std::string footer() {
-  std::string text = "\nFaults:\n";
+  std::string text = "\nFaults (* also with --steady):\n";
   for (const FaultKind& kind : fault_kinds()) {
-    text += fmt::format("  {:<16} nodes are {}\n", kind.name, kind.begins);
+    text += fmt::format("{} {:<16} nodes are {}\n",
+                        kind.steady == FaultKind::Steady::kNo ? ' ' : '*', kind.name, kind.begins);
   }
   text += "\nFeatures:\n";
   for (const FeatureKind& kind : feature_kinds()) {
@@ -145,6 +158,7 @@ Examples:
   jepsen live --nodes 5 --time 2h --report night.html
   jepsen live --faults kill,partition --time 5m
   jepsen live --features all --time 1h       # also users, Kafka clients, backups and more
+  jepsen live --steady --time 30s            # the longest pause during each fault
   jepsen live --seed 7 --keep                # repeat a run and keep the nodes' data
   jepsen live --script faults                # one fault per line: '12.5 kill leader for 4'
 
@@ -153,8 +167,8 @@ separate namespaces and exits with this program. When run as root, each node als
 If the run fails, the nodes' logs and data, the fault script and the history are saved in the
 directory jepsen-live-SEED.
 Exit status: 0 clean, 1 setup failed, 2 usage, 3 a guarantee was violated, 4 the cluster did not
-recover or a feature did no work, 5 a node exited unexpectedly, 7 the report could not be written,
-130 interrupted.
+recover, a feature did no work or a check of --steady failed, 5 a node exited unexpectedly, 7 the
+report could not be written, 130 interrupted.
 )";
   return text;
 }
@@ -179,6 +193,8 @@ std::function<int()> add_live_command(CLI::App& app, const std::string& command)
   live->add_option("--features", words->features, "Also use and check these features, or 'all'")
       ->delimiter(',')
       ->option_text("NAME,...");
+  live->add_flag("--steady", words->steady,
+                 "Inject one fault at a time, each for --time, and check availability meanwhile");
   live->add_option("--seed", words->seed, "Seed for the fault schedule")->option_text("N");
   live->add_option("--script", words->script, "Inject the faults that are listed in this file")
       ->option_text("FILE");

@@ -110,6 +110,11 @@ std::uint32_t Observer::busiest() const {
   return most == led.end() ? 1 : most->first;
 }
 
+std::uint32_t Observer::meta_leader() const {
+  const MutexLock lock(mutex_);
+  return now_.contains(kMetaGroup) ? now_.at(kMetaGroup).span.node : 1;
+}
+
 std::vector<LeaderSpan> Observer::leaders() const {
   const MutexLock lock(mutex_);
   std::vector<LeaderSpan> all = past_;
@@ -135,13 +140,17 @@ void print_progress(double seconds, std::string_view what) {
   std::fflush(stdout);
 }
 
-Nodes LiveNemesis::resolve(const std::string& target) const {
-  if (target == "leader") return {observer_.busiest()};
+Nodes LiveNemesis::resolve(const PlannedFault& fault) const {
+  const std::string& target = fault.target;
   Nodes nodes;
+  if (target == "leader") nodes = {observer_.busiest()};
+  if (target == "meta") nodes = {observer_.meta_leader()};
   for (std::uint32_t node = 1; node <= cluster_.size(); ++node) {
     const std::string listed = "+" + target + "+";
     if (target == "all" || listed.contains(fmt::format("+{}+", node))) nodes.insert(node);
   }
+  if (fault.kind->choice == FaultKind::Choice::kPair && nodes.size() == 1)
+    nodes.insert(*nodes.begin() % cluster_.size() + 1);
   return nodes;
 }
 
@@ -158,21 +167,36 @@ bool LiveNemesis::wait_until(double time) {
   return node_failed_.wait_for(milliseconds(static_cast<std::int64_t>(left * 1000)));
 }
 
-void LiveNemesis::run_track(const std::vector<PlannedFault>& track, double begun) {
+void LiveNemesis::flap(FaultContext& fault_context, const FaultKind& kind, const Nodes& nodes,
+                       double until) {
+  constexpr double kDown = 3;
+  constexpr double kUp = 5;
+  while (recorder_.seconds() + kDown + kUp < until && wait_until(recorder_.seconds() + kDown)) {
+    kind.end(fault_context, nodes);
+    wait_until(recorder_.seconds() + kUp);
+    kind.begin(fault_context, nodes);
+  }
+}
+
+void LiveNemesis::run_track(const std::vector<PlannedFault>& track, double begun,
+                            const Judge& judge) {
   Random random(seed_, track.front().kind->name);
   FaultContext fault_context{
       .live_cluster = cluster_, .corruption = corruption_, .random = random, .recorder = recorder_};
   for (const PlannedFault& fault : track) {
     if (!wait_until(begun + fault.at)) return;
     const double from = recorder_.seconds();
-    const Nodes nodes = fault.kind->begin(fault_context, resolve(fault.target));
+    const Nodes nodes = fault.kind->begin(fault_context, resolve(fault));
     if (nodes.empty()) {
       print_progress(recorder_.seconds(),
                      fmt::format("{} skipped: not allowed in the current state", fault.kind->name));
     } else {
       report_event(recorder_, nodes, fault.kind->begins);
     }
-    wait_until(begun + fault.at + fault.length);
+    const double until = begun + fault.at + fault.length;
+    if (fault.kind->flaps) flap(fault_context, *fault.kind, nodes, until);
+    wait_until(until);
+    if (judge) judge(*fault.kind, nodes, from);
     fault.kind->end(fault_context, nodes);
     // Only this track controls the processes. The run has failed, and more faults would only bury
     // the evidence.
@@ -193,11 +217,20 @@ void LiveNemesis::inject(const std::vector<PlannedFault>& plan, double seconds) 
   std::vector<std::thread> threads;
   threads.reserve(tracks.size());
   for (const auto& [kind, track] : tracks) {
-    threads.emplace_back([this, &track, begun] { run_track(track, begun); });
+    threads.emplace_back([this, &track, begun] { run_track(track, begun, {}); });
   }
   for (std::thread& thread : threads) thread.join();
   wait_until(begun + seconds);
   cluster_.start();
+}
+
+void LiveNemesis::inject_in_sequence(const std::vector<PlannedFault>& plan, const Judge& judge) {
+  double planned_end = 0;
+  for (const PlannedFault& fault : plan) {
+    run_track({fault}, recorder_.seconds() - std::min(planned_end, fault.at), judge);
+    planned_end = fault.at + fault.length;
+    cluster_.start();
+  }
 }
 
 }  // namespace lignum::jepsen::live

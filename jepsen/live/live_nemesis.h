@@ -4,6 +4,7 @@
 // processes, and the observer that tracks which node leads each Raft group meanwhile.
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -38,6 +39,7 @@ class Observer {
 
   // The node, from 1, that leads the most groups.
   [[nodiscard]] std::uint32_t busiest() const EXCLUDES(mutex_);
+  [[nodiscard]] std::uint32_t meta_leader() const EXCLUDES(mutex_);
   // Returns the periods during which each node led each group, for the report.
   [[nodiscard]] std::vector<LeaderSpan> leaders() const EXCLUDES(mutex_);
   // Periods of at least one second in which no process on this machine ran, as in a paused virtual
@@ -83,14 +85,19 @@ class LiveNemesis {
   // Returns after `seconds`, when all faults have ended and all nodes run. Returns earlier if a
   // node has crashed or failed to start.
   void inject(const std::vector<PlannedFault>& plan, double seconds);
+  // Like inject(), but a fault that ends late postpones the others, so that none overlap. `judge`
+  // is called just before each is healed, with the second of the run at which it began.
+  using Judge = std::function<void(const FaultKind& kind, const Nodes& nodes, double from)>;
+  void inject_in_sequence(const std::vector<PlannedFault>& plan, const Judge& judge);
   // Returns the faults that were injected, with their times, for the report.
   [[nodiscard]] const std::vector<FaultInterval>& faults() const { return faults_; }
 
  private:
   // Waits until `time` seconds into the run. Returns false as soon as a node has failed.
   bool wait_until(double time);
-  void run_track(const std::vector<PlannedFault>& track, double begun);
-  [[nodiscard]] Nodes resolve(const std::string& target) const;
+  void run_track(const std::vector<PlannedFault>& track, double begun, const Judge& judge);
+  void flap(FaultContext& fault_context, const FaultKind& kind, const Nodes& nodes, double until);
+  [[nodiscard]] Nodes resolve(const PlannedFault& fault) const;
   void note(const PlannedFault& fault, const Nodes& nodes, double from) EXCLUDES(mutex_);
 
   LiveCluster& cluster_;

@@ -8,15 +8,21 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
 
+#include "jepsen/check/availability_checker.h"
 #include "jepsen/check/history.h"
 #include "jepsen/check/history_text.h"
 #include "jepsen/check/linearizability_checker.h"
 #include "jepsen/check/violation.h"
+#include "jepsen/live/availability_probes.h"
+#include "jepsen/live/fault.h"
 #include "jepsen/live/fault_plan.h"
 #include "jepsen/live/features/feature.h"
 #include "jepsen/live/final_reads.h"
@@ -103,10 +109,11 @@ class Run {
       : options_(options),
         sandbox_(sandbox),
         cluster_(sandbox, {.nodes = options.nodes,
-                           .secure = uses(options, "users"),
+                           .secure = options.steady || uses(options, "users"),
                            .webhooks = uses(options, "alerts"),
                            .disk_limit = uses(options, "disk-limit"),
-                           .backups = uses(options, "tier")}) {}
+                           .backups = uses(options, "tier"),
+                           .steady = options.steady}) {}
 
   int run() {
     cluster_.begin();
@@ -126,7 +133,10 @@ class Run {
     Workload workload(work, recorder_);
     workload.start();
     features.start();
-    int code = break_cluster(work);
+    const auto probes =
+        options_.steady ? std::make_unique<AvailabilityProbes>(cluster_, admin, recorder_, workload)
+                        : nullptr;
+    int code = break_cluster(work, probes.get());
     if (code != 0) save_state(cluster_, options_.evidence);
     // A late recovery fails the run, but a lost record would be the more important finding.
     const bool late = code != 0 && probe_shards(work, recorder_, kLateRecovery);
@@ -139,7 +149,7 @@ class Run {
       code = conclude(kNotRecovered,
                       "appends resumed more than 10 s after the last fault; " + timeline_.verdict);
     }
-    timeline_.features = features.summaries();
+    std::ranges::move(features.summaries(), std::back_inserter(timeline_.features));
     if (code != 0 || options_.keep) {
       save_run(cluster_, options_.plan, recorder_.history(), options_.evidence);
       features.save(options_.evidence);
@@ -151,12 +161,21 @@ class Run {
  private:
   void print_result(const std::string& what) const { print_progress(recorder_.seconds(), what); }
 
-  // Returns 0 if every shard takes appends again after the last fault.
-  int break_cluster(const Workload::Options& work) {
+  // Returns 0 if every shard takes appends again after the last fault. `probes` may be null.
+  int break_cluster(const Workload::Options& work, AvailabilityProbes* probes) {
     const Observer observer(cluster_, recorder_);
     print_result(fmt::format("{} nodes serve; the faults begin", cluster_.size()));
     LiveNemesis nemesis(cluster_, recorder_, observer, options_.seed);
-    nemesis.inject(options_.plan, options_.seconds);
+    const auto judge = [&](const FaultKind& kind, const Nodes& nodes, double from) {
+      const AvailabilityReport judged = probes->judge(kind, nodes, from, observer.leaders());
+      timeline_.features.push_back({.name = std::string(kind.name), .counts = judged.summary});
+      outages_.insert(outages_.end(), judged.violations.begin(), judged.violations.end());
+    };
+    if (probes != nullptr) {
+      nemesis.inject_in_sequence(options_.plan, judge);
+    } else {
+      nemesis.inject(options_.plan, options_.seconds);
+    }
     timeline_.healed_at = recorder_.seconds();
     bool recovered = probe_shards(work, recorder_, kRecovery);
     const auto stalls = observer.stalls();
@@ -200,6 +219,8 @@ class Run {
     if (broken) return conclude(kBroken, "a guarantee was broken");
     if (!cluster_.node_errors().empty())
       return conclude(kCrashed, "a node failed; no record is lost");
+    if (!outages_.empty())
+      return conclude(kNotRecovered, "a fault was not handled in time; no record is lost");
     if (!not_working.empty()) return conclude(kNotRecovered, "a feature does not work");
     return conclude(
         0, fmt::format("no record is lost, duplicated, changed or out of order; {} checked",
@@ -209,6 +230,7 @@ class Run {
   int conclude(int code, const std::string& verdict) {
     timeline_.verdict = verdict;
     timeline_.clean = code == 0;
+    std::ranges::move(std::exchange(outages_, {}), std::back_inserter(timeline_.violations));
     for (const std::string& error : cluster_.node_errors()) timeline_.violations.push_back(error);
     for (const std::string& violation : timeline_.violations) fmt::print("{}\n", violation);
     return code;
@@ -236,6 +258,8 @@ class Run {
   Recorder recorder_;
   LiveCluster cluster_;
   Timeline timeline_;
+  // What the availability probes have found.
+  std::vector<std::string> outages_;
 };
 
 }  // namespace

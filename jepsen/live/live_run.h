@@ -23,6 +23,8 @@ struct LiveOptions {
   // The length of the phase in which faults are injected.
   double seconds = 60;
   std::vector<PlannedFault> plan;
+  // The faults are injected one at a time, and availability is judged during each.
+  bool steady = false;
   // In the order of feature_kinds().
   std::vector<const FeatureKind*> features;
   // The directory that receives the nodes' logs and data and the history, if the run fails or

@@ -46,7 +46,8 @@ struct Pause {
   double to = 0;
 };
 
-// The work of one feature (features/feature.h), such as "backups" and "12 complete, 3 failed".
+// The work of one feature (features/feature.h), such as "backups" and "12 complete, 3 failed",
+// or the availability during one steady fault.
 struct FeatureSummary {
   std::string name;
   std::string counts;

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <thread>
 #include <utility>
@@ -174,20 +175,23 @@ Workload::Workload(Options options, Recorder& recorder)
 
 void Workload::start() {
   Random random(options_.seed, "clients");
-  const auto add = [&](auto client, auto work) {
-    threads_.emplace_back(
-        [this, client = std::move(client), work]() mutable { (client.*work)(stop_); });
+  const auto run = [this](auto client, auto work) {
+    add(std::bind_front(work, std::move(client)));
   };
   for (int i = 0; i < kWriters; ++i) {
-    add(Writer(options_, recorder_, random.next()), &Writer::append_until);
+    run(Writer(options_, recorder_, random.next()), &Writer::append_until);
   }
-  add(Writer(options_, recorder_, random.next()), &Writer::append_expecting_until);
-  threads_.emplace_back([this] { Pipe(options_, recorder_).write_until(stop_); });
-  add(Reader(options_, recorder_, random.next()), &Reader::read_until);
+  run(Writer(options_, recorder_, random.next()), &Writer::append_expecting_until);
+  add([this](StopSignal& stop) { Pipe(options_, recorder_).write_until(stop); });
+  run(Reader(options_, recorder_, random.next()), &Reader::read_until);
   const std::uint32_t serious = level_range_mask(Level::kWarn, Level::kFatal4);
   for (const std::uint32_t levels : {kAllLabels, serious}) {
-    add(Follower(options_, recorder_, random.next(), levels), &Follower::follow_until);
+    run(Follower(options_, recorder_, random.next(), levels), &Follower::follow_until);
   }
+}
+
+void Workload::add(std::move_only_function<void(StopSignal&)> client) {
+  threads_.emplace_back(std::move(client), std::ref(stop_));
 }
 
 void Workload::stop() {

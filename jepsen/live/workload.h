@@ -5,6 +5,7 @@
 // which are checked against the logs at the end of the run.
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
@@ -32,7 +33,7 @@ struct AuditedStream {
 // at a steady rate of a few hundred records per second. Each client has its own thread and reports
 // to the recorder.
 //
-// start(), stop() and the destructor must be called on one thread.
+// start(), add(), stop() and the destructor must be called on one thread.
 class Workload {
  public:
   struct Options {
@@ -53,6 +54,8 @@ class Workload {
   ~Workload();
 
   void start();
+  // Runs a further client on its own thread. It must return soon after the signal.
+  void add(std::move_only_function<void(StopSignal&)> client);
   // Stops issuing operations and waits until every append has an outcome.
   void stop();
 

@@ -78,6 +78,19 @@ TEST_F(Live, FeaturesWorkDuringFaults) {
   EXPECT_EQ(run.output().contains("\nkafka: "), has_kcat);
 }
 
+TEST_F(Live, ClientsSucceedWhileALinkIsBroken) {
+  const TemporaryDirectory directory;
+  Process run(live(directory, {"--steady", "--script", script("steady"), "--seed", "1"}));
+  run.exchange({}, kRunPatience);
+  const auto ending = run.wait();
+  ASSERT_TRUE(ending) << run.output();
+  const std::string errors = read_file(directory.path() / "errors");
+  if (errors.contains("--steady needs")) GTEST_SKIP() << "needs namespaces";
+  if (run.output().contains("this machine stalled")) GTEST_SKIP() << run.output();
+  EXPECT_EQ(ending->exit_code, 0) << run.output() << errors;
+  EXPECT_THAT(run.output(), HasSubstr("\nlink: longest pause "));
+}
+
 TEST_F(Live, DetectsLostRecords) {
   // Occasionally the nodes detect the corruption. They then repair it from the third node, or halt
   // their groups, which ends the run with code 4 before the check. Neither tests the checker.

@@ -1,7 +1,7 @@
 lignum_test(log_check_tests
   SOURCES check/agreement_check_test.cc check/history_builder.cc check/history_text_test.cc
     check/linearizability_checker_test.cc check/reader_check_test.cc check/log_check_random_test.cc
-    check/history_mutations.cc
+    check/history_mutations.cc check/availability_checker_test.cc
   LIBRARIES lignum_check
   LABELS "unit;stress")
 lignum_test(model_checker_tests

@@ -21,6 +21,7 @@ set_tests_properties(
   HttpAccessTest.RevokingPermissionOrKeyEndsTail JepsenCli.FailsWhenStdoutIsNotWritable
   Journal.DeliversExactlyOnceAcrossKills Live.ClusterSurvivesEachKindOfFault Live.DetectsLostRecords
   Live.FeaturesWorkDuringFaults Live.InterruptedRunLeavesNoProcesses
+  Live.ClientsSucceedWhileALinkIsBroken
   ManyNodes.AgentResumesAfterClusterGrows ManyNodes.UnresponsiveNodeDoesNotStallClients
   Memory.SurvivesOverloadInSmallContainer RequestMemory.ReadsAreCharged
   SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
@@ -49,6 +50,7 @@ set_tests_properties(
 set_tests_properties(
   Disaster.RestoresLastBackupAndClientsContinue Failover.KilledLeadersLoseNothing
   Live.ClusterSurvivesEachKindOfFault Live.FeaturesWorkDuringFaults
+  Live.ClientsSucceedWhileALinkIsBroken
   Memory.SurvivesOverloadInSmallContainer SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
   backup_s3 compaction demo disk_limit_load follow_namespaces http_console http_console_features
   http_memory http_page http_reference http_search_limits peers scale search_progress upgrade
