@@ -39,6 +39,7 @@ lignum_library(lignum_simulator
     sim/checker/owner_checker.cc sim/kafka/classic_member.cc sim/kafka/group_member.cc
     sim/kafka/kafka_client.cc sim/kafka/kafka_fetcher.cc sim/kafka/kafka_plan.cc
     sim/kafka/kafka_producer.cc sim/kafka/kafka_workload.cc sim/kafka/incremental_member.cc
+    sim/nemesis/fitness_nemesis.cc sim/nemesis/steady_fault_scenario.cc
   PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer
     lignum_kafka lignum_client lignum_routing lignum_formats fmt::fmt)
 

@@ -115,6 +115,7 @@ class SeedRunner {
       send_line(pipe, fmt::format("{}{}", kBegin, seeds_[next]));
       RunPlan plan = draw_plan(seeds_[next], options_.tier);
       plan.only_lifecycle = options_.only_lifecycle;
+      plan.only_steady_faults = options_.only_steady_faults;
       send_line(pipe, report_line(run_plan(plan, nullptr)));
     }
   }

@@ -37,8 +37,9 @@ struct SeedRunnerOptions {
   const std::atomic<bool>* interrupted = nullptr;
   // Do not print failing seeds.
   bool quiet = false;
-  // See RunPlan::only_lifecycle.
+  // See RunPlan::only_lifecycle and only_steady_faults.
   bool only_lifecycle = false;
+  bool only_steady_faults = false;
   // See draw_plan().
   bool tier = false;
 };

@@ -56,6 +56,7 @@ struct SimOptions {
   bool trace = false;
   bool shrink = false;
   bool lifecycle = false;
+  bool steady = false;
   bool tier = false;
   std::string mutant;
   bool mutants = false;
@@ -141,6 +142,7 @@ int run_sim(const SimOptions& options) {
   if (options.seed) {
     RunPlan plan = draw_plan(*options.seed, options.tier);
     plan.only_lifecycle = options.lifecycle;
+    plan.only_steady_faults = options.steady;
     return run_and_print(plan, {.trace = options.trace, .shrink = options.shrink});
   }
   std::vector<std::uint64_t> seeds;
@@ -166,10 +168,19 @@ int run_sim(const SimOptions& options) {
                                    .mutant = *mutant,
                                    .interrupted = &interrupted,
                                    .only_lifecycle = options.lifecycle,
+                                   .only_steady_faults = options.steady,
                                    .tier = options.tier};
   if (!options.mutants) return run_many(seeds, runner_options);
   runner_options.seconds_max = options.mutant_seconds;
   return kill_mutants(seeds, runner_options);
+}
+
+void add_scenario_flags(CLI::App& sim, SimOptions& options) {
+  sim.add_flag("--lifecycle", options.lifecycle, "Run only the scenario with small disks");
+  sim.add_flag("--tier", options.tier, "Offload records to an object store, whatever the seed");
+  sim.add_flag("--steady", options.steady,
+               "Run only the scenario that checks availability during faults")
+      ->excludes("--lifecycle", "--tier");
 }
 
 void add_scope(CLI::App& explore, Scope& scope) {
@@ -232,8 +243,7 @@ int run_jepsen(int argc, char** argv) {
       ->needs(seed);
   sim->add_flag("--shrink", options.shrink, "Reduce a failing run to a minimal set of faults")
       ->needs(seed);
-  sim->add_flag("--lifecycle", options.lifecycle, "Run only the scenario with small disks");
-  sim->add_flag("--tier", options.tier, "Offload records to an object store, whatever the seed");
+  add_scenario_flags(*sim, options);
   CLI::Option* const mutant =
       sim->add_option("--mutant", options.mutant,
                       "Enable this deliberate bug (jepsen/mutants/mutant_list.h; preset mutants)");

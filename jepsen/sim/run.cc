@@ -27,9 +27,11 @@
 #include "jepsen/sim/nemesis/buggify_plan.h"
 #include "jepsen/sim/nemesis/clock_skew.h"
 #include "jepsen/sim/nemesis/data_directory_rollback.h"
+#include "jepsen/sim/nemesis/fitness_nemesis.h"
 #include "jepsen/sim/nemesis/lifecycle_scenario.h"
 #include "jepsen/sim/nemesis/membership_churn.h"
 #include "jepsen/sim/nemesis/sim_nemesis.h"
+#include "jepsen/sim/nemesis/steady_fault_scenario.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/workload/auth_workload.h"
 #include "jepsen/sim/workload/backup_workload.h"
@@ -72,12 +74,10 @@ void add_violation(const World& world, RunReport& report) {
 }
 
 // Runs in a separate world.
-template <class Scenario, class Settings>
-void run_scenario(const RunPlan& plan, const Settings& settings, std::FILE* trace_output,
-                  RunReport& report) {
+void run_scenario(const RunPlan& plan, const std::function<void(World&)>& play,
+                  std::FILE* trace_output, RunReport& report) {
   World world(plan.seed, trace_output);
-  Scenario scenario(world, settings);
-  scenario.play();
+  play(world);
   report.trace_hash = report.trace_hash * 31 + world.trace.hash();
   report.simulated += world.elapsed();
   report.steps += world.queue.steps();
@@ -106,6 +106,7 @@ class Run final : public NodeObserver {
     if (plan.faults.placement > Duration::zero()) checks_.expect_moves();
     faults_ = std::make_unique<SimNemesis>(world_, network_, all_nodes(), plan.faults);
     clocks_ = std::make_unique<ClockSkewNemesis>(world_, all_nodes(), plan.clock_skew);
+    verdicts_ = std::make_unique<FitnessNemesis>(world_, all_nodes());
     promotions_ = std::make_unique<LeaderPromoter>(world_, all_nodes());
     auth_workload_ = std::make_unique<AuthWorkload>(world_, all_nodes(), *workload_);
     if (plan.workload.compacts) {
@@ -231,6 +232,7 @@ class Run final : public NodeObserver {
     for (const auto& node : nodes_) node->set_pace(plan_.faults.pace);
     faults_->begin();
     clocks_->begin();
+    verdicts_->begin(plan_.faults.verdicts);
     promotions_->begin();
     // Permissions are guaranteed only as long as the metadata group survives.
     if (!plan_.faults.beyond) auth_workload_->begin();
@@ -260,6 +262,7 @@ class Run final : public NodeObserver {
     stop_load();
     buggify_plan_.end();
     clocks_->end();
+    verdicts_->end();
     promotions_->end();
     auth_workload_->end();
     if (tier_) tier_->end();
@@ -628,6 +631,7 @@ class Run final : public NodeObserver {
   std::unique_ptr<Workload> workload_;
   std::unique_ptr<SimNemesis> faults_;
   std::unique_ptr<ClockSkewNemesis> clocks_;
+  std::unique_ptr<FitnessNemesis> verdicts_;
   std::unique_ptr<LeaderPromoter> promotions_;
   std::unique_ptr<AuthWorkload> auth_workload_;
   std::unique_ptr<ShardMoveWorkload> moves_;
@@ -640,21 +644,23 @@ class Run final : public NodeObserver {
 }  // namespace
 
 RunReport run_plan(const RunPlan& plan, std::FILE* trace_output) {
-  if (plan.only_lifecycle) {
-    RunReport report{.seed = plan.seed};
-    run_scenario<LifecycleScenario>(plan, plan.tier, trace_output, report);
+  RunReport report{.seed = plan.seed};
+  const auto then = [&](bool wanted, const std::function<void(World&)>& play) {
+    if (wanted && report.verdict == Verdict::kClean) run_scenario(plan, play, trace_output, report);
+  };
+  if (plan.only_steady_faults) {
+    then(true, play_steady_faults);
     return report;
   }
-  RunReport report = Run(plan, trace_output).execute();
-  if (plan.rolls_back && report.verdict == Verdict::kClean) {
-    run_scenario<DataDirectoryRollback>(plan, plan.node, trace_output, report);
+  if (!plan.only_lifecycle) {
+    report = Run(plan, trace_output).execute();
+    then(plan.rolls_back, [&](World& world) { DataDirectoryRollback(world, plan.node).play(); });
+    then(plan.bootstraps, [&](World& world) { BootstrapScenario(world, plan.node).play(); });
+    then(plan.steady_faults, play_steady_faults);
   }
-  if (plan.bootstraps && report.verdict == Verdict::kClean) {
-    run_scenario<BootstrapScenario>(plan, plan.node, trace_output, report);
-  }
-  if (plan.lifecycle && report.verdict == Verdict::kClean) {
-    run_scenario<LifecycleScenario>(plan, plan.tier, trace_output, report);
-  }
+  then(plan.lifecycle || plan.only_lifecycle, [&](World& world) {
+    LifecycleScenario(world, {.tier = plan.tier, .gossips = plan.node.gossips}).play();
+  });
   return report;
 }
 

@@ -41,6 +41,8 @@ namespace lignum::jepsen {
 
 namespace {
 
+// The corpus and the mutants rely on the runs of the lower seeds. `./dev soak` begins here.
+constexpr std::uint64_t kFirstSoakSeed = 10'000'000'000'000;
 constexpr std::uint32_t kSmallBurstMax = 8;
 constexpr std::size_t kSmallestSegmentBytes = std::size_t{68} << 10;
 
@@ -436,10 +438,8 @@ void draw_feature_level(std::uint64_t seed, RunPlan& plan) {
 }
 
 void draw_tier(std::uint64_t seed, bool forced, RunPlan& plan) {
-  // The corpus and the mutants rely on the runs of the lower seeds. `./dev soak` begins here.
-  constexpr std::uint64_t kFirstSeed = 10'000'000'000'000;
   Random random(seed, "has tier");
-  plan.tier = (random.chance(1, 5) && seed >= kFirstSeed) || forced;
+  plan.tier = (random.chance(1, 5) && seed >= kFirstSoakSeed) || forced;
   // The checks of the tier assume that no committed entry is lost.
   if (!plan.tier || plan.faults.beyond) return;
   plan.backups = true;
@@ -460,6 +460,17 @@ void draw_tier(std::uint64_t seed, bool forced, RunPlan& plan) {
   plan.workload.pause_max = std::max(plan.workload.pause_max, 200 * kMillisecond);
   plan.upgrades = plan.workload.unreadable = false;
   plan.node.feature_level = kMaxFeatureLevel;
+}
+
+void draw_fitness(std::uint64_t seed, RunPlan& plan) {
+  // CI runs these seeds, and neither the corpus nor a mutant names one of them.
+  plan.node.gossips = seed >= kFirstSoakSeed || (seed >= 73 && seed <= 94);
+  if (!plan.node.gossips) return;
+  Random random(seed, "fitness");
+  plan.steady_faults = random.chance(1, 4);
+  // Without faults, a Kafka producer may assume that leaders do not change.
+  if (plan.workload.kafka && plan.workload.kafka->fault_free) return;
+  plan.faults.verdicts = draw_mean(random, 200 * kMillisecond, 3 * kSecond);
 }
 
 }  // namespace
@@ -532,6 +543,7 @@ RunPlan draw_plan(std::uint64_t seed, bool tier) {
   draw_kafka(seed, plan);
   draw_feature_level(seed, plan);
   draw_tier(seed, tier, plan);
+  draw_fitness(seed, plan);
   return plan;
 }
 
@@ -540,14 +552,14 @@ std::string RunPlan::describe() const {
       "seed {}: {} node{}, ticks of {} ms, window {} x {} bytes, {}+1 groups, segments {}..{} KiB, "
       "{} users, {} streams x {} shards, {} producers remembered, "
       "pauses up to {} ms, bursts of {}, {} in flight, batches of {} bytes, values of {} bytes, {} "
-      "s of faults, feature level {}{}{}",
+      "s of faults, feature level {}{}{}{}",
       seed, nodes, nodes == 1 ? "" : "s", node.tick / kMillisecond, node.raft.inflight_messages_max,
       node.raft.append_bytes_max, node.data_groups, node.segments.segment_bytes_min >> 10,
       node.segments.segment_bytes_max >> 10, workload.users, workload.streams, workload.shards,
       node.producer_sessions_max, workload.pause_max / kMillisecond, workload.burst_max,
       workload.in_flight_max, workload.producer.batch_bytes, workload.value_bytes_max,
       fault_duration / kSecond, node.feature_level.value(), workload.kafka ? ", Kafka clients" : "",
-      tier ? ", tier" : "");
+      tier ? ", tier" : "", node.gossips ? ", gossip" : "");
 }
 
 }  // namespace lignum::jepsen

@@ -56,6 +56,10 @@ struct RunPlan {
   bool lifecycle = false;
   // Nothing but that scenario runs, whatever the rest of the plan says.
   bool only_lifecycle = false;
+  // Afterwards, a separate cluster must stay available during faults (steady_fault_scenario.h).
+  bool steady_faults = false;
+  // Likewise, nothing but this scenario runs.
+  bool only_steady_faults = false;
 
   // Describes the plan in one line.
   [[nodiscard]] std::string describe() const;

@@ -149,6 +149,8 @@ class Shrinker {
 
   void remove_workloads() {
     RunPlan plan = best_.plan;
+    if (std::exchange(plan.faults.verdicts, {}) > Duration::zero()) attempt(plan);
+    plan = best_.plan;
     plan.workload.tails = 0;
     attempt(plan);
     plan = best_.plan;

@@ -65,6 +65,10 @@ string(REPEAT " meets [^\n]*" 15 every_pair)
 set_tests_properties(Simulator.JobsMeet PROPERTIES LABELS "sim;slow" TIMEOUT 600
   PASS_REGULAR_EXPRESSION "20 seeds, 0 failed.*${every_pair}")
 
+# Any ten consecutive seeds inject every kind of fault.
+add_test(NAME Simulator.SteadyFaults COMMAND jepsen sim --steady --seeds 1..20)
+set_tests_properties(Simulator.SteadyFaults PROPERTIES LABELS sim TIMEOUT 600)
+
 # Sends SIGINT, after enough time to start, to a run that would take days.
 add_test(NAME Simulator.Interrupted
   COMMAND timeout --signal INT 3 $<TARGET_FILE:jepsen> sim --seeds 1..1000000 --jobs 2)

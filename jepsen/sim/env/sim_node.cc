@@ -296,7 +296,9 @@ void SimNode::boot() {
       server::ServiceContext{.router = life.host->router(),
                              .info = node_info(life.host->identity()),
                              .address_of = address_of,
-                             .access = {.reachable = true, .insecure = true},
+                             .access = {.reachable = true,
+                                        .insecure = !plan_.max_staleness,
+                                        .staleness_max = plan_.max_staleness},
                              .budgets = budgets});
   // A node whose cluster metadata needs repair talks to its peers before it serves clients.
   if (opened->repairing > 0) network_.join(number_, *this);
@@ -333,6 +335,13 @@ void SimNode::serve() {
   state_ = State::kServing;
   network_.join(number_, *this);
   world_.note(TraceKind::kServing, number_, boot_count_);
+  if (plan_.gossips) tick();
+}
+
+void SimNode::tick() {
+  if (life_->stopping) return;
+  life_->host->on_tick();
+  later(delay_until(clocks().monotonic + kSecond), [this] { tick(); });
 }
 
 void SimNode::later(Duration delay, EventQueue::Action action) {
@@ -465,6 +474,7 @@ void SimNode::stop() {
   if (state_ != State::kServing || paused_ || life_->stopping) return;
   life_->stopping = true;
   world_.note(TraceKind::kCrash, number_, 2, boot_count_);
+  if (plan_.gossips) life_->host->router().fitness().set_stopping();
   life_->server->drain();
   life_->host->stop([this] { stopped_ = true; });
   // The process does not wait forever.
@@ -506,6 +516,8 @@ void SimNode::send(net::PeerMessage message) {
     const Bytes bytes = payload.bytes();
     encoded.head.insert(encoded.head.end(), bytes.begin(), bytes.end());
   }
+  // A node that was added may never have learned its ID.
+  if (!hosts_->contains(message.to().node)) return;
   // Addressed to the node, whatever its current identity.
   const bool sent = network_.send_message(number_, hosts_->at(message.to().node),
                                           std::move(encoded.head), kind_of(message));

@@ -56,6 +56,9 @@ class SimServer;
 // The ID of a cluster whose first nodes are NodePlan::members.
 inline constexpr storage::ClusterId kSimulatedCluster{.bytes = {std::byte{7}}};
 
+// The name of a user, and also its key.
+inline constexpr const char* kSimulatedUser = "client";
+
 // The settings of a node. The limits are small, so that much happens in a short run.
 struct NodePlan {
   // The number of Raft groups that store records, in addition to the metadata group.
@@ -99,6 +102,12 @@ struct NodePlan {
   Duration consumer_session_timeout = 2 * kSecond;
   // The level at which the cluster is created.
   FeatureLevel feature_level = kMaxFeatureLevel;
+  // The node judges its fitness, gossips it and renews its lease every second, as logd does.
+  // Otherwise it regards all nodes as fit.
+  bool gossips = false;
+  // The setting access.max_staleness. If set, all native clients are logged in as kSimulatedUser,
+  // whom the scenario must add.
+  std::optional<Duration> max_staleness{};
 };
 
 class SimNode;
@@ -278,6 +287,7 @@ class SimNode final : public StreamHandler {
   void boot();
   void on_boot_failed(const Error& error);
   void serve();
+  void tick();
   // Runs an action of this life now, or when the node resumes.
   void run(EventQueue::Action action);
   // Called after every event on the node. Ends the life if the node has died.

@@ -16,6 +16,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/client_credentials.h"
 #include "net/wire/message_framing.h"
 #include "net/wire/protocol_detector.h"
 #include "net/wire/resource_budget.h"
@@ -27,6 +28,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/caller.h"
 #include "server/base/env.h"
 #include "server/group/router.h"
 #include "server/kafka/broker.h"
@@ -58,6 +60,14 @@ net::ServerSession::Options session_options(const SimServerOptions& options,
 
 // Three accounts, so that connections both share and compete.
 std::string peer_of(StreamNumber stream) { return std::to_string(stream % 3); }
+
+server::Caller caller_of(const NodePlan& plan, const std::string& address) {
+  if (!plan.max_staleness) return {.address = address};
+  return {.address = address,
+          .encrypted = true,
+          .login = std::make_shared<const net::Login>(
+              net::Login{.user = kSimulatedUser, .key = net::hash_key(kSimulatedUser)})};
+}
 
 server::kafka::Broker make_broker(SimNode& node, const server::ServiceContext& services) {
   return {.node = services,
@@ -190,7 +200,7 @@ void SimServer::handle(const net::RequestContext& context, wire::Request request
       services_,
       {.request = std::move(request),
        .payload = std::move(payload),
-       .caller = {.address = context.peer},
+       .caller = caller_of(node_.plan(), context.peer),
        .memory = context.memory},
       [&world = node_.world(),
        reply = std::move(reply)](server::ServiceReply service_reply) mutable {

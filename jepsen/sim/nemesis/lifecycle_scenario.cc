@@ -83,8 +83,9 @@ NodePlan draw_small_node(Random& random, bool overflows) {
   return plan;
 }
 
-NodePlan with_drawn_level(NodePlan plan, Random random, bool tier) {
-  if (!tier && random.chance(1, 3)) plan.feature_level = kFirstFeatureLevel;
+NodePlan with_options(NodePlan plan, Random random, LifecycleScenario::Options options) {
+  plan.gossips = options.gossips;
+  if (!options.tier && random.chance(1, 3)) plan.feature_level = kFirstFeatureLevel;
   return plan;
 }
 
@@ -94,19 +95,20 @@ std::string_view characters_of(Bytes bytes) {
 
 }  // namespace
 
-LifecycleScenario::LifecycleScenario(World& world, bool tier)
+LifecycleScenario::LifecycleScenario(World& world, Options options)
     : world_(world),
       random_(world.stream("lifecycle")),
       // The nodes, a reader for each of them, and the client.
       network_(world, 2 * kLifecycleNodes + 1),
-      plan_(with_drawn_level(draw_small_node(random_, overflows_), world.stream("lifecycle level"),
-                             tier)),
-      tier_(tier ? std::make_unique<TierWorkload>(world, nodes_, kLifecycleRecordBytes) : nullptr),
+      plan_(with_options(draw_small_node(random_, overflows_), world.stream("lifecycle level"),
+                         options)),
+      tier_(options.tier ? std::make_unique<TierWorkload>(world, nodes_, kLifecycleRecordBytes)
+                         : nullptr),
       client_(
           make_client(2 * kLifecycleNodes, {node_address(0), node_address(1), node_address(2)})),
       features_(random_.chance(1, 2) ? UINT64_MAX : random_.next()) {
   draw_streams();
-  if (tier) draw_tiered_streams();
+  if (options.tier) draw_tiered_streams();
 }
 
 std::vector<SimNode*> LifecycleScenario::make_nodes() {

@@ -57,9 +57,13 @@ namespace lignum::jepsen {
 // Backups then continue during the recovery, because only they can empty the disks.
 class LifecycleScenario final : public NodeObserver {
  public:
+  struct Options {
+    bool tier = false;
+    bool gossips = false;
+  };
   // The world must outlive this object, and must run no events after play(). The scenario draws its
   // own settings, because those of the main simulation can make replication arbitrarily slow.
-  LifecycleScenario(World& world, bool tier);
+  LifecycleScenario(World& world, Options options);
 
   // Runs the scenario to its end or to the first violation.
   void play();

@@ -98,6 +98,8 @@ struct FaultPlan {
   // node or a new group (placement_workload.h). Incompatible with `members`, `wipe`, `quorum` and
   // `corruption`.
   Duration placement{};
+  // Arbitrary fitness verdicts and cordons (FitnessNemesis).
+  Duration verdicts{};
   // The identity with which a node returns after `wipe`.
   SimNode::RejoinMode rejoin_mode = SimNode::RejoinMode::kAnotherMember;
   // A node's wall clock jumps, or its clocks begin to run fast or slow.

@@ -15,6 +15,7 @@
 #include "jepsen/sim/run_plan.h"
 #include "raft/base/buggify.h"
 #include "raft/base/time.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::jepsen {
 namespace {
@@ -165,6 +166,18 @@ TEST(Simulator, PermanentLossOfHalfTheVotersLosesNoData) {
       EXPECT_GT(report.counts.acked, 20U);
     }
   }
+}
+
+TEST(Simulator, ArbitraryVerdictsAndCordonsAreSafe) {
+  RunPlan plan = quiet_plan(7, 3);
+  plan.node.gossips = true;
+  plan.node.feature_level = kMaxFeatureLevel;
+  plan.fault_duration = 15 * kSecond;
+  plan.faults.verdicts = 300 * kMillisecond;
+  const RunReport report = run_plan(plan, nullptr);
+  EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
+  EXPECT_TRUE(report.faults.contains("verdict injected"));
+  EXPECT_TRUE(report.faults.contains("cordon changed"));
 }
 
 TEST(Simulator, EveryBuggifyPointFiresWithoutViolation) {
