@@ -124,6 +124,10 @@ std::optional<Mutant> mutant_of(const SimOptions& options) {
     fmt::print(stderr, "jepsen: this build has no mutants; build with the preset 'mutants'\n");
     return std::nullopt;
   }
+#ifdef LIGNUM_MUTANTS
+  // LIGNUM_MUTANT applies, so that a run of this program can be a directed test.
+  if (options.mutant.empty()) return selected_mutant();
+#endif
   if (options.mutant.empty()) return Mutant::kNone;
   const auto found = find_mutant(options.mutant);
   if (!found) {

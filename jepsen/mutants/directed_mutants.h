@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 63> kDirectedMutants = {{
+inline constexpr std::array<MutantDescription, 64> kDirectedMutants = {{
     {.mutant = Mutant::kVoteByDurableLog,
      .name = "vote-by-durable-log",
      .place = "raft/election.cc on_vote_request",
@@ -417,6 +417,11 @@ inline constexpr std::array<MutantDescription, 63> kDirectedMutants = {{
      .seed = 40,
      .test = "TierReadTest.MissingCorruptOrWrongBundleIsNeitherAGapNorAHalt",
      .tier = true},
+    {.mutant = Mutant::kUnfitLeaderStays,
+     .name = "unfit-leader-stays",
+     .place = "server/replica/leadership.cc step_aside",
+     .bug = "a leader does not hand over to a fitter voter",
+     .test = "Simulator.SteadyFaults"},
 }};
 
 }  // namespace lignum

@@ -196,6 +196,7 @@ enum class Mutant : std::uint8_t {
   kMissingObjectIsAGap,
   kCorruptObjectHalts,
   kTierReturnsErasedRecords,
+  kUnfitLeaderStays,
 };
 
 #ifdef LIGNUM_MUTANTS
