@@ -95,6 +95,7 @@ json::object limit_members(const StreamOptions& settings) {
   if (settings.local_retention)
     out["local_retention"] = age_limit_text(settings.local_retention->count());
   if (settings.evict_after) out["evict"] = eviction_policy_text(*settings.evict_after);
+  if (settings.divert_pushes) out["divert"] = divert_text(*settings.divert_pushes);
   return out;
 }
 
@@ -145,7 +146,8 @@ StreamChanges as_stream_changes(const StreamOptions& settings) {
           .evict_after = settings.evict_after,
           .shards = settings.shards,
           .config = settings.config,
-          .local_retention = settings.local_retention};
+          .local_retention = settings.local_retention,
+          .divert_pushes = settings.divert_pushes};
 }
 
 Result<ObjectsByName> fetch_streams(Session& session) {
@@ -604,6 +606,7 @@ json::object stream_members(const StreamDescription& stream) {
     settings.evict_after = stream.evict_after.value_or(kNeverEvict);
     settings.local_retention = stream.local_retention;
   }
+  if (stream.divert_pushes) settings.divert_pushes = true;
   json::object members = limit_members(settings);
   members["compact"] = compacted;
   json::object& config = members["config"].emplace_object();

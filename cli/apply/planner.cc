@@ -221,10 +221,12 @@ class Planner {
   // Requests the limits in which a stream differs from the policies of these files.
   void request_policy_limits(PlanStep& step, const json::object& stream) {
     if (stream.contains("compact")) return;
-    for (const char* member : {"retention", "retention_bytes", "local_retention", "evict"}) {
+    for (const char* member :
+         {"retention", "retention_bytes", "local_retention", "evict", "divert"}) {
       const auto* const policy = deciding_policy(result_["policies"], step.name, member);
-      // Only the local retention can be absent. The records then stay on the disks.
-      const json::value current = stream.contains(member) ? stream.at(member) : "forever";
+      // Only `divert` and the local retention can be absent.
+      const char* const absent = std::string_view(member) == "divert" ? "never" : "forever";
+      const json::value current = stream.contains(member) ? stream.at(member) : absent;
       if (policy == nullptr || !defined_.contains("policies/" + policy->first) ||
           current == policy->second.at(member)) {
         continue;

@@ -71,12 +71,13 @@ struct DocumentFlag {
 };
 
 // NOLINTBEGIN(modernize-use-designated-initializers): tables
-constexpr std::array<DocumentFlag, 5> kPolicyFlags = {{
+constexpr std::array<DocumentFlag, 6> kPolicyFlags = {{
     {"-s,--shards", "shard_count", false, "Number of shards"},
     {"--retention", "retention", false, "Keep records this long, or 'forever'"},
     {"--retention-bytes", "retention_bytes", false, "Keep at most this much, or 'unlimited'"},
     {"--local-retention", "local_retention", false, "Move older records to the backup location"},
     {"--evict", "evict", false, "When a disk limit may delete records: after:DURATION or never"},
+    {"--divert", "divert", false, "Whether pushes may avoid a dead shard: pushes or never"},
 }};
 constexpr std::array<DocumentFlag, 8> kSavedSearchFlags = {{
     {"--streams", "streams", true, "Names and patterns of streams, separated by commas"},
@@ -144,7 +145,7 @@ Result<json::object> find_document(Client& client, DocumentKind kind, const std:
 }
 
 std::string policies_table(const json::array& policies) {
-  Table table({"PATTERN", "SHARDS", "RETENTION", "MAX-SIZE", "EVICT", "LOCAL", "SET"});
+  Table table({"PATTERN", "SHARDS", "RETENTION", "MAX-SIZE", "EVICT", "LOCAL", "DIVERT", "SET"});
   for (const json::value& policy : policies) {
     const auto limit = [&policy](const char* member, std::string (*print)(std::int64_t)) {
       const json::value* const value = policy.get_object().if_contains(member);
@@ -156,7 +157,7 @@ std::string policies_table(const json::array& policies) {
     table.add({cell_in(policy, "name"), cell_in(policy, "shard_count"),
                limit("retention_ms", age_limit_text), limit("retention_bytes", size_limit_text),
                limit("evict_after_ms", eviction), limit("local_retention_ms", age_limit_text),
-               cell_in(policy, "set")});
+               cell_in(policy, "divert"), cell_in(policy, "set")});
   }
   return table.text();
 }

@@ -63,7 +63,7 @@ The oldest records are deleted when they are older than --retention, or when the
 than --retention-bytes.
 --evict after:6h also lets a node that is above its disk limit (logd --limits-disk) delete records
 that are at least six hours old.
-For --local-retention, see 'logctl streams set --help'.
+For --local-retention and --divert, see 'logctl streams set --help'.
 
 With --compact, every record needs a key, and may be removed once a later record with its key is an
 hour old (--config min.compaction.lag.ms=...). A compacted stream stays compacted.
@@ -81,6 +81,9 @@ once, it asks for confirmation. For streams that are created later, see 'logctl 
 where reads and searches still find them. That location then has their only copy, and the stream
 stays tiered. Read docs/operating/tiering.md first. 'forever' offloads no further records, and does
 not make a stream tiered.
+
+--divert pushes lets Loki, OTLP and Elasticsearch requests avoid a shard that has lost its quorum. A
+request that is retried during such an outage may be stored twice. With 'never', it waits instead.
 
 --shards adds shards while the stream is in use; they cannot be removed again. Existing records stay
 where they are, and keys then map to other shards. 'logctl read' and 'logctl tail' still return the
@@ -176,6 +179,10 @@ std::string eviction_in_effect(const StreamDescription& stream) {
   return stream.local_retention ? "never (tiered)" : eviction_text(stream);
 }
 
+std::string_view divert_suffix(const StreamDescription& stream) {
+  return stream.divert_pushes ? ", divert pushes" : "";
+}
+
 // Rejects STREAM/SHARD for commands that apply to a whole stream.
 Result<void> refuse_shard(const std::string& name) {
   const std::size_t slash = name.find('/');
@@ -257,6 +264,11 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
     differ.push_back(fmt::format("local-retention {}, not {}", retention_flag(local), asked));
     changes += " --local-retention " + asked;
   }
+  if (wanted.divert_pushes == !stream.divert_pushes) {
+    const std::string asked = divert_text(!stream.divert_pushes);
+    differ.push_back(fmt::format("divert {}, not {}", divert_text(stream.divert_pushes), asked));
+    changes += " --divert " + asked;
+  }
   if (differ.empty()) return error;
   std::string text =
       fmt::format("stream '{}' exists with {}", options.stream, fmt::join(differ, " and "));
@@ -271,10 +283,10 @@ void tell(Session& session, const StreamDescription& stream, ListFormat format) 
     session.terminal.data(json::serialize(json_stream(stream)) + "\n");
     return;
   }
-  session.terminal.status(
-      fmt::format("stream {}: {} shard{}, kept {}{}", stream.name, stream.shards.size(),
-                  stream.shards.size() == 1 ? "" : "s", retention_text(stream),
-                  stream.evict_after ? ", evict " + eviction_in_effect(stream) : ""));
+  session.terminal.status(fmt::format(
+      "stream {}: {} shard{}, kept {}{}{}", stream.name, stream.shards.size(),
+      stream.shards.size() == 1 ? "" : "s", retention_text(stream),
+      stream.evict_after ? ", evict " + eviction_in_effect(stream) : "", divert_suffix(stream)));
   if (stream.retention && stream.local_retention >= stream.retention) {
     session.terminal.status(
         "its records are deleted before they reach the local retention; raise --retention");
@@ -479,9 +491,9 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
     session.terminal.data(json::serialize(out) + "\n");
     return ExitCode::kOk;
   }
-  session.terminal.data(fmt::format("{} (id {}), kept {}, evict {}, created {}\n", stream.name,
+  session.terminal.data(fmt::format("{} (id {}), kept {}, evict {}{}, created {}\n", stream.name,
                                     stream.id.value(), retention_text(stream),
-                                    eviction_in_effect(stream),
+                                    eviction_in_effect(stream), divert_suffix(stream),
                                     short_time(stream.created, session.global.zone)));
   for (const auto& [name, value] : stream.config) {
     session.terminal.data(fmt::format("  {}={}\n", name, value));
@@ -663,6 +675,7 @@ struct StreamsArguments {
   std::optional<std::string> retention_bytes;
   std::optional<std::string> local_retention;
   std::optional<std::string> evict;
+  std::optional<std::string> divert;
   std::vector<std::string> config;
   bool compact = false;
   StreamsDescribeOptions describe;
@@ -676,6 +689,8 @@ struct StreamsArguments {
 void declare_common_settings(CLI::App& command, StreamsArguments& arguments) {
   command.add_option("--local-retention", arguments.local_retention,
                      "Move records of this age to the backup location; cannot be undone");
+  command.add_option("--divert", arguments.divert,
+                     "Whether pushes may avoid a dead shard: pushes or never");
   command
       .add_option("--config", arguments.config,
                   "A Kafka topic setting, such as min.compaction.lag.ms=0; may be repeated")
@@ -771,6 +786,7 @@ Result<Settings> stream_settings(const StreamsArguments& arguments) {
   TRY(take("--local-retention", arguments.local_retention, parse_local_retention,
            settings.local_retention));
   TRY(take("--evict", arguments.evict, parse_eviction_policy, settings.evict_after));
+  TRY(take("--divert", arguments.divert, parse_divert, settings.divert_pushes));
   return settings;
 }
 
@@ -801,10 +817,11 @@ Result<Action> prepare_set(const StreamsArguments& arguments, WallTime now) {
   options.now = now;
   TRY_ASSIGN(changes, stream_settings<StreamChanges>(arguments));
   const bool retains = changes.retention || changes.retention_bytes || changes.local_retention;
-  if (!retains && !changes.evict_after && !changes.shards && changes.config.empty()) {
+  if (!retains && !changes.evict_after && !changes.divert_pushes && !changes.shards &&
+      changes.config.empty()) {
     return fail(Errc::kInvalidArgument,
                 "nothing to change: add --retention, --retention-bytes, --local-retention, "
-                "--evict, --shards or --config");
+                "--evict, --divert, --shards or --config");
   }
   // Topic settings would silently take precedence.
   if (retains && !changes.config.empty()) {

@@ -63,6 +63,7 @@ StringList values_of(const CLI::App& command, const CLI::Option& flag) {
   if (name == "color") return {"auto", "always", "never"};
   if (name == "retention" && command.get_option_no_throw("--evict") != nullptr) return {"forever"};
   if (name == "local-retention") return {"forever"};
+  if (name == "divert") return {"pushes", "never"};
   if (name == "by") return {"level", "1m", "1h"};
   if (name == "range-by") return {"event-time", "append-time"};
   if (name == "order") return {"append-time", "event-time"};

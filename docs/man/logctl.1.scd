@@ -468,7 +468,7 @@ The flags of a rule:
 
 # STREAMS
 
-*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--compact*] [*--config* _NAME=VALUE_]...
+*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_] [*--compact*] [*--config* _NAME=VALUE_]...
 	Create a stream. Retention may be _forever_ and _unlimited_. With *--compact*, the stream keeps the
 	newest record of each key instead, and every record needs a key. *--config* sets a Kafka topic
 	setting, such as _min.compaction.lag.ms=0_. Succeeds if the stream already exists with the same settings. A
@@ -476,7 +476,7 @@ The flags of a rule:
 	".", ".." or "\_\_consumer\_offsets".
 *ls*, *describe* _STREAM_
 	List the streams; show the shards of a stream. Supports *-o* *json*.
-*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_] [*-y*, *--yes*] [*--dry-run*]
+*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_] [*-y*, *--yes*] [*--dry-run*]
 	Change the retention or the topic settings of a stream, or add shards until it has _N_. Shards cannot be removed. Keys
 	then map to other shards, but *read* and *tail* keep the order of each key. With *--evict* _after:6h_, a node that is above its disk limit
 	may delete records that are at least six hours old; with _never_, the default of *create*, it may
@@ -484,6 +484,8 @@ The flags of a rule:
 	changed, after a confirmation if that may delete records at once.
 	*--local-retention* moves older records to the nodes' backup location, which then has their only
 	copy. They remain readable. This cannot be undone, but _forever_ stops further offloading.
+	*--divert* _pushes_ lets Loki, OTLP and Elasticsearch requests avoid a shard that has lost its quorum.
+	A request that is retried during such an outage may be stored twice. With _never_, it waits instead.
 *trim* _STREAM_[_/SHARD_] *--before* _TIME|OFFSET_ [*-y*, *--yes*] [*--dry-run*]
 	Delete the records appended before a time, or the records of a shard below an offset. An offset
 	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.
@@ -496,7 +498,7 @@ The flags of a rule:
 A new stream takes each setting that its creator leaves open from the longest matching policy that has it.
 _PATTERN_ is a name, or a prefix followed by an asterisk. Existing streams keep their settings.
 
-*policies add* _PATTERN_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_]
+*policies add* _PATTERN_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_]
 	Add a policy. Needs the permission to manage the whole pattern, and feature level 2.
 *policies set* _PATTERN_ _FLAG_...
 	Change its settings. An empty value removes one.
@@ -562,7 +564,7 @@ that form, without keys and URLs.
 *--adopt*
 	Take over objects that differ from their definitions, or belong to another set.
 *--existing*
-	Apply the retention and eviction of the policies to existing streams too.
+	Apply the retention, eviction and diversion of the policies to existing streams too.
 *--allow-data-loss*
 	Allow changes that can delete records, such as a shorter retention or a new drop rule,
 	and changes that remove or narrow an ingest rule with *mask* or *fields -*_NAME_.

@@ -194,6 +194,9 @@ struct StreamOptions {
   // read from the backup location (docs/operating/tiering.md). Negative: no further ones do, and
   // a stream that is not tiered stays so, whatever the defaults.
   std::optional<std::chrono::milliseconds> local_retention{};
+  // Lets Loki, OTLP and Elasticsearch pushes avoid a shard that has lost its quorum, at the risk of
+  // a duplicate (docs/streams.md). It has no effect on this library's appends.
+  std::optional<bool> divert_pushes{};
 };
 
 // Unset settings are left unchanged.
@@ -206,6 +209,7 @@ struct StreamChanges {
   // The topic settings to change, as in StreamOptions. The others stay.
   std::map<std::string, std::string> config{};
   std::optional<std::chrono::milliseconds> local_retention{};
+  std::optional<bool> divert_pushes{};
 };
 
 struct StreamDescription {
@@ -280,6 +284,7 @@ struct StreamDescription {
   bool is_topic = false;
   // As in StreamOptions. Unset: the stream is not tiered.
   std::optional<std::chrono::milliseconds> local_retention{};
+  bool divert_pushes = false;
 };
 
 // A range of requested records that a tail cannot return. `reason` is kTrimmed if they no longer

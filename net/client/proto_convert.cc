@@ -42,7 +42,8 @@ StreamSettings settings_given_by(const auto& given) {
           .retention_bytes = given.retention_bytes,
           .config = ConfigChanges(given.config.begin(), given.config.end()),
           .evict_after_ms = given.evict_after.transform(to_ms),
-          .local_retention_ms = given.local_retention.transform(to_ms)};
+          .local_retention_ms = given.local_retention.transform(to_ms),
+          .divert_pushes = given.divert_pushes};
 }
 
 }  // namespace
@@ -54,6 +55,7 @@ wire::Request create_stream_request(std::string_view name, const StreamOptions& 
   encode_settings(settings_given_by(options), *request.mutable_create_stream());
   // Version 1.0 would ignore the setting, and report success.
   if (options.local_retention) request.set_min_feature_level(kTieringLevel.value());
+  if (options.divert_pushes) request.set_min_feature_level(kDivertLevel.value());
   return request;
 }
 
@@ -62,6 +64,7 @@ wire::Request change_stream_request(std::string_view name, const StreamChanges& 
   request.mutable_change_stream()->set_name(std::string(name));
   encode_settings(settings_given_by(changes), *request.mutable_change_stream());
   if (changes.local_retention) request.set_min_feature_level(kTieringLevel.value());
+  if (changes.divert_pushes) request.set_min_feature_level(kDivertLevel.value());
   return request;
 }
 
@@ -91,6 +94,7 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
     description.config.emplace(entry.name(), entry.value());
   }
   // The origin of a stream from version 1.0 is unknown, so its settings are the only evidence.
+  description.divert_pushes = stream.divert_pushes();
   description.is_topic = stream.from_kafka() || !stream.config().empty();
   description.shards.reserve(static_cast<std::size_t>(stream.shards_size()));
   for (const wire::ShardPlacement& placement : stream.shards()) {

@@ -60,6 +60,9 @@ struct StreamRoute {
   // Set if the stream is tiered, which it then remains: the age at which its records leave the
   // disks and are read from the backup location. -1: never.
   std::optional<std::int64_t> local_retention_ms{};
+  // True if pushes may avoid a dead shard, at the risk of a duplicate, and small ones are routed by
+  // their labels (docs/design/0015-content-ids.md).
+  bool divert_pushes = false;
 
   // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
   // is the contiguous offset range of a shard that one group stores; each move starts a new one, so
@@ -122,6 +125,7 @@ struct StreamSettings {
   ConfigChanges config{};
   std::optional<std::int64_t> evict_after_ms{};
   std::optional<std::int64_t> local_retention_ms{};
+  std::optional<bool> divert_pushes{};
   friend bool operator==(const StreamSettings&, const StreamSettings&) = default;
 };
 
@@ -139,6 +143,7 @@ struct StreamSettings {
   }
   if (message.has_evict_after_ms()) settings.evict_after_ms = message.evict_after_ms();
   if (message.has_local_retention_ms()) settings.local_retention_ms = message.local_retention_ms();
+  if (message.has_divert_pushes()) settings.divert_pushes = message.divert_pushes();
   return settings;
 }
 void encode_settings(const StreamSettings& settings, auto& message) {
@@ -147,6 +152,7 @@ void encode_settings(const StreamSettings& settings, auto& message) {
   if (settings.retention_bytes) message.set_retention_bytes(*settings.retention_bytes);
   if (settings.evict_after_ms) message.set_evict_after_ms(*settings.evict_after_ms);
   if (settings.local_retention_ms) message.set_local_retention_ms(*settings.local_retention_ms);
+  if (settings.divert_pushes) message.set_divert_pushes(*settings.divert_pushes);
   encode_config(settings.config, *message.mutable_config());
 }
 
@@ -157,6 +163,7 @@ void decode_current_settings(const auto& message, StreamRoute& stream) {
   stream.retention_bytes = message.retention_bytes();
   if (message.has_evict_after_ms()) stream.evict_after_ms = message.evict_after_ms();
   if (message.has_local_retention_ms()) stream.local_retention_ms = message.local_retention_ms();
+  stream.divert_pushes = message.divert_pushes();
   stream.from_kafka = message.from_kafka();
   for (const auto& entry : message.config()) stream.config.emplace(entry.name(), entry.value());
 }
@@ -165,6 +172,7 @@ void encode_current_settings(const StreamRoute& stream, auto& message) {
   message.set_retention_bytes(stream.retention_bytes);
   if (stream.evict_after_ms >= 0) message.set_evict_after_ms(stream.evict_after_ms);
   if (stream.local_retention_ms) message.set_local_retention_ms(*stream.local_retention_ms);
+  if (stream.divert_pushes) message.set_divert_pushes(true);
   message.set_from_kafka(stream.from_kafka);
   encode_config(stream.config, *message.mutable_config());
 }

@@ -2026,6 +2026,9 @@ components:
           type: [string, "null"]
           description: When a full disk may delete records, such as `after:6h`, or `never`.
         evict_after_ms: {type: [integer, "null"], format: int64}
+        divert:
+          type: [string, "null"]
+          description: Whether pushes may avoid a dead shard, `pushes` or `never` (docs/streams.md).
 
     NewStream:
       type: object
@@ -2056,6 +2059,7 @@ components:
           type: [integer, "null"]
           format: int64
           description: Absent if the stream is not tiered. Null means forever.
+        divert: {type: string, description: Is `pushes` if they may avoid a dead shard. Absent means never.}
         topic: {type: boolean, description: The stream counts as a Kafka topic.}
         config:
           type: object

@@ -30,6 +30,7 @@
 #include "server/base/stream_validation.h"
 #include "server/state/meta/document_table.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -175,7 +176,7 @@ Result<void> read_policy(const json::object& members, schema::ChangeStream& out)
   if (members.empty() || members.contains("compact")) {
     return invalid_document(
         "a policy sets one or more of shard_count, retention, retention_bytes, "
-        "local_retention and evict");
+        "local_retention, evict and divert");
   }
   StreamChanges settings;
   for (const auto& [name, value] : members) {
@@ -189,6 +190,7 @@ Result<void> read_policy(const json::object& members, schema::ChangeStream& out)
   if (settings.retention_bytes) out.set_retention_bytes(*settings.retention_bytes);
   if (settings.evict_after) out.set_evict_after_ms(settings.evict_after->count());
   if (settings.local_retention) out.set_local_retention_ms(settings.local_retention->count());
+  if (settings.divert_pushes) out.set_divert_pushes(*settings.divert_pushes);
   return check_shard_count(settings.shards.value_or(1));
 }
 
@@ -213,6 +215,7 @@ void add_policy_members(const schema::ChangeStream& settings, json::object& out)
   if (settings.has_evict_after_ms()) out["evict_after_ms"] = limit(settings.evict_after_ms());
   if (settings.has_local_retention_ms())
     out["local_retention_ms"] = limit(settings.local_retention_ms());
+  if (settings.has_divert_pushes()) out["divert"] = divert_text(settings.divert_pushes());
 }
 
 std::string audited_members(const Document& document) {

@@ -109,6 +109,7 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
                               .deadline = call.deadline,
                               .creator = acting_user_name(*router.users(), call.caller),
                               .for_logs = wanted.for_logs(),
+                              .for_pushes = wanted.for_pushes(),
                               .from_kafka = wanted.from_kafka()};
   router.on_meta(call.audit, [request = std::move(request),
                               respond = std::move(respond)](MetaGroup& meta) mutable {

@@ -56,6 +56,8 @@ inline constexpr FeatureLevel kTrimTimesLevel{2};
 inline constexpr FeatureLevel kRuleCoverageLevel{2};
 // Since version 1.1, old records can leave the disks, and are then read from the backup location.
 inline constexpr FeatureLevel kTieringLevel{2};
+// Since version 1.1, a stream can let pushes avoid a dead shard.
+inline constexpr FeatureLevel kDivertLevel{2};
 // Since version 1.1, a data group remembers the shards that it has dropped.
 inline constexpr FeatureLevel kPermanentDropsLevel{2};
 // Since version 1.1, a node can be cordoned.

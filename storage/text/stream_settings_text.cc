@@ -70,4 +70,11 @@ std::string eviction_policy_text(std::chrono::milliseconds policy) {
   return policy.count() == 0 ? "after:0s" : "after:" + exact_period(policy);
 }
 
+Result<bool> parse_divert(std::string_view text) {
+  if (text == "pushes" || text == "never") return text == "pushes";
+  return fail(Errc::kInvalidArgument, fmt::format("'{}' is invalid; write pushes or never", text));
+}
+
+std::string divert_text(bool divert_pushes) { return divert_pushes ? "pushes" : "never"; }
+
 }  // namespace lignum

@@ -33,4 +33,8 @@ inline constexpr std::chrono::milliseconds kNeverEvict{-1};
 // The result parses to the same value.
 [[nodiscard]] std::string eviction_policy_text(std::chrono::milliseconds policy);
 
+// "pushes" (true) or "never": whether pushes may avoid a dead shard.
+[[nodiscard]] Result<bool> parse_divert(std::string_view text);
+[[nodiscard]] std::string divert_text(bool divert_pushes);
+
 }  // namespace lignum

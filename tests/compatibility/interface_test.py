@@ -27,7 +27,7 @@ STORED_PROTOS = {"alert_log.proto", "backup.proto", "commands.proto", "peer.prot
 
 # In all commands, URL stands for a backup location, and DIR for the data directory.
 SETUP = [
-    "streams create app --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h",
+    "streams create app --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h --divert pushes",
     "streams create tiered --shards 1 --local-retention 1d",
     "streams create table --shards 1 --compact",
     "append app --json --key web1",
@@ -41,7 +41,7 @@ SETUP = [
     "metrics add lines app level:error --every 1s",
     "alerts add errors app level:error --window 1h --every 1s --above 0 --label a=b --annotation a=b --owner ada",
     "alerts mute errors 1h",
-    "policies add k8s-* --shards 1 --retention 30d --local-retention 1d --retention-bytes 1GiB --evict after:6h",
+    "policies add k8s-* --shards 1 --retention 30d --local-retention 1d --retention-bytes 1GiB --evict after:6h --divert pushes",
     "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada --viewers staff --private",
     "ingest-rules add probes web path=/healthz --drop --yes",
     "contexts add local 127.0.0.1:1",

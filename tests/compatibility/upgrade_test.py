@@ -278,7 +278,7 @@ class Upgrade(unittest.TestCase):
         """A node of version 1.0 ignores unknown fields, so it might carry out a part of a command."""
         if self.old_level > 1:
             return
-        for command in (*LEVEL_2_COMMANDS, RESTRICT_OWNERS, ADD_TO_SET, ENABLE_TIER,
+        for command in (*LEVEL_2_COMMANDS, RESTRICT_OWNERS, ADD_TO_SET, ENABLE_TIER, "streams set app --divert pushes",
                         "streams set app --config remote.storage.enable=true"):
             done = self.cluster.run(*shlex.split(command), stdin=SET_FILE, programs=self.new)
             with self.subTest(command):

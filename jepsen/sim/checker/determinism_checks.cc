@@ -126,6 +126,7 @@ std::uint64_t digest_metadata(const server::Router& router) {
     digest.add(stream->retention_ms);
     digest.add(stream->retention_bytes);
     digest.add(stream->evict_after_ms);
+    if (stream->divert_pushes) digest.add(std::int64_t{1});
     digest.add(stream->local_retention_ms.value_or(INT64_MIN));
     digest.add(stream->created);
     for (const auto& [shard, moved] : stream->moved) {

@@ -84,10 +84,11 @@ Result<void> read_common_setting(std::string_view name, const std::optional<std:
   if (name == "evict")
     return set(settings.evict_after, parse_eviction_policy(text.value_or("never")));
   if (name == "evict_after_ms") return set(settings.evict_after, milliseconds_or_null(text));
+  if (name == "divert") return set(settings.divert_pushes, parse_divert(text.value_or("never")));
   return fail(Errc::kInvalidArgument,
               fmt::format("unknown setting '{}'; use shard_count, retention, retention_ms, "
                           "retention_bytes, local_retention, local_retention_ms, evict, "
-                          "evict_after_ms or compact",
+                          "evict_after_ms, divert or compact",
                           name));
 }
 
@@ -147,6 +148,7 @@ json::object json_stream(const StreamDescription& stream) {
   if (stream.evict_after) out["evict_after_ms"] = stream.evict_after->count();
   if (const auto age = stream.local_retention)
     out["local_retention_ms"] = age->count() < 0 ? json::value() : json::value(age->count());
+  if (stream.divert_pushes) out["divert"] = divert_text(true);
   if (stream.is_topic) out["topic"] = true;
   if (!stream.config.empty()) {
     json::object& config = out["config"].emplace_object();

@@ -76,10 +76,17 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
   }
 }
 
+Result<void> check_divert_level(const Router& router, const net::StreamSettings& settings) {
+  if (!settings.divert_pushes) return {};
+  return router.require_feature_level(kDivertLevel, "the stream setting divert");
+}
+
 // Validates the settings that a request gives for a stream with `shards` shards, and returns them
 // in canonical form. Only those can differ from an existing stream.
-Result<net::StreamSettings> requested_settings(const CreateStreamRequest& request,
+Result<net::StreamSettings> requested_settings(const Router& router,
+                                               const CreateStreamRequest& request,
                                                std::size_t shards) {
+  TRY(check_divert_level(router, request.settings));
   net::StreamSettings settings = request.settings;
   TRY_ASSIGN(stream,
              update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
@@ -91,6 +98,13 @@ Result<net::StreamSettings> requested_settings(const CreateStreamRequest& reques
   settings.local_retention_ms = stream.local_retention_ms;
   settings.config = net::ConfigChanges(stream.config.begin(), stream.config.end());
   return settings;
+}
+
+// Returns the setting for a new stream, given the one that its request or a policy has `chosen`.
+std::optional<bool> initial_divert(const Router& router, const CreateStreamRequest& request,
+                                   std::optional<bool> chosen) {
+  const bool by_default = request.for_pushes && router.feature_level() >= kDivertLevel;
+  return chosen.value_or(by_default) ? std::optional(true) : std::nullopt;
 }
 
 // The shards of the streams that were created or changed since `before`. Returns nothing if the
@@ -495,6 +509,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       defaults, request.for_logs);
   // A policy can outlive backup.url, for example in a restored cluster.
   if (!can_tier) settings.local_retention_ms.reset();
+  settings.divert_pushes = initial_divert(router_, request, settings.divert_pushes);
   const std::uint32_t shards = settings.shards.value_or(0);
   const bool exists = state_->table()->find(request.name) != nullptr;
   // A stream from a restored backup may have a name that is no longer allowed.
@@ -505,7 +520,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   if (const auto valid = check_shard_count(shards); !valid) {
     return reply(refuse(valid.error()));
   }
-  const auto requested = requested_settings(request, shards);
+  const auto requested = requested_settings(router_, request, shards);
   if (!requested) return reply(refuse(requested.error()));
   if (requested->local_retention_ms && !can_tier) return reply(refuse(can_tier.error()));
   if (!settings.local_retention_ms) settings.local_retention_ms = requested->local_retention_ms;
@@ -536,7 +551,7 @@ void MetaGroup::created(const CreateStreamRequest& request, bool existed,
   if (stream == nullptr) {
     return reply(refuse(Errc::kUnavailable, "the stream was deleted meanwhile; retry"));
   }
-  auto wanted = requested_settings(request, stream->shards.size());
+  auto wanted = requested_settings(router_, request, stream->shards.size());
   if (!wanted) return reply(refuse(wanted.error()));
   // "Forever" has no effect on a new stream, but conflicts with one that offloads its records.
   if (is_tiered(*stream) && !wanted->local_retention_ms)
@@ -586,6 +601,8 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
   const auto allowed =
       settings.local_retention_ms && !was_tiered ? check_can_tier() : Result<void>();
   if (!allowed) return reply(refuse(allowed.error()));
+  const auto supported = check_divert_level(router_, settings);
+  if (!supported) return reply(refuse(supported.error()));
   execute(
       encode_change_stream(name, settings), deadline,
       [this, deadline,

@@ -57,6 +57,8 @@ struct CreateStreamRequest {
   std::string creator{};
   // True if a log input creates the stream, which selects other defaults.
   bool for_logs = false;
+  // True if that input is a push, so that the stream diverts pushes by default.
+  bool for_pushes = false;
   // True if a Kafka client creates the stream.
   bool from_kafka = false;
 };

@@ -93,6 +93,7 @@ void complete_from_policy(net::StreamSettings& settings, const net::StreamSettin
   if (!settings.retention_bytes)
     settings.retention_bytes = limit(policy.retention_bytes, of_node.retention_bytes);
   if (holds_state) return;
+  if (!settings.divert_pushes) settings.divert_pushes = policy.divert_pushes;
   if (!settings.evict_after_ms) settings.evict_after_ms = policy.evict_after_ms;
   if (takes_default_tiering(settings)) settings.local_retention_ms = policy.local_retention_ms;
 }

@@ -344,6 +344,7 @@ std::vector<SettingText> describe_settings(const net::StreamSettings& settings,
   add("evict", settings.evict_after_ms, was.evict_after_ms, eviction_text);
   add("local_retention", settings.local_retention_ms, was.local_retention_ms,
       [](std::optional<std::int64_t> ms) { return ms ? age_limit_text(*ms) : "off"; });
+  add("divert", settings.divert_pushes, was.divert_pushes, divert_text);
   return texts;
 }
 
@@ -444,6 +445,7 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const net::Strea
                             stream.name));
   }
   if (update.evict_after_ms) TRY(set_eviction(stream, *update.evict_after_ms));
+  stream.divert_pushes = update.divert_pushes.value_or(stream.divert_pushes);
   TRY(set_tiering(stream, update));
   derive_retention(stream);
   return stream;

@@ -221,6 +221,33 @@ TEST_P(FeatureLevelTest, CordonNeedsItsLevelAndSurvivesRestarts) {
   EXPECT_FALSE(is_cordoned());
 }
 
+TEST_P(FeatureLevelTest, StreamsDivertPushesOnlyFromTheirLevel) {
+  const auto call = [this](const wire::Request& request) {
+    return cluster_.call(leader(), request).value_or(ServiceReply()).response;
+  };
+  const auto diverts_by_default = [&call](const std::string& name) {
+    wire::Request request = testing::create_request(name);
+    request.mutable_create_stream()->set_for_pushes(true);
+    const wire::StreamInfo stream = call(request).create_stream().stream();
+    EXPECT_EQ(stream.name(), name);
+    return stream.divert_pushes();
+  };
+  wire::Request create = testing::create_request("explicit");
+  create.mutable_create_stream()->set_divert_pushes(true);
+  wire::Request change;
+  change.mutable_change_stream()->set_name("before");
+  change.mutable_change_stream()->set_divert_pushes(true);
+  const bool is_supported = previous_ >= kDivertLevel;
+  upgrade_all();
+  EXPECT_EQ(diverts_by_default("before"), is_supported);
+  EXPECT_EQ(call(create).has_create_stream(), is_supported);
+  EXPECT_EQ(call(change).has_change_stream(), is_supported);
+  ASSERT_EQ(refusal(), "");
+  EXPECT_EQ(diverts_by_default("before"), is_supported);
+  EXPECT_TRUE(diverts_by_default("after"));
+  EXPECT_TRUE(call(change).change_stream().stream().divert_pushes());
+}
+
 TEST_P(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood) {
   wire::Request request = testing::create_request("app");
   request.set_min_feature_level(next_.value());

@@ -137,6 +137,18 @@ TEST_F(MetaStateTest, StreamGetsNextIdAndHashRingPlacement) {
   }
 }
 
+TEST_F(MetaStateTest, DivertSurvivesOtherChangesAndARestore) {
+  init();
+  for (const char* name : {"app", "orders"})
+    apply(encode_create_stream(name, {.shards = 4, .divert_pushes = true}));
+  apply(encode_change_stream("app", {.retention_ms = 5000}));
+  apply(encode_change_stream("orders", {.divert_pushes = false}));
+  MetaState other;
+  ASSERT_TRUE(restore_all(other, pairs_of(state)));
+  EXPECT_TRUE(other.table()->find("app")->divert_pushes);
+  EXPECT_FALSE(other.table()->find("orders")->divert_pushes);
+}
+
 TEST_F(MetaStateTest, StreamKeepsTheOriginOfItsFirstCreation) {
   init();
   create("app");

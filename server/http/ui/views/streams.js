@@ -8,13 +8,14 @@ import {may, refusal} from '../lib/session.js';
 import {localSetting} from '../lib/storage.js';
 import {fullTime} from '../lib/time.js';
 import {consumerTable} from './consumers.js';
-import {ask, askToDelete, changedMembers, fieldRow, textField} from './dialogs.js';
+import {ask, askToDelete, changedMembers, fieldRow, selectField, textField} from './dialogs.js';
 import {
   action, badge, card, emptyState, facts, heading, kPageRows, managedNotice, managingSet, meter,
   notice, pager, searchAddress, sentence, soft, table, tiles, timeAgo, viewAddress, watch, watchList,
 } from './parts.js';
 
 const kAllStreams = ['#/streams', 'Streams'];
+const kDivertTexts = {never: 'pushes wait for it', pushes: 'pushes are diverted'};
 
 // The settings of a stream, as PUT and PATCH take them.
 const settingsOf = ({
@@ -22,12 +23,14 @@ const settingsOf = ({
   retention_bytes: size,
   evict_after_ms: evict,
   local_retention_ms: local,
+  divert = 'never',
 }) => ({
   retention: age === undefined ? 'forever' : exactDuration(age),
   retention_bytes: size === undefined ? 'unlimited' : exactBytes(size),
   evict: evict === undefined ? 'never' : `after:${evict ? exactDuration(evict) : '0s'}`,
   local_retention:
     local === undefined ? '' : local === null ? 'forever' : local ? exactDuration(local) : '0s',
+  divert,
 });
 
 function settingFields(values = {}) {
@@ -51,6 +54,12 @@ function settingFields(values = {}) {
       'local_retention',
       'Keep on the disks for',
       'Such as 1d; less than records are kept. Older ones move to the backup location, which then has their only copy. This cannot be undone.',
+    ),
+    selectField(
+      'divert',
+      'If a shard loses its quorum',
+      {...(!values.divert && {'': 'default'}), ...kDivertTexts},
+      {value: values.divert, hint: 'A diverted push may be stored twice.'},
     ),
   ];
 }
@@ -302,7 +311,7 @@ function showStream(element, signal, name) {
         ]);
       const atLeast = missing ? '≥ ' : '';
       const [manage, read] = [{refused: refusal('manage', name)}, {refused: refusal('read', name)}];
-      const {retention, evict, local_retention: local} = settingsOf(stream);
+      const {retention, evict, divert, local_retention: local} = settingsOf(stream);
       return [
         heading({
           title: name,
@@ -351,6 +360,7 @@ function showStream(element, signal, name) {
                 stream.retention_bytes === undefined ? 'unlimited' : bytes(stream.retention_bytes),
               ],
               ['Eviction', local ? 'never (tiered)' : evict.replace(':', ' ')],
+              ['If a shard loses its quorum', kDivertTexts[divert]],
               ['Created', fullTime(Date.parse(stream.created))],
               ...Object.entries(stream.config || {}),
             ),
