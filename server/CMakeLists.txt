@@ -330,6 +330,7 @@ lignum_library(lignum_process FRONT_END
     process/node_clock.cc
     process/logging.cc
     process/work_pool.cc
+    service/dead_shards.cc
   PUBLIC lignum_options lignum_rpc Boost::headers Threads::Threads
   PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
 target_compile_definitions(lignum_process PRIVATE LIGNUM_VERSION="${LIGNUM_VERSION}")

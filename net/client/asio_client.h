@@ -19,6 +19,7 @@
 #include <string>
 #include <string_view>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "net/client/admin/admin_client.h"
@@ -63,6 +64,11 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // if the process has no file descriptor or thread to spare. A client that failed to start can
   // only be destroyed.
   [[nodiscard]] Result<void> start();
+  // As Producer::avoid_shards(). `is_dead` runs on any thread, under the producer's lock.
+  void avoid_shards(ShardFilter is_dead) {
+    const MutexLock lock(producer_mutex_);
+    producer_.avoid_shards(std::move(is_dead));
+  }
 
   // The overridden methods are documented in client.h.
   Result<void> append(std::string_view stream, Record record, AppendCallback done) override;

@@ -88,6 +88,7 @@ class NodeFitness {
   [[nodiscard]] std::optional<NodeId> leader_of(GroupId group) const;
   // True if this node is in contact with the cluster, but has heard of no leader for 5 s.
   [[nodiscard]] bool is_dead(GroupId group) const;
+  [[nodiscard]] bool any_dead() const { return any_dead_; }
 
   // Gives this node kRankOut for good. The peers are told, and leadership moves, at once.
   void set_stopping() EXCLUDES(mutex_);

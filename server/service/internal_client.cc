@@ -10,7 +10,9 @@
 #include "net/wire/request_account.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/service/dead_shards.h"
 
 namespace lignum::server {
 
@@ -32,6 +34,9 @@ Result<std::shared_ptr<net::AsioClient>> InternalClients::now() {
   const MutexLock lock(mutex_);
   if (client_ == nullptr || acts != acts_) {
     auto client = std::make_shared<net::AsioClient>(std::move(wanted), acts ? Caller::kNode : "");
+    // Only HTTP requests append through this client, and they promise no order without a key.
+    client->avoid_shards(
+        [&router = node_.router](ShardKey shard) { return should_avoid(router, shard); });
     TRY(client->start());
     if (client_) former_.push_back(client_);
     client_ = std::move(client);

@@ -35,6 +35,9 @@ namespace lignum::net {
 
 namespace {
 
+// No event reports the death of a shard, and an attempt may wait much longer than this.
+constexpr Duration kDeadShardPoll = 250 * kMillisecond;
+
 std::vector<Record> with_time(std::vector<Record> records, TimeMs wall) {
   for (Record& record : records) record.time = record.time.value_or(wall);
   return records;
@@ -64,6 +67,19 @@ Error too_many_streams() {
 }
 
 }  // namespace
+
+ShardNumber next_live_shard(ShardKey preferred, std::uint32_t shards, const ShardFilter& is_dead) {
+  for (std::uint32_t step = 0; step < shards; ++step) {
+    const ShardNumber shard((preferred.shard.value() + step) % shards);
+    if (!is_dead({.stream = preferred.stream, .shard = shard})) return shard;
+  }
+  return preferred.shard;
+}
+
+Error dead_shard_error(ShardNumber shard) {
+  return {Errc::kUnavailable,
+          "shard " + std::to_string(shard.value()) + " has lost its quorum; retry the request"};
+}
 
 Producer::Producer(Options options)
     : options_(options),
@@ -179,6 +195,8 @@ Result<ProducerShard*> Producer::shard_for(Stream& stream, const BorrowedRecord&
       stream.keyless_shard =
           stream.shards.at(shard_of_key(identity_key(*first_id_), stream.first_shards).value());
     }
+    // While the shard is active, turn() checks it, so that a burst of records costs one check.
+    if (is_dead_ && !stream.keyless_shard->active) leave_dead_shard(stream);
     return stream.keyless_shard;
   }
   if (options_.settings.keep_key_shards) {
@@ -186,6 +204,16 @@ Result<ProducerShard*> Producer::shard_for(Stream& stream, const BorrowedRecord&
   }
   stream.has_keys = true;
   return stream.shards.at(shard_of_key(*record.key, stream.key_shards).value());
+}
+
+void Producer::leave_dead_shard(Stream& stream) {
+  ProducerShard& current = *stream.keyless_shard;
+  const auto count = static_cast<std::uint32_t>(stream.shards.size());
+  stream.keyless_shard = stream.shards.at(next_live_shard(current.key(), count, is_dead_).value());
+  if (stream.keyless_shard == &current || current.idle()) return;
+  // Until their deadline, these records would occupy the buffer and the threads that later ones
+  // need. Moving them instead could separate the parts of a long record.
+  current.fail_all(dead_shard_error(current.key().shard), output_);
 }
 
 Result<void> Producer::add(Stream& stream, const BorrowedRecord& record, AppendWaiter&& waiter,
@@ -515,11 +543,16 @@ void Producer::turn(MonotonicTime now) {
     next_wakeup_ = std::min(next_wakeup_, stream->staged.front().deadline);
   }
   std::erase_if(active_, [&](ProducerShard* shard) {
+    if (is_dead_ && is_dead_(shard->key())) {
+      Stream& stream = *known_.at(shard->key().stream.value());
+      if (stream.keyless_shard == shard) leave_dead_shard(stream);
+    }
     shard->turn(identity_, now, output_);
     next_wakeup_ = std::min(next_wakeup_, shard->next_wakeup());
     shard->active = !shard->idle();
     return !shard->active;
   });
+  if (is_dead_ && !active_.empty()) next_wakeup_ = std::min(next_wakeup_, now + kDeadShardPoll);
   // The last batch that held records back may have just expired.
   for (Stream* stream : staging_) {
     if (stream->key_shards < stream->shards.size() && move_keys(*stream)) next_wakeup_ = now;

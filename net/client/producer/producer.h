@@ -28,6 +28,16 @@
 
 namespace lignum::net {
 
+// Returns true for a shard that is not expected to accept appends soon.
+using ShardFilter = std::function<bool(ShardKey)>;
+
+// Returns the first shard from `preferred` on, wrapping around at `shards`, that is not dead.
+// Returns `preferred` if all are.
+[[nodiscard]] ShardNumber next_live_shard(ShardKey preferred, std::uint32_t shards,
+                                          const ShardFilter& is_dead);
+// The kUnavailable error of a write that has stopped waiting for `shard`.
+[[nodiscard]] Error dead_shard_error(ShardNumber shard);
+
 // Selects each record's shard, encodes the record into that shard's open batch (the one being
 // filled) on the caller's thread, and keeps a ProducerShard for each shard.
 //
@@ -77,6 +87,12 @@ class Producer {
   static constexpr std::size_t kRecordOverhead = 64;
 
   explicit Producer(Options options);
+
+  // Lets records without a key or a shard leave a dead shard for good, which gives up their order.
+  // All records that are pending there at that moment, with keys too, end with kUnavailable or
+  // kUnknownOutcome; none is sent to a second shard. Every turn calls `is_dead`, so it must be
+  // fast.
+  void avoid_shards(ShardFilter is_dead) { is_dead_ = std::move(is_dead); }
 
   // Accepts one record. `waiter` then receives exactly one outcome: ok, failed or unknown. If the
   // call itself fails, with kOverloaded (the buffer is full), kTooLarge or kInvalidArgument, the
@@ -205,6 +221,8 @@ class Producer {
   void expire_staged(MonotonicTime now);
   void drop_shards(Stream& stream, const Error& error);
   [[nodiscard]] Result<ProducerShard*> shard_for(Stream& stream, const BorrowedRecord& record);
+  // Replaces the keyless shard, which must be set, if it is dead and another one is not.
+  void leave_dead_shard(Stream& stream);
   // Converts the record for the batch builder. The result points into `record` and headers_.
   [[nodiscard]] RecordInput input_of(const BorrowedRecord& record, TimeMs wall);
   [[nodiscard]] static std::size_t bytes_of(const BorrowedRecord& record);
@@ -214,6 +232,8 @@ class Producer {
   void settle();
 
   Options options_;
+  // Null unless avoid_shards() was called.
+  ShardFilter is_dead_;
   BatchBuilderPool spares_;
   std::uint64_t seed_;
   std::unordered_map<std::string, std::unique_ptr<Stream>, NameHash, std::equal_to<>> streams_;

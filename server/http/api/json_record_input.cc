@@ -395,6 +395,11 @@ Result<RequestAppender::Outcome> append_by_name(const HandlerContext& backend,
   for (bool is_retry = false;; is_retry = true) {
     run.add(stream, records);
     RequestAppender::Outcome outcome = run.wait();
+    // The client has given up on a dead shard. Nothing was stored, so another shard may have it
+    // all.
+    if (!is_retry && outcome.appended == 0 &&
+        outcome.error.transform(&Error::code) == Errc::kUnavailable)
+      continue;
     if (!outcome.error || outcome.error->code() != Errc::kNotFound) return outcome;
     backend.streams.forget(stream);
     if (is_retry || outcome.appended > 0) {

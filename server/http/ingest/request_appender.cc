@@ -117,7 +117,7 @@ Result<std::size_t> RequestAppender::try_add(std::string_view stream,
 }
 
 void RequestAppender::note_error(const Error& error) {
-  if (!outcome_.error ||
+  if (!outcome_.error || error.outcome_unknown() ||
       (is_permanent_rejection(*outcome_.error) && !is_permanent_rejection(error))) {
     outcome_.error = error;
   }

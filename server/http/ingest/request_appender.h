@@ -48,7 +48,8 @@ class RequestAppender final : public AppendListener {
     // The number of records that were appended.
     std::uint64_t appended = 0;
     // The first error, if a record was not appended or its outcome is unknown. A permanent
-    // rejection gives way to any other error, because senders do not retry after it.
+    // rejection gives way to any other error, because senders do not retry after it. Any error
+    // gives way to an unknown outcome.
     std::optional<Error> error;
   };
 

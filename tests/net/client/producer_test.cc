@@ -14,6 +14,7 @@
 #include <limits>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -183,6 +184,62 @@ TEST(ProducerTest, SingleAppendIsSentImmediately) {
   bench.serve();
   EXPECT_EQ(bench.code("a"), "ok");
   EXPECT_EQ(bench.producer.buffered_bytes(), 0U);
+}
+
+// A producer that avoids the shards in `dead`. Its stream has three, and keyless records begin in
+// shard 0.
+class AvoidingBench : public Bench {
+ public:
+  AvoidingBench() {
+    producer.avoid_shards([this](ShardKey key) { return dead.contains(key.shard.value()); });
+    append("first");
+    turn();
+    CallResult grown;
+    grown.response.mutable_append()->set_stream_shards(3);
+    reply(take_send(), grown);
+  }
+
+  // Appends a record, and returns the shard to which it is sent.
+  std::uint32_t shard_of(const std::string& value, const std::string& key = "") {
+    append(value, key);
+    turn();
+    return sends.at(sends.size() - 1).shard.shard.value();
+  }
+
+  std::set<std::uint32_t> dead;
+};
+
+TEST(ProducerTest, OnlyKeylessRecordsAvoidADeadShard) {
+  const std::uint32_t of_key = AvoidingBench().shard_of("a", "key");
+  AvoidingBench bench;
+  bench.dead = {0, of_key};
+  EXPECT_FALSE(bench.dead.contains(bench.shard_of("a")));
+  EXPECT_EQ(bench.shard_of("b", "key"), of_key);
+  bench.pass(kSecond);
+  EXPECT_EQ(bench.code("a"), "open");
+  EXPECT_EQ(bench.code("b"), "open");
+}
+
+TEST(ProducerTest, RecordsPendingOnADeadShardEndWithoutBeingResent) {
+  AvoidingBench bench;
+  EXPECT_EQ(bench.shard_of("sent"), 0U);
+  EXPECT_LT(bench.producer.next_wakeup(), bench.now + kSecond);
+  bench.lose(false);
+  bench.append("queued");
+  bench.dead = {0};
+  bench.pass(kSecond);
+  EXPECT_EQ(bench.code("sent"), "unknown_outcome");
+  EXPECT_EQ(bench.code("queued"), "unavailable");
+  EXPECT_TRUE(bench.sends.empty());
+  EXPECT_EQ(bench.shard_of("later"), 1U);
+}
+
+TEST(ProducerTest, RecordsWaitIfAllShardsAreDead) {
+  AvoidingBench bench;
+  bench.dead = {0, 1, 2};
+  EXPECT_EQ(bench.shard_of("a"), 0U);
+  bench.pass(kSecond);
+  EXPECT_EQ(bench.code("a"), "open");
 }
 
 // Acknowledges a batch in a stream that has grown to `shards`.

@@ -5,7 +5,7 @@ lignum_test(http_formats_tests
 lignum_test(http_service_tests
   SOURCES access_test.cc certificate_test.cc authenticator_test.cc http_service_test.cc
     loki_read_test.cc record_sender_test.cc repeated_push_test.cc http_client.cc
-    parser_slots_test.cc request_appender_test.cc
+    parser_slots_test.cc request_appender_test.cc dead_shards_test.cc
   LIBRARIES lignum_app lignum_formats fmt::fmt
   LABELS server threads)
 # The WebSocket of Boost 1.83 uses std::aligned_storage, which C++23 deprecates.
