@@ -20,6 +20,8 @@
 #include "net/client/admin/cluster_view.h"
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -71,6 +73,15 @@ void add_node_resources(const std::vector<NodeView>& nodes, const std::vector<Gr
     row["appended_bytes"] = node.stat->appended_bytes;
     row["pools"] = json_pools(*node.stat);
   }
+}
+
+Result<wire::StreamInfo> create_log_stream(AuthorizedClient& client, const std::string& name,
+                                           KnownStreams::IfMissing purpose) {
+  wire::Request request = net::create_stream_request(name, {.for_logs = true});
+  request.mutable_create_stream()->set_for_pushes(purpose ==
+                                                  KnownStreams::IfMissing::kCreateForPushes);
+  TRY_ASSIGN(response, client.call(std::move(request)));
+  return response.create_stream().stream();
 }
 
 }  // namespace
@@ -148,7 +159,7 @@ ConsumerLags::Groups ConsumerLags::groups() {
   return seen_;
 }
 
-Result<KnownStream> KnownStreams::find(const std::string& name, bool create,
+Result<KnownStream> KnownStreams::find(const std::string& name, IfMissing if_missing,
                                        const net::RoutingTable& table, AuthorizedClient& client) {
   TRY(client.check_append(name));
   {
@@ -159,17 +170,19 @@ Result<KnownStream> KnownStreams::find(const std::string& name, bool create,
       streams_.erase(known);
     }
   }
-  auto described = client.describe_stream(name);
-  if (!described && described.error().code() == Errc::kNotFound && create) {
-    described = client.create_stream(name, {.for_logs = true});
-    if (described) log_.note(client.caller(), {.action = "create stream", .name = name});
+  TRY(check_stream_name(name));
+  // A description would wait for every shard.
+  auto info = client.resolve(name);
+  if (!info && info.error().code() == Errc::kNotFound && if_missing != IfMissing::kFail) {
+    info = create_log_stream(client, name, if_missing);
+    if (info) log_.note(client.caller(), {.action = "create stream", .name = name});
     // Another request has created it with other settings meanwhile.
-    const bool exists = !described && described.error().code() == Errc::kAlreadyExists;
-    if (exists) described = client.describe_stream(name);
+    if (!info && info.error().code() == Errc::kAlreadyExists) info = client.resolve(name);
   }
-  if (!described) return std::unexpected(described.error());
-  const KnownStream stream{.id = described->id,
-                           .shards = static_cast<std::uint32_t>(described->shards.size())};
+  if (!info) return std::unexpected(info.error());
+  const KnownStream stream{.id = StreamId(info->id()),
+                           .shards = static_cast<std::uint32_t>(info->shards_size()),
+                           .divert_pushes = info->divert_pushes()};
   const MutexLock lock(mutex_);
   if (streams_.size() < kStreamsMax) streams_.insert_or_assign(name, stream);
   return stream;

@@ -96,22 +96,25 @@ class ConsumerLags {
   std::chrono::steady_clock::time_point fresh_until_ GUARDED_BY(mutex_);
 };
 
-// An existing stream and its number of shards.
+// An existing stream, and what selects the shard of a push.
 struct KnownStream {
   StreamId id;
   std::uint32_t shards = 0;
+  bool divert_pushes = false;
 };
 
 // Creates streams on their first append, logs the user responsible, and caches which streams exist.
 // Shared by all users; thread-safe.
 class KnownStreams {
  public:
+  enum class IfMissing : std::uint8_t { kFail, kCreate, kCreateForPushes };
+
   explicit KnownStreams(AccessLog& log) : log_(log) {}
 
   // Returns the stream, or an error if the user of `client` may not append to it. A missing stream
-  // is created with the default settings if `create` is true; otherwise the call fails with
-  // kNotFound. A cached stream is looked up again if `table` shows that it was deleted.
-  [[nodiscard]] Result<KnownStream> find(const std::string& name, bool create,
+  // is created with the default settings, or the call fails with kNotFound. A cached stream is
+  // looked up again if `table` shows that it was deleted. Finding a stream needs no quorum.
+  [[nodiscard]] Result<KnownStream> find(const std::string& name, IfMissing if_missing,
                                          const net::RoutingTable& table, AuthorizedClient& client)
       EXCLUDES(mutex_);
   // Evicts a stream that an append has found to be deleted.

@@ -121,7 +121,7 @@ if(TARGET logd AND TARGET logctl)
   endif()
 
   if(PYTHON3)
-    foreach(test backup_security busy_shards disk_limit erase follow_namespaces growth large_search
+    foreach(test backup_security busy_shards disk_limit divert erase follow_namespaces growth large_search
         list_permissions mask peers pipelines ready search_progress server_logs sharing tenants topic_config units
         core_dumps crashes fields threads external_clients follow_archives follow_config follow_split_lines
         tier_readers tier_settings)

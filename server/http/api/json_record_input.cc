@@ -389,7 +389,8 @@ Result<void> check_keys_may_change(const HandlerContext& backend, const std::str
 // an append to the old stream fails, which can be days later. That must not become a 404, after
 // which shippers discard their batch.
 Result<RequestAppender::Outcome> append_by_name(const HandlerContext& backend,
-                                                const std::string& stream, bool create,
+                                                const std::string& stream,
+                                                KnownStreams::IfMissing if_missing,
                                                 const std::vector<BorrowedRecord>& records) {
   RequestAppender run(backend.client, backend.append_buffer, backend.client.watchdog().account());
   for (bool is_retry = false;; is_retry = true) {
@@ -406,7 +407,7 @@ Result<RequestAppender::Outcome> append_by_name(const HandlerContext& backend,
       outcome.error = Error(Errc::kUnavailable, outcome.error->message());
       return outcome;
     }
-    TRY(backend.streams.find(stream, create, *backend.node.router.table(), backend.client));
+    TRY(backend.streams.find(stream, if_missing, *backend.node.router.table(), backend.client));
   }
 }
 
@@ -418,6 +419,8 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
   TRY_ASSIGN(options, input_options(request));
   TRY_ASSIGN(idempotency_key, idempotency_key_of(request));
   TRY_ASSIGN(create, request.flag("create", true));
+  const auto if_missing =
+      create ? KnownStreams::IfMissing::kCreate : KnownStreams::IfMissing::kFail;
   TRY_ASSIGN(tenant, writing_tenant(request));
   // Added before splitting, so that each part of a large record leaves space for this field.
   if (tenant) options.fields.push_back({.name = std::string(kTenantField), .value = *tenant});
@@ -438,7 +441,7 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
   }
   TRY_ASSIGN(body, std::move(parsed));
   const std::vector<BorrowedRecord>& records = body.records;
-  TRY(backend.streams.find(stream, create, *backend.node.router.table(), backend.client));
+  TRY(backend.streams.find(stream, if_missing, *backend.node.router.table(), backend.client));
   if (runner && runner->has_changed_key()) TRY(check_keys_may_change(backend, stream));
   if (records.empty() && body.dropped == 0) return acknowledged(0, {}, false);
   if (runner) {
@@ -451,7 +454,7 @@ HandlerResult append_records(const HandlerContext& backend, Exchange& exchange) 
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
                         ack.duplicate);
   }
-  TRY_ASSIGN(outcome, append_by_name(backend, stream, create, records));
+  TRY_ASSIGN(outcome, append_by_name(backend, stream, if_missing, records));
   if (outcome.error) return failed_append(*outcome.error, outcome.appended);
   json::array positions;
   for (const RequestAppender::Position& location : outcome.positions) {

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -23,6 +24,7 @@
 
 #include "net/client/admin/admin_client.h"
 #include "net/client/client.h"
+#include "net/client/producer/producer.h"
 #include "net/ingest/ingest_rules.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/rule_runner.h"
@@ -48,6 +50,8 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
+#include "server/replica/node_fitness.h"
+#include "server/service/dead_shards.h"
 #include "server/service/dispatch.h"
 #include "server/service/node_ingest_rules.h"  // IWYU pragma: keep
 #include "server/state/meta/stream_config.h"
@@ -106,6 +110,7 @@ auto slice_of(auto& lines, std::size_t begin, std::size_t end) {
 // batches (docs/design/0015-content-ids.md). So the request may be retried on any node, even while
 // the first attempt is still in progress. The exception is a batch that changes a document which
 // this node remembers: only this node recognizes its retry.
+// In a stream that diverts pushes, the shard also depends on which shards are dead.
 //
 // The records count as they were received. Ingest rules only replace what is sent for each of them,
 // so a retry is recognized even if the rules have changed.
@@ -131,16 +136,19 @@ class ContentAppend {
     std::string secret;
   };
 
-  // `recent` must outlive this object.
-  ContentAppend(const KnownStream& stream, RecentLines& recent, Options options)
-      : stream_(stream), recent_(recent), options_(std::move(options)) {}
+  // `backend` must outlive this object.
+  ContentAppend(const HandlerContext& backend, const KnownStream& stream, Options options)
+      : stream_(stream),
+        router_(backend.node.router),
+        recent_(backend.recent_lines),
+        options_(std::move(options)) {}
 
   // All records are added before the first batch is sent. Those over the size limit are stored in
   // parts.
   void add(PushRecord record);
   // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
   // Adds those with an ID to `duplicates`.
-  [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name,
+  [[nodiscard]] Result<void> skip_known(net::AdminClient& client, const std::string& name,
                                         std::vector<std::uint32_t>& duplicates);
   // Runs the selected rules, after skip_known(). Fails only for lack of memory.
   [[nodiscard]] Result<void> apply_rules(ingest::RuleRunner& runner, net::MemoryMeter& memory);
@@ -150,6 +158,7 @@ class ContentAppend {
   [[nodiscard]] Result<bool> send(net::AdminClient& client);
   // Blocks until the batch has its outcome. A permanent rejection only sets rejection() and ends
   // this stream, because the sender will not repeat the records of the request's other streams.
+  // Fails with kUnavailable as soon as a retry of the request would be diverted from this shard.
   [[nodiscard]] Result<void> wait();
   [[nodiscard]] const std::optional<Error>& rejection() const { return rejection_; }
   // The number of records that are known to be in the log.
@@ -158,6 +167,8 @@ class ContentAppend {
  private:
   // Other batches can reach the same size.
   static constexpr std::size_t kPartsPerBatch = 2;
+  // Larger pushes are spread by their content, so that a busy sender can use all shards.
+  static constexpr std::size_t kSmallPushBytes = std::size_t{256} << 10;
 
   struct Line {
     Record record;
@@ -182,6 +193,10 @@ class ContentAppend {
   // Returns what readers may see of a hash of the received text. With the hash itself, they could
   // test their guesses at a masked secret.
   [[nodiscard]] std::uint64_t conceal(std::uint64_t hash) const;
+  // Returns the shard of the records while all shards work.
+  [[nodiscard]] ShardNumber home_shard() const;
+  // Returns `shard`, or its replacement if it is dead and the records may be diverted.
+  [[nodiscard]] ShardNumber divert(ShardNumber shard) const;
   // Returns the end of the batch that begins with this line.
   [[nodiscard]] std::size_t batch_end(std::size_t begin) const;
   // Moves the record of a line to parts_, and sets parts_hash_.
@@ -199,14 +214,18 @@ class ContentAppend {
   }
   // Returns the position of the record that was last appended with `key`, if it still exists.
   [[nodiscard]] Result<std::optional<RecentLines::Position>> find_stored(std::uint64_t key,
-                                                                         Client& client,
+                                                                         net::AdminClient& client,
                                                                          const std::string& name);
+  // Adds to starts_ the shards that one node has: any node, or one with a replica of `shard`.
+  [[nodiscard]] Result<void> fetch_starts(net::AdminClient& client, const std::string& name,
+                                          std::optional<ShardKey> shard);
 
   const KnownStream stream_;
+  const Router& router_;
   RecentLines& recent_;
   const Options options_;
-  // Fetched for the first line that is found in recent_, and kept during skip_known().
-  std::optional<StreamDescription> description_;
+  // The first offsets of the shards, during skip_known(). Empty for a shard that has not answered.
+  std::map<ShardNumber, std::optional<Offset>> starts_;
   std::deque<Line> lines_;
   // The unsent parts of a record, and a hash of that record before and after the rules.
   std::vector<Record> parts_;
@@ -217,7 +236,12 @@ class ContentAppend {
   std::size_t begin_ = 0;
   std::size_t end_ = 0;
   std::uint64_t appended_ = 0;
-  // Chosen by the first record.
+  // These describe the records as they were received. The hashes are those of the first one.
+  std::uint64_t content_hash_ = 0;
+  std::uint64_t labels_hash_ = 0;
+  std::size_t received_bytes_ = 0;
+  bool has_ids_ = false;
+  // Chosen for the first batch. The others follow it, so that the records stay in order.
   ShardNumber shard_;
   std::future<net::CallResult> reply_;
   std::optional<Error> rejection_;
@@ -256,15 +280,35 @@ std::uint64_t ContentAppend::conceal(std::uint64_t hash) const {
   return load_be<std::uint64_t>(digest, 0);
 }
 
+ShardNumber ContentAppend::home_shard() const {
+  const bool by_labels =
+      stream_.divert_pushes && labels_hash_ != 0 && received_bytes_ < kSmallPushBytes;
+  // The seed keeps a writer from testing guesses at masked labels in a stream of its own.
+  const std::uint64_t hash =
+      by_labels ? XXH3_64bits_withSeed(&labels_hash_, sizeof(labels_hash_), stream_.id.value())
+                : content_hash_;
+  return ShardNumber(static_cast<std::uint32_t>(conceal(hash) % stream_.shards));
+}
+
+ShardNumber ContentAppend::divert(ShardNumber shard) const {
+  // A sender that gives its documents IDs has asked for deduplication.
+  if (!stream_.divert_pushes || has_ids_) return shard;
+  return net::next_live_shard({.stream = stream_.id, .shard = shard}, stream_.shards,
+                              [this](ShardKey key) { return should_avoid(router_, key); });
+}
+
 bool needs_parts(const Record& record) {
   return ingest::RecordSplitter::stored_bytes(record) > kRecordBytesMax;
 }
 
 void ContentAppend::add(PushRecord record) {
+  received_bytes_ += bytes_of(record.record);
   if (options_.splits_first) reserve_capacity(record.record);
   std::uint64_t fingerprint = fingerprint_of(stream_.id, record);
-  if (lines_.empty())
-    shard_ = ShardNumber(static_cast<std::uint32_t>(conceal(fingerprint) % stream_.shards));
+  if (lines_.empty()) {
+    content_hash_ = fingerprint;
+    labels_hash_ = record.labels_hash;
+  }
   const std::size_t first = lines_.size();
   if (!needs_parts(record.record)) {
     add_line(std::move(record.record), fingerprint, false);
@@ -283,6 +327,7 @@ void ContentAppend::add(PushRecord record) {
     lines_.back().service = record.service;
   }
   if (!record.id) return;
+  has_ids_ = true;
   lines_.back().id = record.id;
   lines_.back().parts = static_cast<std::uint32_t>(lines_.size() - first);
 }
@@ -298,25 +343,37 @@ void ContentAppend::add_line(Record&& record, std::uint64_t fingerprint, bool is
                     .is_long = is_long});
 }
 
+Result<void> ContentAppend::fetch_starts(net::AdminClient& client, const std::string& name,
+                                         std::optional<ShardKey> shard) {
+  wire::Request request;
+  request.mutable_describe_stream()->set_name(name);
+  if (shard) request.mutable_describe_stream()->set_shard(shard->shard.value());
+  TRY_ASSIGN(response, client.call(std::move(request), shard));
+  const bool is_replaced = StreamId(response.describe_stream().stream().id()) != stream_.id;
+  if (is_replaced) return fail(Errc::kNotFound, fmt::format("stream '{}' was deleted", name));
+  for (const wire::ShardStatus& status : response.describe_stream().shards()) {
+    if (!status.elsewhere() && !status.has_unavailable())
+      starts_[ShardNumber(status.shard())] = Offset(status.start_offset());
+  }
+  return {};
+}
+
 Result<std::optional<RecentLines::Position>> ContentAppend::find_stored(std::uint64_t key,
-                                                                        Client& client,
+                                                                        net::AdminClient& client,
                                                                         const std::string& name) {
   const auto position = recent_.find(stream_.id, key);
   if (!position) return std::nullopt;
-  if (!description_) {
-    TRY_ASSIGN(described, client.describe_stream(name));
-    description_ = std::move(described);
-  }
-  // Retention or a trim may have deleted it, or the whole stream is a new one.
-  const bool exists = description_->id == stream_.id &&
-                      std::ranges::any_of(description_->shards, [&position](const auto& shard) {
-                        return shard.number == position->shard && !shard.unavailable &&
-                               shard.start <= position->offset;
-                      });
-  return exists ? position : std::nullopt;
+  // Client::describe_stream() would wait for all shards, including dead ones.
+  if (starts_.empty()) TRY(fetch_starts(client, name, std::nullopt));
+  const ShardKey shard{.stream = stream_.id, .shard = position->shard};
+  if (!starts_.contains(shard.shard) && !should_avoid(router_, shard))
+    static_cast<void>(fetch_starts(client, name, shard));
+  // Retention or a trim may have deleted it. In doubt, a duplicate is better than a loss.
+  const std::optional<Offset> start = starts_[shard.shard];
+  return start && *start <= position->offset ? position : std::nullopt;
 }
 
-Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
+Result<void> ContentAppend::skip_known(net::AdminClient& client, const std::string& name,
                                        std::vector<std::uint32_t>& duplicates) {
   // The fingerprint for each ID that this request appends. Equal lines without an ID are all
   // stored.
@@ -338,7 +395,7 @@ Result<void> ContentAppend::skip_known(Client& client, const std::string& name,
       line.predecessor = stored.transform(hash_of_position).value_or(0);
     }
   }
-  description_.reset();
+  starts_.clear();
   return {};
 }
 
@@ -414,6 +471,7 @@ std::uint64_t ContentAppend::batch_hash() const {
 
 Result<bool> ContentAppend::send(net::AdminClient& client) {
   if (rejection_) return false;
+  if (end_ == 0) shard_ = divert(home_shard());
   BatchBuilder builder;
   TRY(encode_parts(kPartsPerBatch, builder));
   while (builder.empty() && end_ < lines_.size()) {
@@ -435,6 +493,10 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
 }
 
 Result<void> ContentAppend::wait() {
+  // The sender repeats the whole request. Continuing in another shard could split a long record.
+  while (reply_.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+    if (divert(shard_) != shard_) return std::unexpected(net::dead_shard_error(shard_));
+  }
   const net::CallResult reply = reply_.get();
   if (reply.error && is_permanent_rejection(*reply.error)) {
     rejection_ = reply.error;
@@ -560,9 +622,11 @@ Result<RequestAppender::Outcome> append_deduplicated(const HandlerContext& backe
       runner.rules().all().empty() && backend.node.router.feature_level() < kDocumentsLevel;
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
-  for (const auto& [name, stream] : streams) {
+  for (auto [name, stream] : streams) {
+    // The retry of such a request is stored again in any shard, so nothing is lost by diverting it.
+    if (!batch.repeatable) stream.divert_pushes = true;
     numbers.emplace(name, appends.size());
-    appends.emplace_back(stream, backend.recent_lines,
+    appends.emplace_back(backend, stream,
                          ContentAppend::Options{.deduplication = deduplication,
                                                 .salt = salt,
                                                 .splits_first = splits_first,
@@ -606,10 +670,15 @@ RequestAppender::Outcome append_sent(const HandlerContext& backend, const Stream
   const auto rules = backend.node.ingest_rules->current(backend.node);
   if (!rules) return {.positions = {}, .error = rules.error()};
   ingest::RuleRunner runner(*rules, backend.memory);
+  // append_new() may need a producer ID from group 0. Content IDs do not, and the salt makes them
+  // unique. Equal lines of such a request are still distinct events.
+  if (!batch.repeatable) deduplication = Deduplication::kById;
+  const bool by_content =
+      batch.repeatable || has_ids || backend.node.router.fitness().is_dead(kMetaGroup);
   Result<RequestAppender::Outcome> attempt =
-      batch.repeatable || has_ids ? append_deduplicated(backend, runner, streams, std::move(batch),
-                                                        deduplication, salt, duplicates)
-                                  : append_new(backend, runner, std::move(batch.records));
+      by_content ? append_deduplicated(backend, runner, streams, std::move(batch), deduplication,
+                                       salt, duplicates)
+                 : append_new(backend, runner, std::move(batch.records));
   if (attempt) backend.node.ingest_rules->add_counts(runner);
   RequestAppender::Outcome outcome =
       attempt ? *std::move(attempt)
@@ -636,11 +705,12 @@ std::string describe_rejected(const RejectedStreams& rejected) {
                      rejected.begin()->second.message());
 }
 
-// The cache does not notice that a stream grows. With the routing table, all nodes begin to use the
-// new shards at about the same time, so few retries choose another shard than their first attempt.
-KnownStream with_added_shards(KnownStream stream, const net::RoutingTable& table) {
+// The cache does not notice that a stream changes. With the routing table, all nodes follow a
+// change at about the same time, so few retries choose another shard than their first attempt.
+KnownStream with_current_settings(KnownStream stream, const net::RoutingTable& table) {
   if (const net::StreamRoute* const route = table.find(stream.id)) {
     stream.shards = std::max(stream.shards, static_cast<std::uint32_t>(route->shards.size()));
+    stream.divert_pushes = route->divert_pushes;
   }
   return stream;
 }
@@ -648,8 +718,8 @@ KnownStream with_added_shards(KnownStream stream, const net::RoutingTable& table
 // Pushed records have no keys. If only the append noticed that a stream needs them, the whole
 // request would fail.
 Result<KnownStream> find_push_stream(const HandlerContext& backend, const std::string& name) {
-  TRY_ASSIGN(stream,
-             backend.streams.find(name, true, *backend.node.router.table(), backend.client));
+  TRY_ASSIGN(stream, backend.streams.find(name, KnownStreams::IfMissing::kCreateForPushes,
+                                          *backend.node.router.table(), backend.client));
   const auto table = backend.node.router.table();
   if (const net::StreamRoute* const route = table->find(stream.id);
       route != nullptr && requires_keys(*route)) {
@@ -658,7 +728,7 @@ Result<KnownStream> find_push_stream(const HandlerContext& backend, const std::s
                             "send logs to another stream",
                             name));
   }
-  return with_added_shards(stream, *table);
+  return with_current_settings(stream, *table);
 }
 
 // Looks up the streams of a batch, and creates those that do not exist. Records for a stream that

@@ -1,5 +1,7 @@
 #include "server/http/ingest/push_batch.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -20,6 +22,15 @@
 #include "storage/text/stream_template.h"
 
 namespace lignum::server::http {
+
+std::uint64_t hash_labels(std::span<const Field> labels) {
+  std::uint64_t sum = 0;
+  for (const Field& label : labels) {
+    sum += XXH3_64bits_withSeed(label.value.data(), label.value.size(),
+                                XXH3_64bits(label.name.data(), label.name.size()));
+  }
+  return sum;
+}
 
 std::size_t memory_of(const Record& record) {
   std::size_t bytes = record.value.size() + (record.key ? record.key->size() : 0);

@@ -45,7 +45,13 @@ struct PushRecord {
   std::optional<std::int64_t> time_ns = std::nullopt;
   std::optional<DocumentId> id = std::nullopt;
   ServiceGuess service = {};
+  // The hash_labels() of its Loki stream or OTLP resource, or 0 if it has neither.
+  std::uint64_t labels_hash = 0;
 };
+
+// Returns a hash that is the same on all nodes, and for any order of the labels; 0 if there are
+// none.
+[[nodiscard]] std::uint64_t hash_labels(std::span<const Field> labels);
 
 // The decoded contents of one request.
 struct PushBatch {

@@ -66,6 +66,7 @@ class LokiLines {
     for (const Field& label : labels_) label_names_.insert(query::label_name(label.name));
     stream_ = chosen_stream_ ? std::string(*chosen_stream_) : stream_of_labels();
     service_ = ServiceGuess::from_labels(labels_);
+    labels_hash_ = hash_labels(labels_);
   }
 
   void add_label(std::string_view name, std::string value, std::vector<Field>& labels) {
@@ -78,7 +79,8 @@ class LokiLines {
     PushRecord sent{.stream = stream_,
                     .record = {.value = to_bytes(line)},
                     .time_ns = time_ns,
-                    .service = service_};
+                    .service = service_,
+                    .labels_hash = labels_hash_};
     if (time_ns) sent.record.time = *time_ns / kNsPerMs;
     // A record has one level, and {level="info"} must find the lines that were sent with that
     // label. So it takes precedence over a detected_level, which is only a guess.
@@ -146,6 +148,7 @@ class LokiLines {
   std::string stream_;
   ServiceGuess service_;
   std::vector<Field> labels_;
+  std::uint64_t labels_hash_ = 0;
   // The names of labels_, as LogQL spells them.
   std::set<std::string> label_names_;
 };

@@ -47,6 +47,7 @@ std::optional<Level> take_level(std::vector<Field>& fields) {
 void OtlpRecords::begin_resource(std::vector<Field> attributes) {
   resource_ = std::move(attributes);
   service_ = ServiceGuess::from_resource(resource_);
+  resource_hash_ = hash_labels(resource_);
   resource_names_.clear();
   for (const Field& field : resource_)
     resource_names_.emplace(query::label_name(field.name), field.name);
@@ -69,7 +70,8 @@ void OtlpRecords::begin_scope(std::string name, std::string version,
 }
 
 void OtlpRecords::add(OtlpLogRecord log) {
-  PushRecord sent{.stream = stream_, .record = {}, .service = service_};
+  PushRecord sent{
+      .stream = stream_, .record = {}, .service = service_, .labels_hash = resource_hash_};
   Record& record = sent.record;
   // Go programs send an unset time as a negative number. Read without its sign, it would be in the
   // year 2339, where no search of recent records and no alert looks.

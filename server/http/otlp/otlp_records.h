@@ -68,6 +68,7 @@ class OtlpRecords {
   std::string stream_;
   ServiceGuess service_;
   std::vector<Field> resource_;
+  std::uint64_t resource_hash_ = 0;
   // The names in resource_, by their spelling in LogQL. The views point into it.
   std::map<std::string, std::string_view> resource_names_;
   std::vector<Field> scope_;
