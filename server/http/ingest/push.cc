@@ -158,7 +158,7 @@ class ContentAppend {
   [[nodiscard]] Result<bool> send(net::AdminClient& client);
   // Blocks until the batch has its outcome. A permanent rejection only sets rejection() and ends
   // this stream, because the sender will not repeat the records of the request's other streams.
-  // Fails with kUnavailable as soon as a retry of the request would be diverted from this shard.
+  // Fails with kUnknownOutcome as soon as a retry would be diverted from this shard.
   [[nodiscard]] Result<void> wait();
   [[nodiscard]] const std::optional<Error>& rejection() const { return rejection_; }
   // The number of records that are known to be in the log.
@@ -495,7 +495,8 @@ Result<bool> ContentAppend::send(net::AdminClient& client) {
 Result<void> ContentAppend::wait() {
   // The sender repeats the whole request. Continuing in another shard could split a long record.
   while (reply_.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
-    if (divert(shard_) != shard_) return std::unexpected(net::dead_shard_error(shard_));
+    if (divert(shard_) != shard_)
+      return fail(Errc::kUnknownOutcome, net::dead_shard_error(shard_).message());
   }
   const net::CallResult reply = reply_.get();
   if (reply.error && is_permanent_rejection(*reply.error)) {
