@@ -288,7 +288,12 @@ class HttpService::Impl final : public Application {
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{deps_.node.router, clients_};
   // Shared with the request that refreshes it, which may outlive the service.
-  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>(deps_.pending_catch_up);
+  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>(
+      Readiness::Deps{.fitness = deps_.node.router.fitness(),
+                      .pending_catch_up = deps_.pending_catch_up,
+                      .serves_users = [&node = deps_.node] {
+                        return node.router.knows_users() && trusts_users(node.router, node.access);
+                      }});
   std::future<void> refreshed_;
   HttpServer server_;
   // The node continues without HTTP if it cannot start, and then still needs the clients.

@@ -59,7 +59,7 @@ class HttpService {
   // kUnavailable if the address cannot be listened on.
   [[nodiscard]] Result<void> start();
   [[nodiscard]] std::uint16_t port() const;
-  // Called every second. Refreshes the state that /readyz reports, and updates how the internal
+  // Called every second. Refreshes the state that the probes report, and updates how the internal
   // clients log in once the first user exists.
   void on_tick();
   // Cancels all requests and waits for them. The node must still be serving.

@@ -1472,10 +1472,37 @@ paths:
           schema: {type: boolean}
       responses:
         "200":
-          description: The node has caught up, and every group that it hosts has a leader.
+          description: The node has caught up and serves users, and every group that it hosts has a leader.
           content: {text/plain: {}}
         "503":
           description: The node is not ready.
+          content: {text/plain: {}}
+        default: {$ref: "#/components/responses/Error"}
+
+  /trafficz:
+    get:
+      tags: [Cluster]
+      operationId: getTraffic
+      summary: Check that a load balancer should send requests to the node
+      security: []
+      parameters:
+        - name: caught_up
+          in: query
+          description: Also requires that the node has caught up since its start.
+          schema: {type: boolean}
+        - name: drain_404
+          in: query
+          description: Returns 404 instead of 503 if the node can complete its running requests.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: The node should get requests.
+          content: {text/plain: {}}
+        "404":
+          description: Only with `drain_404`. The node should get no new requests.
+          content: {text/plain: {}}
+        "503":
+          description: The node is starting, stopping or unfit.
           content: {text/plain: {}}
         default: {$ref: "#/components/responses/Error"}
 

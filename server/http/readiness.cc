@@ -2,17 +2,52 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <set>
 #include <string>
-#include <utility>
 
+#include "net/peer/fitness_report.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "raft/base/mutex.h"
 #include "server/http/exchange.h"
+#include "server/replica/node_fitness.h"
 
 namespace lignum::server::http {
+
+namespace {
+
+constexpr const char* kUnconfirmedLine =
+    "the metadata group has not confirmed this node's metadata\n";
+
+std::string unfit_line(const NodeFitness& fitness) {
+  if (fitness.stopping()) return "this node is stopping\n";
+  const auto view = fitness.view();
+  if (!view->started || view->own.reasons.empty()) return kUnconfirmedLine;
+  return fmt::format("this node is unfit: {}\n", describe(view->own.reasons.front()));
+}
+
+bool can_complete_requests(const FitnessView& view) {
+  return view.started && std::ranges::all_of(view.own.reasons, [](const net::UnfitReason& reason) {
+           return reason.rank < kRankOut || reason.cause == net::Unfit::kStopping;
+         });
+}
+
+Reply probe_reply(unsigned status, Readiness::Detail detail, const std::string& lines) {
+  return {.status = status,
+          .type = "text/plain",
+          .body = (detail == Readiness::Detail::kNone ? "" : lines) +
+                  (status == 200 ? "ready\n" : "not ready\n")};
+}
+
+Reply stale_probe_reply(Readiness::Detail detail) {
+  return probe_reply(
+      503, detail,
+      fmt::format("the node has not reported its state for {} s\n", Readiness::kAgeMax.count()));
+}
+
+}  // namespace
 
 void Readiness::update(const wire::RoutingReply& routing, const wire::StatReply& stat,
                        Clock::time_point requested) {
@@ -41,19 +76,29 @@ void Readiness::update(const wire::RoutingReply& routing, const wire::StatReply&
 }
 
 Reply Readiness::report(Detail detail, Clock::time_point now) const {
-  const std::string pending = pending_catch_up_();
-  const MutexLock lock(mutex_);
-  const bool stale = now >= expires_;
-  const bool ready = !stale && failures_.empty() && pending.empty();
-  std::string text;
-  if (detail != Detail::kNone && stale) {
-    text = fmt::format("the node has not reported its state for {} s\n", kAgeMax.count());
-  } else if (detail != Detail::kNone) {
-    text = detail == Detail::kAll ? all_ : failures_;
-    if (!pending.empty()) text += pending + "\n";
+  std::string pending = deps_.pending_catch_up();
+  if (!pending.empty()) pending += "\n";
+  if (deps_.fitness.rank() == kRankOut) {
+    pending += unfit_line(deps_.fitness);
+  } else if (!deps_.serves_users()) {
+    pending += kUnconfirmedLine;
   }
-  text += ready ? "ready\n" : "not ready\n";
-  return {.status = ready ? 200U : 503U, .type = "text/plain", .body = std::move(text)};
+  const MutexLock lock(mutex_);
+  if (now >= expires_) return stale_probe_reply(detail);
+  return probe_reply(failures_.empty() && pending.empty() ? 200 : 503, detail,
+                     (detail == Detail::kAll ? all_ : failures_) + pending);
+}
+
+Reply Readiness::report_traffic(TrafficOptions options, Clock::time_point now) const {
+  // A node with a hung thread may be unable to revise its verdict.
+  if (const MutexLock lock(mutex_); now >= expires_) return stale_probe_reply(options.detail);
+  if (!deps_.fitness.attracts_traffic()) {
+    const bool drains = options.drain_404 && can_complete_requests(*deps_.fitness.view());
+    return probe_reply(drains ? 404 : 503, options.detail, unfit_line(deps_.fitness));
+  }
+  const std::string pending = options.caught_up ? deps_.pending_catch_up() : "";
+  return pending.empty() ? probe_reply(200, options.detail, "")
+                         : probe_reply(503, options.detail, pending + "\n");
 }
 
 }  // namespace lignum::server::http

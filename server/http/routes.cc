@@ -153,6 +153,7 @@ constexpr std::array kRoutes = {
     route("GET", "/v1/openapi.yaml", Permission::kNothing, nullptr, "connect"),
     route("GET", "/livez", Permission::kNothing, nullptr, "connect"),
     route("GET", "/readyz", Permission::kNothing, nullptr, "connect"),
+    route("GET", "/trafficz", Permission::kNothing, nullptr, "connect"),
     route("GET", "/metrics", Permission::kLogin, serve_metrics, "connect"),
 };
 
@@ -188,6 +189,15 @@ Result<Reply> serve_ready(const Request& request, const Readiness& readiness, bo
   TRY_ASSIGN(verbose, request.flag("verbose"));
   const Detail detail = verbose ? Detail::kAll : Detail::kFailures;
   return readiness.report(logged_in ? detail : Detail::kNone, Readiness::Clock::now());
+}
+
+Result<Reply> serve_traffic(const Request& request, const Readiness& readiness, bool logged_in) {
+  TRY(request.check_parameters({"caught_up", "drain_404"}));
+  TRY_ASSIGN(caught_up, request.flag("caught_up"));
+  TRY_ASSIGN(drain_404, request.flag("drain_404"));
+  const auto detail = logged_in ? Readiness::Detail::kFailures : Readiness::Detail::kNone;
+  return readiness.report_traffic(
+      {.detail = detail, .caught_up = caught_up, .drain_404 = drain_404}, Readiness::Clock::now());
 }
 
 // Records reach a handler in two ways. Its tails get the tenant's filter here. The alert service
@@ -291,7 +301,8 @@ std::optional<Reply> serve_public(const Request& request, const Readiness& readi
     return serve_embedded_file(request, fmt::format("ui/{}/{}", request.path[1], request.path[2]));
   if (found->path == "/v1/openapi.yaml") return serve_embedded_file(request, "openapi.yaml");
   if (found->path == "/livez") return Reply{.type = "text/plain", .body = "ok\n"};
-  Result<Reply> reply = serve_ready(request, readiness, logged_in);
+  const auto probe = found->path == "/readyz" ? serve_ready : serve_traffic;
+  Result<Reply> reply = probe(request, readiness, logged_in);
   return reply ? *std::move(reply) : reply_to(reply.error());
 }
 

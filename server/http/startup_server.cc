@@ -20,7 +20,8 @@ StartupServer::StartupServer(HttpServerOptions options, net::Budgets budgets)
 Result<void> StartupServer::admit(Exchange& exchange) {
   const Request& request = exchange.request();
   const bool is_probe =
-      request.path.size() == 1 && (request.path[0] == "livez" || request.path[0] == "readyz");
+      request.path.size() == 1 &&
+      (request.path[0] == "livez" || request.path[0] == "readyz" || request.path[0] == "trafficz");
   if (is_probe && (request.method == "GET" || request.method == "HEAD")) return {};
   return fail(Errc::kUnavailable, "this node is starting and waits for other nodes; retry");
 }

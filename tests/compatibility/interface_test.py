@@ -68,7 +68,8 @@ JSON_REQUESTS = [
 ]
 ROUTES_WITH_PARAMETERS = [
     "GET /v1/policies", "GET /v1/searches", "GET /v1/ingest_rules", "GET /v1/markers",
-    "GET /readyz", "GET /v1/alerts", "GET /v1/alerts/*/history", "GET /v1/consumers/-", "GET /v1/streams",
+    "GET /readyz", "GET /trafficz",
+    "GET /v1/alerts", "GET /v1/alerts/*/history", "GET /v1/consumers/-", "GET /v1/streams",
     "GET /v1/streams/*/counts", "GET /v1/streams/*/records", "POST /v1/alerts/-/backtest",
     "POST /v1/streams/*/records",
 ]

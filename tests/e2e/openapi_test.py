@@ -292,6 +292,7 @@ class Description(ProviderCase):
     def use_cluster(self):
         self.assertEqual(self.send("GET /v1/openapi.yaml", headers={}), TEXT)
         self.wait_until(lambda: self.exchange("GET", "/readyz?verbose=true")[0] == 200, "the node is ready")
+        self.wait_until(lambda: self.exchange("GET", "/trafficz?caught_up=true&drain_404=true")[0] == 200, "traffic")
         self.send_all("GET /", "GET /ui/app/main.js", "GET /ui/app/icon.svg", "GET /livez", "GET /metrics")
         # A drain needs a node that can receive the replicas.
         for name in ("b", "c", "d"):

@@ -89,6 +89,7 @@ class Peers(NodeCase):
         self.wait_for_log(0, "waiting for peers: ")
         self.assertEqual((self.probe(0, "livez"), self.probe(0), self.probe(0, "v1/streams")),
                          (200, 503, 503))
+        self.assertEqual(self.probe(0, "trafficz?drain_404"), 503)
         refused = self.client("append", "app", "--create", numbers=[0], stdin="new\n", timeout="2s")
         self.assertIn("waiting for its peers", refused.stderr)
         self.start(1)

@@ -69,7 +69,8 @@ RESPONSES = {
 WITHOUT_CASE = {
     "has a small input, and does not depend on what the node stores": [
         "hello", "ping", "cancel", "set_log_level", "finalize", "audit", "section.offer_us", "users.log_out",
-        "alerts.TEST_RECEIVER", 17, 18, 29, 36, 60, "GET /", "GET /ui/*/*", "GET /livez", "GET /readyz", "GET /es/**",
+        "alerts.TEST_RECEIVER", 17, 18, 29, 36, 60, "GET /", "GET /ui/*/*", "GET /livez", "GET /readyz",
+        "GET /trafficz", "GET /es/**",
         "GET /v1/whoami", "POST /v1/logout", "GET /loki/api/v1/status/buildinfo", "GET /loki/api/v1/patterns",
         "GET /v1/openapi.yaml",
         "GET /v1/sso", *(f"POST /v1/sso/*/{step}" for step in ("start", "code", "device", "token"))],

@@ -22,7 +22,7 @@ WITHOUT_RECORDS = re.compile(r"""
     POST\ (/v1/streams/\*/records|(/otlp)?/v1/logs|/loki/api/v1/push|/api/prom/push|/v1/producers)
   | \w+\ /v1/(streams|consumers|roles|users|receivers|policies|searches|ingest_rules|markers|sso)(/\*)*
   | \w+\ /v1/\w+/[*-]/(commit|seek|keys|keys/\*|drain|restriction|start|code|device|token)
-  | \w+\ (/|/ui/\*/\*|/es/\*\*|/livez|/readyz|/metrics|/v1/(cluster|whoami|logout|openapi.yaml))
+  | \w+\ (/|/ui/\*/\*|/es/\*\*|/livez|/readyz|/trafficz|/metrics|/v1/(cluster|whoami|logout|openapi.yaml))
   | GET\ /loki/api/v1/status/buildinfo""", re.X)
 
 # Only the other tenants have this word, in their lines and in the names and values of their labels.

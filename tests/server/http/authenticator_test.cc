@@ -12,18 +12,22 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/group/router.h"
 #include "server/http/exchange.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "server/replica/node_fitness.h"
 #include "server/service/dispatch.h"
 
 namespace lignum::server::http {
@@ -83,7 +87,8 @@ TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
     }
     if (admit(route, "")) {
       EXPECT_TRUE(route.path == "/" || route.path == "/ui/*/*" || route.path == "/livez" ||
-                  route.path == "/readyz" || route.path == "/v1/openapi.yaml");
+                  route.path == "/readyz" || route.path == "/trafficz" ||
+                  route.path == "/v1/openapi.yaml");
       ++open;
       // An unauthenticated client cannot consume memory by sending a body to an open route.
       const auto body = admit(route, "", "content-length");
@@ -100,7 +105,7 @@ TEST_F(AuthenticatorTest, WithUsersOnlyPageProbesAndSsoNeedNoLogin) {
       EXPECT_EQ(user, "__anonymous");
     }
   }
-  EXPECT_EQ(open, 5);
+  EXPECT_EQ(open, 6);
   EXPECT_THAT(reply_to(admit(routes()[1], "").error()).headers.front().first, "WWW-Authenticate");
 }
 
@@ -126,16 +131,74 @@ TEST_F(AuthenticatorTest, WithoutUsersReachableNodeRejectsUnlessInsecure) {
   EXPECT_TRUE(admit(routes()[1], "", "via"));
 }
 
-TEST(Readiness, FailsWhenTheStateIsTenSecondsOld) {
+class Probes : public ::testing::Test {
+ protected:
   using Detail = Readiness::Detail;
-  const auto asked = Readiness::Clock::now();
-  Readiness readiness;
-  EXPECT_EQ(readiness.report(Detail::kNone, asked).status, 503U);
+  using Statuses = std::vector<unsigned>;
+
+  Probes() {
+    routing.set_meta_leader("node:7400");
+    stat.add_groups();
+    readiness.update(routing, stat, asked);
+  }
+  // Those of /readyz, /trafficz, /trafficz?caught_up and /trafficz?drain_404.
+  [[nodiscard]] Statuses statuses() const {
+    return {readiness.report(Detail::kNone, asked).status,
+            readiness.report_traffic({}, asked).status,
+            readiness.report_traffic({.caught_up = true}, asked).status,
+            readiness.report_traffic({.drain_404 = true}, asked).status};
+  }
+
+  Readiness::Clock::time_point asked = Readiness::Clock::now();
   wire::RoutingReply routing;
-  routing.set_meta_leader("node:7400");
   wire::StatReply stat;
-  stat.add_groups();
+  NodeFitness fitness;
+  std::string pending;
+  bool serves_users = true;
+  Readiness readiness{{.fitness = fitness,
+                       .pending_catch_up = [this] { return pending; },
+                       .serves_users = [this] { return serves_users; }}};
+};
+
+TEST_F(Probes, TroubleOfTheWholeClusterFailsOnlyReadiness) {
+  EXPECT_EQ(statuses(), (Statuses{200, 200, 200, 200}));
+  serves_users = false;
+  EXPECT_EQ(statuses(), (Statuses{503, 200, 200, 200}));
+  serves_users = true;
+  readiness.update({}, stat, asked);
+  EXPECT_EQ(statuses(), (Statuses{503, 200, 200, 200}));
+}
+
+TEST_F(Probes, StartingNodeAttractsTrafficOnceConfirmed) {
+  pending = "group 1 has applied 1 of 2 entries";
+  fitness.publish({.started = false});
+  EXPECT_EQ(statuses(), (Statuses{503, 503, 503, 503}));
+  fitness.publish({});
+  EXPECT_EQ(statuses(), (Statuses{503, 200, 503, 200}));
+}
+
+TEST_F(Probes, FullDiskRepelsTrafficOnlyIfMostNodesAreFitter) {
+  const NodeVerdict full{.reasons = {{.cause = net::Unfit::kDiskFull, .rank = kRankFailing}}};
+  stat.mutable_groups(0)->set_error("no space");
   readiness.update(routing, stat, asked);
+  fitness.publish({.own = full, .peers = {{NodeId(2), full}, {NodeId(3), {}}}});
+  EXPECT_EQ(statuses(), (Statuses{503, 200, 200, 200}));
+  fitness.publish({.own = full, .peers = {{NodeId(2), {}}, {NodeId(3), {}}}});
+  EXPECT_EQ(statuses(), (Statuses{503, 503, 503, 404}));
+  EXPECT_EQ(readiness.report_traffic({}, asked).body, "not ready\n");
+  EXPECT_TRUE(readiness.report_traffic({.detail = Detail::kFailures}, asked).body.contains("disk"));
+}
+
+TEST_F(Probes, StoppingNodeDrainsButIsolatedNodeIsDown) {
+  fitness.publish({.own = {.reasons = {{.cause = net::Unfit::kCutOff}}}});
+  EXPECT_EQ(statuses(), (Statuses{503, 503, 503, 503}));
+  fitness.set_stopping();
+  fitness.publish({.own = {.reasons = {{.cause = net::Unfit::kStopping}}}});
+  EXPECT_EQ(statuses(), (Statuses{503, 503, 503, 404}));
+}
+
+TEST_F(Probes, FailWhenTheStateIsTenSecondsOld) {
+  EXPECT_EQ(readiness.report_traffic({}, asked + std::chrono::seconds(10)).status, 503U);
   EXPECT_EQ(readiness.report(Detail::kAll, asked + std::chrono::seconds(9)).body,
             "group 0: ok\nready\n");
   EXPECT_EQ(readiness.report(Detail::kNone, asked + std::chrono::seconds(10)).status, 503U);
