@@ -21,6 +21,8 @@ x-settings: &settings
 x-node: &node
   <<: *container
   restart: unless-stopped
+  # Allows for the longest LOGD_SHUTDOWN_DELAY, which only a load balancer needs.
+  stop_grace_period: 70s
   depends_on:
     token: {condition: service_completed_successfully}
   # Repeats the check of the image, which Podman omits from images in OCI format.

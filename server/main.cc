@@ -174,13 +174,14 @@ int run(int argc, char** argv) {
   if (command->action == Action::kRestore) return restore(*command);
   // Must be created before any other thread, and outlive the App so that its destruction is also
   // time-limited.
-  Signals signals(App::kStopMax + kStopMargin);
+  Signals signals(command->settings.options.shutdown_delay + App::kStopMax + kStopMargin);
   App app(std::move(command->settings));
   const auto stopping = [&signals] { return signals.wait({}) == Signals::Event::kStop; };
   if (const auto started = app.start(stopping); !started) {
     return started.error().code() == Errc::kCancelled ? 0 : complain(started.error());
   }
   serve(app, signals, input);
+  app.shed_traffic();
   // Exit without cleanup if the shutdown timed out. All acknowledged records are on disk.
   if (!app.stop()) std::_Exit(0);
   return 0;

@@ -243,6 +243,10 @@ rejected.
 *--limits-query-timeout* _DURATION_ (*LOGD_LIMITS_QUERY_TIMEOUT*, _limits.query_timeout_)
 	Time limit for non-streaming HTTP queries, such as counts and LogQL. Default: 2m.
 
+*--shutdown-delay* _DURATION_ (*LOGD_SHUTDOWN_DELAY*, _shutdown.delay_)
+	How long to keep serving after SIGTERM while /trafficz fails, so that load balancers can remove
+	the node. At most 1m. Default: 0s.
+
 *--print-config*
 	Print the effective settings as TOML, with the source of each, and exit.
 
@@ -343,7 +347,8 @@ Each setting has a *LOGD\_\** variable; see *SETTINGS*.
 # SIGNALS
 
 *SIGTERM*, *SIGINT*
-	Refuse new requests, transfer leadership to other nodes, complete the requests in progress, and
+	Fail the health probes, transfer leadership to other nodes, and serve for *--shutdown-delay*. Then
+	refuse new requests, give those in progress two seconds, and
 	exit within five seconds. A second signal, at least 200 ms later, terminates the process
 	immediately.
 

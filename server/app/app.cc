@@ -78,6 +78,7 @@
 #include "server/syslog/syslog_service.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
+#include "storage/io/sleep.h"
 #include "storage/node/identity_file.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
@@ -109,6 +110,7 @@ class App::Impl {
   }
 
   Result<void> start(const std::function<bool()>& stopping);
+  void shed_traffic();
   bool stop();
   void watch_directory();
   void release_memory();
@@ -127,8 +129,8 @@ class App::Impl {
   Result<Joined> find_own_cluster(const std::function<bool()>& stopping);
   // Derives the TLS keys from the token and installs the certificate. Idempotent.
   Result<void> load_keys();
-  // Answers health probes until open_http(), if the HTTP address is known and free.
-  void open_startup_http();
+  // Answers health probes from `delay` on until open_http(), if the HTTP address is known and free.
+  void open_startup_http(std::chrono::milliseconds delay = {});
   [[nodiscard]] http::HttpServerOptions http_options(const HostPort& address) const;
   Result<void> open_groups(const Joined& joined);
   // Does nothing without backup.url. The store is not contacted until a reader needs it.
@@ -159,6 +161,8 @@ class App::Impl {
   Result<void> announce();
   [[nodiscard]] AuditLog::Options audit_options();
   void start_threads();
+  // Gives the HTTP requests and syslog messages in progress two seconds, and cancels the rest.
+  void stop_inputs();
   [[nodiscard]] NodeInfo node_info();
 
   Settings settings_;
@@ -220,6 +224,7 @@ Result<void> App::start(const std::function<bool()>& stopping) {
   if (started) return {};
   return std::unexpected(explain_permission(started.error(), impl_->data_directory()));
 }
+void App::shed_traffic() { impl_->shed_traffic(); }
 bool App::stop() { return impl_->stop(); }
 void App::watch_directory() { impl_->watch_directory(); }
 void App::release_memory() { impl_->release_memory(); }
@@ -377,11 +382,12 @@ http::HttpServerOptions App::Impl::http_options(const HostPort& address) const {
           .public_url = settings_.options.http_public_url};
 }
 
-void App::Impl::open_startup_http() {
+void App::Impl::open_startup_http(std::chrono::milliseconds delay) {
   const auto address = http_address(settings_.options);
   if (startup_http_ || !address || address->port == 0) return;
-  startup_http_ =
-      std::make_unique<http::StartupServer>(http_options(*address), resources_->budgets());
+  http::HttpServerOptions options = http_options(*address);
+  options.listen_delay = delay;
+  startup_http_ = std::make_unique<http::StartupServer>(std::move(options), resources_->budgets());
   // open_http() reports the failure.
   if (!startup_http_->start()) startup_http_.reset();
 }
@@ -469,8 +475,9 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .max_feature_level = options.max_feature_level,
       .on_unsupported_level = [this](const Error& why) { end(why); }});
   host_->router().set_cluster_token(token_file_->token());
-  // Recovering large logs can outlast a liveness probe.
-  if (!options.peers.empty()) open_startup_http();
+  // Recovering large logs can outlast a liveness probe. During a quick restart, the port stays
+  // closed: clients and proxies try another node after a refused connection, but not after a 503.
+  if (!options.peers.empty()) open_startup_http(std::chrono::seconds(5));
   TRY_ASSIGN(report, host_->open());
   report_ = report;
   open_tier(segments);
@@ -753,6 +760,34 @@ Result<void> App::Impl::announce() {
   return {};
 }
 
+void App::Impl::shed_traffic() {
+  using std::chrono::milliseconds;
+  using Clock = std::chrono::steady_clock;
+  const auto end = Clock::now() + settings_.options.shutdown_delay;
+  sd_notify("STOPPING=1");
+  host_->router().fitness().set_stopping();
+  // Without its ticks, the node would lose its lease on the users.
+  while (Clock::now() < end) {
+    watch_directory();
+    interruptible_sleep(std::clamp(std::chrono::ceil<milliseconds>(end - Clock::now()),
+                                   milliseconds(0), milliseconds(1000)));
+  }
+}
+
+void App::Impl::stop_inputs() {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(2);
+  startup_http_.reset();
+  // The two drain at the same time, or a node without a quorum would exceed kStopMax.
+  if (http_) http_->drain();
+  if (syslog_) syslog_->stop();
+  if (http_) http_->wait_drained(deadline);
+  // The requests may have needed these.
+  cancel_downloads_ = true;
+  if (alerts_) alerts_->begin_stop();
+  http_.reset();
+  syslog_.reset();
+}
+
 bool App::Impl::stop() {
   if (std::exchange(stopped_, true)) return true;
   const auto deadline = std::chrono::steady_clock::now() + kStopMax;
@@ -764,17 +799,10 @@ bool App::Impl::stop() {
   bool in_time = true;
   port_file_.remove();
   if (backups_) backups_->stop();
-  cancel_downloads_ = true;
-  if (alerts_) alerts_->begin_stop();
-  startup_http_.reset();
-  http_.reset();
-  syslog_.reset();
+  stop_inputs();
   if (front_ends_) front_ends_->cancel_clients();
   if (alerts_) alerts_->stop();
-  if (server_) {
-    sd_notify("STOPPING=1");
-    server_->drain();
-  }
+  if (server_) server_->drain();
   if (serving_) {
     // Shared because a stuck group may run the callback after the wait has timed out.
     auto groups = std::make_shared<std::promise<void>>();

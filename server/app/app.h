@@ -19,8 +19,9 @@ namespace lignum::server {
 //
 //   start   logging, data directory and its lock, state store, pools, reactors, groups (recovery),
 //           socket; then the ready line, the port file, READY=1
-//   stop    drain the socket, stop the groups (checkpoint, sync marker), close the socket,
-//           stop the reactors, stop the pools
+//   stop    shed traffic, drain HTTP and syslog, cancel the internal clients, drain the socket,
+//           stop the groups (checkpoint, sync marker), close the socket, stop the reactors and
+//           pools
 //
 // Owned by main(). Not thread-safe.
 class App {
@@ -39,6 +40,9 @@ class App {
   // While the node waits for its peers, it polls `stopping`, and fails with kCancelled if that
   // returns true.
   Result<void> start(const std::function<bool()>& stopping = [] { return false; });
+  // Fails the probes and gives up leadership, then blocks for shutdown.delay while the node serves.
+  // Called between a successful start() and stop().
+  void shed_traffic();
   // Shuts down gracefully. Returns true if the shutdown took at most kStopMax. Idempotent.
   bool stop();
 

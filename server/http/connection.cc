@@ -186,6 +186,13 @@ asio::awaitable<void> Connection::close(Clock::duration linger) {
   }
 }
 
+void Connection::end_if_silent() {
+  boost::system::error_code ignored;
+  if (!input_.empty() || socket_.available(ignored) > 0) return;
+  evicted_ = true;
+  timer_.cancel();
+}
+
 asio::awaitable<bool> Connection::resume_after(Status status, Clock::time_point deadline) {
   if (status == Status::kClosed) co_return false;
   deadline = std::min(deadline, login_deadline_);

@@ -86,6 +86,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // input resets the connection, and the client may then lose the reply.
   [[nodiscard]] boost::asio::awaitable<void> close(Clock::duration linger);
 
+  // Makes the pending receive() fail, unless input has arrived.
+  void end_if_silent();
+
   // Call this before costly work. Waits for the account's time slice, and fails like receive().
   [[nodiscard]] boost::asio::awaitable<bool> yield(Clock::time_point deadline);
   // Returns true as soon as `condition` holds; false at the deadline or after an eviction. The

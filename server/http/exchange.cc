@@ -166,8 +166,8 @@ bool Exchange::send(std::string_view bytes, bool more) {
       waited_ms = 0;
       continue;
     }
-    broken_ = sent.status == Transport::Status::kClosed || waited_ms >= kIdleTimeoutMs ||
-              stopping_.load();
+    broken_ =
+        sent.status == Transport::Status::kClosed || waited_ms >= kIdleTimeoutMs || is_stopping();
     if (broken_) break;
     pollfd wait{.fd = transport_.socket(), .events = POLLOUT, .revents = 0};
     if (::poll(&wait, 1, kPollIntervalMs) == 0) waited_ms += kPollIntervalMs;
@@ -237,7 +237,7 @@ Transport& Exchange::hand_over() {
 }
 
 bool Exchange::is_open() {
-  if (broken_ || stopping_.load()) return false;
+  if (broken_ || is_stopping()) return false;
   pollfd descriptor{.fd = transport_.socket(), .events = POLLRDHUP, .revents = 0};
   if (::poll(&descriptor, 1, 0) > 0 &&
       (descriptor.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0) {

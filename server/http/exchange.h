@@ -67,7 +67,7 @@ class Exchange {
       : transport_(socket, options.tls),
         request_(std::move(request)),
         options_(options),
-        stopping_(stopping) {}
+        stopping_(&stopping) {}
 
   [[nodiscard]] Request& request() { return request_; }
   [[nodiscard]] const Request& request() const { return request_; }
@@ -113,7 +113,9 @@ class Exchange {
   // transport, which stays valid as long as the exchange.
   [[nodiscard]] Transport& hand_over();
 
-  [[nodiscard]] bool is_stopping() const { return stopping_.load(); }
+  // Replaces the flag that was given to the constructor.
+  void stop_on(const std::atomic<bool>& stopping) { stopping_ = &stopping; }
+  [[nodiscard]] bool is_stopping() const { return stopping_->load(); }
   // False once the reply is no longer awaited.
   [[nodiscard]] bool is_open();
   // True once sending of the reply has begun.
@@ -130,7 +132,7 @@ class Exchange {
   net::Grant memory_;
   Request request_;
   Options options_;
-  const std::atomic<bool>& stopping_;
+  const std::atomic<bool>* stopping_;
   ErrorFormat error_format_ = reply_to;
   bool started_ = false;
   bool ended_ = false;

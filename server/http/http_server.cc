@@ -27,10 +27,12 @@
 #include <deque>
 #include <exception>
 #include <expected>
+#include <future>
 #include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -87,6 +89,9 @@ constexpr std::size_t kFieldBytes = 128;
 constexpr std::size_t kChunkedBodiesPerPool = 128;
 // How long a refused client has to read the error reply.
 constexpr std::chrono::seconds kLinger{1};
+// Closing a connection loses a request that is on its way. A draining server therefore waits this
+// long for the next request of a busy client, and announces the end in its reply.
+constexpr std::chrono::milliseconds kDrainIdle{250};
 
 constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
 
@@ -216,6 +221,8 @@ std::string http2_refusal() {
          "\7\0\0\0\0\0\0\0\0\0\0\0\0\x0d"s + std::string(kHttp2Advice);
 }
 
+class HttpSession;
+
 // What the connections of a server share.
 struct ServerState {
   const HttpServerOptions options;
@@ -223,6 +230,9 @@ struct ServerState {
   Application& application;
   const bool loopback = is_loopback(options.host);
   std::shared_ptr<TaskQueue> tasks{};
+  // Used on the I/O thread.
+  std::set<HttpSession*> sessions{};
+  std::atomic<bool> draining = false;
   std::atomic<bool> stopping = false;
   std::atomic<std::size_t> connections = 0;
   WorkerPool workers{budgets.http_workers.options().units + budgets.live_tails.options().units};
@@ -237,9 +247,13 @@ class HttpSession {
         connection_(std::move(connection)),
         caller_(std::move(caller)),
         reached_at_(std::move(reached_at)) {
+    server_.sessions.insert(this);
     ++server_.connections;
   }
-  ~HttpSession() { --server_.connections; }
+  ~HttpSession() {
+    server_.sessions.erase(this);
+    --server_.connections;
+  }
   HttpSession(const HttpSession&) = delete;
   HttpSession& operator=(const HttpSession&) = delete;
 
@@ -258,6 +272,7 @@ class HttpSession {
       error_format = self->exchange_ ? self->exchange_->error_format() : reply_to;
       self->parser_.reset();
       self->exchange_.reset();
+      self->idle_since_ = Clock::now();
     }
     // An error leaves a part of the request unread, so the connection ends with the reply.
     const bool refuses = !open && open.error().code() != Errc::kCancelled;
@@ -270,6 +285,10 @@ class HttpSession {
       co_await self->send_reply(error_format(open.error()));
     }
     co_await connection.close(refuses ? kLinger : std::chrono::seconds(0));
+  }
+
+  void end_if_idle() {
+    if (head_bytes_ == 0 && idle_since_ < Clock::now() - kDrainIdle) connection_->end_if_silent();
   }
 
  private:
@@ -453,6 +472,7 @@ class HttpSession {
     exchange_->request().body = std::move(parser_->get().body());
     parser_.reset();
     const bool follows = server_.application.follows(exchange_->request());
+    if (follows) exchange_->stop_on(server_.draining);
     if (follows) wait_max = std::min<Clock::duration>(wait_max, kFollowWaitMax);
     const net::Budget& pool = follows ? server_.budgets.live_tails : server_.budgets.http_workers;
     const Result<net::Grant> thread = co_await acquire(pool, 1, Clock::now() + wait_max);
@@ -581,6 +601,8 @@ class HttpSession {
   std::unique_ptr<Exchange> exchange_;
   std::unique_ptr<Parser> parser_;
   std::size_t head_bytes_ = 0;
+  // A new connection is not idle, because its client is about to send a request.
+  Clock::time_point idle_since_ = Clock::time_point::max();
   bool speaks_http2_ = false;
 };
 
@@ -606,7 +628,8 @@ class HttpServer::Impl {
     if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
     if (!error) acceptor_.non_blocking(true, error);
     if (!error) acceptor_.bind(endpoint, error);
-    if (!error) acceptor_.listen(asio::socket_base::max_listen_connections, error);
+    if (!error && options.listen_delay.count() == 0)
+      acceptor_.listen(asio::socket_base::max_listen_connections, error);
     if (error) {
       return fail(Errc::kUnavailable, fmt::format("cannot serve HTTP on {}:{}: {}", options.host,
                                                   options.port, error.message()));
@@ -620,7 +643,10 @@ class HttpServer::Impl {
     return {};
   }
 
-  void begin_stop() { server_.stopping = true; }
+  void drain() { asio::co_spawn(io_, run_drain(), asio::detached); }
+  void wait_drained(Clock::time_point deadline) { drained_.get_future().wait_until(deadline); }
+
+  void begin_stop() { server_.stopping = server_.draining = true; }
 
   void stop() {
     begin_stop();
@@ -643,9 +669,30 @@ class HttpServer::Impl {
     return std::min(std::max(share, server_.budgets.logins.options().slots), net::kHttpBacklogMax);
   }
 
+  asio::awaitable<void> run_drain() {
+    server_.draining = true;
+    // Closing the port resets the connections in the kernel's backlog, whose requests were sent.
+    boost::system::error_code error;
+    while (!error && waiting_ < waiting_max()) enqueue(acceptor_.accept(error));
+    acceptor_.close(error);
+    // The pause comes first, because accept() may have yet to receive its last connection.
+    for (bool open = true; open; open = waiting_ + server_.connections > 0) {
+      for (HttpSession* const session : server_.sessions) session->end_if_idle();
+      asio::steady_timer pause(io_, std::chrono::milliseconds(10));
+      co_await pause.async_wait(kAwait);
+    }
+    drained_.set_value();
+  }
+
   // Every connection is accepted, because the kernel's backlog is one queue for all clients.
   asio::awaitable<void> accept() {
-    while (true) {
+    if (server_.options.listen_delay.count() > 0) {
+      asio::steady_timer delay(io_, server_.options.listen_delay);
+      co_await delay.async_wait(kAwait);
+      boost::system::error_code ignored;
+      acceptor_.listen(asio::socket_base::max_listen_connections, ignored);
+    }
+    while (acceptor_.is_open()) {
       auto [error, socket] = co_await acceptor_.async_accept(kAwait);
       if (error) {
         // Out of descriptors. Clients wait in the backlog until others have left.
@@ -715,6 +762,7 @@ class HttpServer::Impl {
   std::map<std::string, std::deque<tcp::socket>> backlogs_;
   std::size_t waiting_ = 0;
   tcp::acceptor acceptor_{io_};
+  std::promise<void> drained_;
   std::thread thread_;
 };
 
@@ -723,6 +771,8 @@ HttpServer::HttpServer(HttpServerOptions options, net::Budgets budgets, Applicat
 HttpServer::~HttpServer() { stop(); }
 Result<void> HttpServer::start() { return impl_->start(); }
 std::uint16_t HttpServer::port() const { return impl_->port(); }
+void HttpServer::drain() { impl_->drain(); }
+void HttpServer::wait_drained(Clock::time_point deadline) { impl_->wait_drained(deadline); }
 void HttpServer::begin_stop() { impl_->begin_stop(); }
 void HttpServer::stop() { impl_->stop(); }
 std::size_t HttpServer::connections() const { return impl_->connections(); }

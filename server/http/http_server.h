@@ -33,6 +33,8 @@ struct HttpServerOptions {
   std::optional<std::chrono::milliseconds> hsts = std::nullopt;
   // The setting http_public_url. Pages of its origin may send requests, whatever their Host header.
   std::string public_url{};
+  // Connections are refused for this long after start().
+  std::chrono::milliseconds listen_delay{0};
 };
 
 // Most clients that begin with HTTP/2 are OpenTelemetry exporters, whose default may be gRPC.
@@ -100,6 +102,11 @@ class HttpServer {
   [[nodiscard]] Result<void> start();
   // The port; valid after start().
   [[nodiscard]] std::uint16_t port() const;
+  // Refuses new connections, ends live tails, and closes the other connections between requests.
+  // Does not block. Called at most once, after start().
+  void drain();
+  // Blocks until drain() has closed the last connection, or until `deadline`. Called at most once.
+  void wait_drained(std::chrono::steady_clock::time_point deadline);
   // Signals requests in progress to end, without waiting.
   void begin_stop();
   // Like begin_stop(), but waits until they have ended.

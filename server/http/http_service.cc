@@ -37,6 +37,7 @@
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "server/replica/node_fitness.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -129,7 +130,7 @@ class HttpService::Impl final : public Application {
     if (started_) clients_.cancel();
     server_.stop();
   }
-  [[nodiscard]] std::uint16_t port() const { return server_.port(); }
+  [[nodiscard]] HttpServer& server() { return server_; }
   void on_tick() {
     static_cast<void>(clients_.now());
     refresh_readiness();
@@ -137,6 +138,8 @@ class HttpService::Impl final : public Application {
 
   [[nodiscard]] bool requires_login() const override { return authenticator_.requires_login(); }
   Result<void> admit(Exchange& exchange) override {
+    // A load balancer that forwards TCP can move a client only when it connects again.
+    if (!deps_.node.router.fitness().attracts_traffic()) exchange.close_after_reply();
     if (is_elasticsearch(exchange.request())) exchange.set_error_format(elasticsearch_error);
     return authenticator_.admit(exchange, required_permission(exchange.request()));
   }
@@ -303,8 +306,12 @@ class HttpService::Impl final : public Application {
 HttpService::HttpService(Deps deps) : impl_(std::make_unique<Impl>(std::move(deps))) {}
 HttpService::~HttpService() { stop(); }
 Result<void> HttpService::start() { return impl_->start(); }
-std::uint16_t HttpService::port() const { return impl_->port(); }
+std::uint16_t HttpService::port() const { return impl_->server().port(); }
 void HttpService::on_tick() { impl_->on_tick(); }
+void HttpService::drain() { impl_->server().drain(); }
+void HttpService::wait_drained(std::chrono::steady_clock::time_point deadline) {
+  impl_->server().wait_drained(deadline);
+}
 void HttpService::stop() { impl_->stop(); }
 
 }  // namespace lignum::server::http

@@ -62,6 +62,9 @@ class HttpService {
   // Called every second. Refreshes the state that the probes report, and updates how the internal
   // clients log in once the first user exists.
   void on_tick();
+  // See HttpServer.
+  void drain();
+  void wait_drained(std::chrono::steady_clock::time_point deadline);
   // Cancels all requests and waits for them. The node must still be serving.
   void stop();
 

@@ -18,6 +18,7 @@ StartupServer::StartupServer(HttpServerOptions options, net::Budgets budgets)
     : server_(std::move(options), std::move(budgets), *this) {}
 
 Result<void> StartupServer::admit(Exchange& exchange) {
+  exchange.close_after_reply();
   const Request& request = exchange.request();
   const bool is_probe =
       request.path.size() == 1 &&

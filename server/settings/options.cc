@@ -283,6 +283,13 @@ Result<milliseconds> parse_query_timeout(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1), "must be greater than 0, such as 2m or 1h");
 }
 
+// The limit keeps a shutdown within the timeouts of the systemd unit and the Helm chart.
+Result<milliseconds> parse_shutdown_delay(std::string_view text) {
+  TRY_ASSIGN(delay, parse_period(text));
+  if (delay <= std::chrono::minutes(1)) return delay;
+  return invalid(fmt::format("'{}' is not between 0s and 1m", text));
+}
+
 // These two accept more than the parsers of a stream's own settings do: spaces, and small sizes
 // without a unit. Existing configuration files may rely on that.
 Result<milliseconds> parse_default_retention(std::string_view text) {
@@ -472,6 +479,8 @@ std::vector<Setting> operations_settings() {
        "disk space above which the oldest logs are deleted (such as 80% or 2TiB, or off)"},
       {"limits.query_timeout", value(&Options::query_timeout, parse_query_timeout, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
+      {"shutdown.delay", value(&Options::shutdown_delay, parse_shutdown_delay, exact_period),
+       "time to keep serving after SIGTERM, so that load balancers can remove the node"},
       {"outbound.allow", text(&Options::outbound_allow, check_networks),
        "internal networks that alert receivers and identity providers may be in, as "
        "10.0.0.0/8,..."},

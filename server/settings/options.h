@@ -157,6 +157,8 @@ struct Options {
   std::optional<DiskAmount> disk_max;
   // Time limit of an HTTP query until its reply begins.
   std::chrono::milliseconds query_timeout = std::chrono::minutes(2);
+  // How long the node keeps serving after SIGTERM, while its probes fail.
+  std::chrono::milliseconds shutdown_delay{0};
   // Internal networks that outbound HTTP requests may reach (AddressRange::parse_list()).
   std::string outbound_allow;
   // A file with the CA certificates for outbound HTTPS requests. Empty: those of the host.
