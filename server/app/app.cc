@@ -528,15 +528,14 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   services_->ingest_rules = std::make_shared<NodeIngestRules>();
   services_->audit = std::make_shared<AuditLog>(host_->router(), audit_options());
   host_->router().set_auditor(std::bind_front(&AuditLog::note_deletion, services_->audit));
-  front_ends_ = std::make_unique<FrontEnds>(FrontEnds::Deps{
-      .node = *services_,
-      .logging = logging_,
-      .latencies = latencies_,
-      .is_alive = [this](NodeId node) { return !host_->router().fitness().is_silent(node); },
-      .defaults = stream_defaults(settings_.options),
-      .cluster_id = host_->identity().cluster.text(),
-      .outbound = outbound_policy(settings_.options),
-      .kafka_external_address = settings_.options.kafka_external_address});
+  front_ends_ = std::make_unique<FrontEnds>(
+      FrontEnds::Deps{.node = *services_,
+                      .logging = logging_,
+                      .latencies = latencies_,
+                      .defaults = stream_defaults(settings_.options),
+                      .cluster_id = host_->identity().cluster.text(),
+                      .outbound = outbound_policy(settings_.options),
+                      .kafka_external_address = settings_.options.kafka_external_address});
   options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
   server_ =

@@ -59,7 +59,6 @@ FrontEnds::FrontEnds(Deps deps)
               .is_open = [this] { return handler_.is_open(); },
               .serve = std::bind_front(&ServiceHandler::serve, &handler_),
               .call_cluster = std::bind_front(&FrontEnds::call_cluster, this),
-              .is_alive = std::move(deps.is_alive),
               .note = std::bind_front(&AccessLog::note, &access_log_),
               .warn = [&logging = deps.logging](
                           const std::string& text) { logging.write(Severity::kWarn, text); },

@@ -4,7 +4,6 @@
 // requests to the services. The internal client is a cluster client inside the node, through which
 // the node itself sends requests to any node.
 
-#include <functional>
 #include <memory>
 #include <string>
 
@@ -12,7 +11,6 @@
 #include "net/rpc/rpc_server.h"
 #include "net/wire/call.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "server/app/service_handler.h"
 #include "server/group/meta/meta_group.h"
 #include "server/kafka/broker.h"
@@ -36,8 +34,6 @@ class FrontEnds {
     const ServiceContext& node;
     Logging& logging;
     Latencies& latencies;
-    // Returns false for a node that has been silent for some seconds.
-    std::function<bool(NodeId)> is_alive;
     // The default settings of new streams.
     net::StreamDefaults defaults;
     std::string cluster_id;

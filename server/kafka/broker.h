@@ -76,8 +76,6 @@ struct Broker {
   std::function<void(Call, Respond)> serve;
   // Sends a native request to the node that can serve it, through the internal client.
   std::function<void(net::Call, Duration time_limit)> call_cluster;
-  // False for a node that has been silent for some seconds.
-  std::function<bool(NodeId)> is_alive;
   // Writes an event to the node's access log.
   std::function<void(const Caller&, const AccessLog::Event&)> note;
   // Writes a warning to the node's log.

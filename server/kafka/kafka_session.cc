@@ -23,13 +23,18 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/base/env.h"
+#include "server/group/group.h"
+#include "server/group/host/hosted_group.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/request_context.h"
+#include "server/replica/node_fitness.h"
 #include "server/service/authorization.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
@@ -58,6 +63,19 @@ Payload as_authenticate_body(const Payload& token) {
   Writer writer(0);
   for (const std::byte each : token.bytes()) writer(static_cast<std::int8_t>(each));
   return writer.frame().front();
+}
+
+// True if the node has lost contact with the cluster, and leads no group that clients need it for.
+// A stopping node still knows the leaders, so its replies direct the clients.
+bool is_useless_broker(const ServiceContext& node) {
+  const NodeFitness& fitness = node.router.fitness();
+  if (fitness.rank() != kRankOut || fitness.stopping()) return false;
+  const auto table = node.router.table();
+  return std::ranges::none_of(table->group_routes(), [&node](const auto& route) {
+    const HostedGroup* const hosted = node.router.hosted_group(route.first);
+    const Group* const group = hosted == nullptr ? nullptr : hosted->group();
+    return group != nullptr && group->leader() == NodeId(node.info.node_id);
+  });
 }
 
 }  // namespace
@@ -268,6 +286,11 @@ void KafkaSession::start(Waiting request) {
   }
   running_.push_back({.exchange = exchange, .bytes = bytes, .produces = header.key == kProduceKey});
   exchange->start();
+  // Clients keep asking a broker to which they are connected, whatever it answers. Once
+  // disconnected, they look up leaders and coordinators elsewhere. The handshake must complete,
+  // because a client may know no other broker yet.
+  if (api->permission != Permission::kNothing && is_useless_broker(link_->broker.node))
+    link_->closing = true;
 }
 
 // Clients that send ApiVersions first never get here. No response format is valid for all requests,

@@ -40,9 +40,9 @@ namespace lignum::server::kafka {
 //     bytes ─► ReadBuffer ─► waiting ─ quotas ─► running (request_context.h) ─► SendQueue ─► bytes
 //
 // Each request holds a memory grant of the client's account. The session stops reading while it
-// waits for a grant or has reached one of the limits below. It closes the connection only if it
+// waits for a grant or has reached one of the limits below. It closes the connection if it
 // cannot reply, because a request is malformed, too large or an unsupported version of Produce, and
-// then logs the reason.
+// then logs the reason. A node that is cut off also closes it after a reply.
 class KafkaSession final : public net::Session {
  public:
   // The largest Produce request, as in Kafka; franz-go sends requests up to this size.

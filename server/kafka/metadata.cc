@@ -35,6 +35,7 @@
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/request_context.h"
+#include "server/replica/node_fitness.h"
 #include "server/service/authorization.h"
 #include "server/settings/options.h"
 
@@ -84,6 +85,12 @@ std::optional<BrokerInfo> broker_info(const Exchange& exchange, NodeId node) {
                     .port = address->port};
 }
 
+// The nodes are a part of the status, which users may see even while this node cannot confirm its
+// metadata. That is when they most need to know of the others.
+Checked<void> may_list_brokers(const Exchange& exchange) {
+  return exchange.check({.permission = Permission::kLogin, .status_only = true});
+}
+
 // Returns the brokers by ID. A client without a login learns only of this node, and not its rack.
 std::map<std::int32_t, BrokerInfo> known_brokers(const Exchange& exchange, bool logged_in) {
   std::map<std::int32_t, BrokerInfo> brokers;
@@ -100,9 +107,28 @@ std::map<std::int32_t, BrokerInfo> known_brokers(const Exchange& exchange, bool 
   return brokers;
 }
 
-bool is_down(const Exchange& exchange, const BrokerInfo& info) {
-  const auto id = static_cast<std::uint32_t>(info.node);
-  return id != exchange.broker().node.info.node_id && !exchange.broker().is_alive(NodeId(id));
+bool is_out(const Exchange& exchange, std::int32_t broker) {
+  return exchange.router().fitness().rank_of(NodeId(static_cast<std::uint32_t>(broker))) ==
+         kRankOut;
+}
+
+// Clients that query every broker would wait for a dead one. But they forget the brokers that are
+// omitted, and if most seem to be out, the fault is probably with this node.
+std::map<std::int32_t, BrokerInfo> usable_brokers(const Exchange& exchange,
+                                                  const std::map<std::int32_t, BrokerInfo>& known) {
+  auto usable = known;
+  std::erase_if(usable, [&](const auto& each) { return is_out(exchange, each.first); });
+  return 2 * usable.size() >= known.size() ? usable : known;
+}
+
+// Any node can act as the controller, because it forwards changes to the metadata leader.
+std::int32_t choose_controller(const Exchange& exchange,
+                               const std::map<std::int32_t, BrokerInfo>& brokers) {
+  const std::int32_t self = broker_id(NodeId(exchange.broker().node.info.node_id));
+  if (!is_out(exchange, self)) return self;
+  const auto other =
+      std::ranges::find_if(brokers, [self](const auto& each) { return each.first != self; });
+  return other == brokers.end() ? self : other->first;
 }
 
 // Looks up the leader of a group that has no replica here, unless that was done recently.
@@ -131,6 +157,9 @@ std::optional<BrokerInfo> leader_info(const Exchange& exchange, GroupId group) {
   } else if (const Group* const local_group = hosted_group->group()) {
     leader = local_group->leader();
   }
+  // A replica that has halted, or has lost its link to the leader, knows less than the other nodes.
+  const NodeFitness& fitness = exchange.router().fitness();
+  if (!leader && fitness.rank() != kRankFit) leader = fitness.leader_of(group);
   return leader ? broker_info(exchange, *leader) : std::nullopt;
 }
 
@@ -205,9 +234,12 @@ class Description {
   }
 
   void describe_topics() {
-    brokers_ = known_brokers(job_, logged_in_.has_value());
-    // Clients that query every broker would wait for a dead one.
-    std::erase_if(brokers_, [this](const auto& each) { return is_down(job_, each.second); });
+    const bool unconfirmed =
+        !logged_in_ && logged_in_.error().code == Code::kCoordinatorNotAvailable;
+    const bool lists = logged_in_ || (unconfirmed && may_list_brokers(job_));
+    // The user may be newer than this node's metadata, and would forget the other brokers.
+    if (unconfirmed && !lists) return job_.disconnect(logged_in_.error().message);
+    brokers_ = usable_brokers(job_, known_brokers(job_, lists));
     for (auto& [group, partition] : groups_) partition = partition_in(group);
     job_.for_each_index(job_.response.topics.size(), [this](std::size_t i) {
       TopicInfo& topic = job_.response.topics[i];
@@ -223,8 +255,7 @@ class Description {
   void describe_cluster() {
     for (auto& [id, info] : brokers_) job_.response.brokers.push_back(std::move(info));
     job_.response.cluster = job_.broker().cluster_id;
-    // Any node can act as the controller, because it forwards changes to the metadata leader.
-    job_.response.controller = broker_id(self_);
+    job_.response.controller = choose_controller(job_, brokers_);
   }
 
  private:
@@ -325,7 +356,6 @@ class Description {
   }
 
   Job<Metadata>& job_;
-  const NodeId self_{job_.broker().node.info.node_id};
   const Checked<void> logged_in_ = job_.check({.permission = Permission::kLogin});
   // The names point into the request.
   std::set<std::pair<std::string_view, Uuid>> seen_;
@@ -404,15 +434,16 @@ void serve(Job<DescribeCluster>& job) {
     response.message = "Lignum's nodes are brokers; use bootstrap.servers";
     return;
   }
-  const bool logged_in = job.check({.permission = Permission::kLogin}).has_value();
-  for (const auto& [id, info] : known_brokers(job, logged_in)) {
-    const bool fenced = is_down(job, info);
+  const auto known = known_brokers(job, may_list_brokers(job).has_value());
+  const auto usable = usable_brokers(job, known);
+  for (const auto& [id, info] : known) {
+    const bool fenced = !usable.contains(id);
     if (fenced && !job.request.wants_fenced) continue;
     response.brokers.push_back(
         {.node = id, .host = info.host, .port = info.port, .rack = info.rack, .fenced = fenced});
   }
   response.cluster = job.broker().cluster_id;
-  response.controller = broker_id(NodeId(job.broker().node.info.node_id));
+  response.controller = choose_controller(job, usable);
 }
 
 void serve(Job<FindCoordinator>& job) {

@@ -74,7 +74,6 @@ server::kafka::Broker make_broker(SimNode& node, const server::ServiceContext& s
           .is_open = [] { return true; },
           .serve = std::bind_front(server::dispatch, std::cref(services)),
           .call_cluster = std::bind_front(&server::Router::send_request, &services.router),
-          .is_alive = [](NodeId /*node*/) { return true; },
           .note = [](const auto& /*caller*/, const auto& /*event*/) {},
           .warn = [&node](const std::string& text) { node.report(server::Severity::kWarn, text); },
           .defaults = {.shards = node.plan().shards},

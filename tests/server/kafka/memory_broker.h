@@ -77,7 +77,6 @@ class MemoryBroker final : net::RequestHandler {
       .is_open = [] { return true; },
       .serve = std::bind_front(dispatch, std::cref(context)),
       .call_cluster = [this](net::Call call, Duration limit) { ask(std::move(call), limit); },
-      .is_alive = [](NodeId /*node*/) { return true; },
       .note = [](const auto& /*caller*/, const auto& /*event*/) {},
       .warn = [](const std::string& /*text*/) {},
       .defaults = {.shards = 2},

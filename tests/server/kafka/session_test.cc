@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
@@ -34,6 +35,7 @@
 #include "server/kafka/protocol/topic_messages.h"
 #include "server/kafka/request_context.h"
 #include "server/kafka/topic_pattern.h"
+#include "server/replica/node_fitness.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/record_batch.h"
 #include "tests/server/batches.h"
@@ -739,9 +741,36 @@ TEST_F(KafkaPermissions, DescribeClusterListsOtherNodesOnlyAfterLoginAndIfAlive)
   EXPECT_EQ(connect()->call(DescribeCluster()).brokers.size(), 1U);
   const auto eve = log_in("eve", {{"read", "web*"}});
   EXPECT_EQ(eve->call(DescribeCluster()).brokers.size(), 2U);
-  broker->broker.is_alive = [](NodeId /*node*/) { return false; };
+  broker->context.router.fitness().inject(FitnessView{.peers = {{NodeId(1), {.silent = true}}}});
   EXPECT_EQ(eve->call(DescribeCluster()).brokers.size(), 1U);
   EXPECT_TRUE(eve->call(DescribeCluster{.wants_fenced = true}).brokers.at(1).fenced);
+}
+
+TEST_F(KafkaPermissions, IsolatedNodeListsEveryBrokerAndDisconnects) {
+  const auto connected = log_in("bob", {{"group", kGroup}});
+  broker->context.router.fitness().inject(
+      FitnessView{.own = {.reasons = {{.cause = net::Unfit::kCutOff}}},
+                  .peers = {{NodeId(1), {.silent = true}}}});
+  const auto eve = log_in("eve", {{"read", "web*"}});
+  EXPECT_FALSE(eve->ended());
+  const auto metadata = eve->call(Metadata());
+  EXPECT_EQ(metadata.brokers.size(), 2U);
+  EXPECT_EQ(metadata.controller, 1);
+  EXPECT_TRUE(eve->ended());
+  static_cast<void>(connected->call(FindCoordinator{.group = kGroup}));
+  EXPECT_TRUE(connected->ended());
+  EXPECT_EQ(connect()->call(Metadata()).brokers.size(), 1U);
+}
+
+TEST_F(KafkaPermissions, StoppingNodeOmitsItselfButKeepsServing) {
+  const auto eve = log_in("eve", {{"read", "web*"}});
+  broker->context.router.fitness().inject(FitnessView());
+  broker->context.router.fitness().set_stopping();
+  const auto metadata = eve->call(Metadata());
+  ASSERT_EQ(metadata.brokers.size(), 1U);
+  EXPECT_EQ(metadata.brokers.front().node, 1);
+  EXPECT_EQ(metadata.controller, 1);
+  EXPECT_FALSE(eve->ended());
 }
 
 TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
