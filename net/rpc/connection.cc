@@ -329,9 +329,13 @@ void Connection::linger() {
   lingering_ = true;
   // Outstanding requests get no reply: the peer already knows that the connection is closing.
   session_->close();
+  end_output();
+  resume_reading();
+}
+
+void Connection::end_output() {
   error_code ignored;
   socket_.shutdown(tcp::socket::shutdown_send, ignored);
-  resume_reading();
 }
 
 }  // namespace lignum::net

@@ -48,6 +48,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void start();
   // Tells the session to finish its outstanding work and to accept nothing new.
   void drain();
+  // Closes the sending half of the socket. Reading continues.
+  void end_output();
   // Closes the socket immediately. Idempotent.
   void close();
   // Checks deadlines and releases the memory of idle connections. If `requires_login`, a session

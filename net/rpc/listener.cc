@@ -87,7 +87,8 @@ class ListenerReactor : public std::enable_shared_from_this<ListenerReactor> {
                    .connections_per_address_max = options.connections_per_address_max}),
           tick(options.tick),
           logins(options.logins),
-          requires_login(options.requires_login) {}
+          requires_login(options.requires_login),
+          one_way(options.one_way) {}
 
     const SessionFactory make_session;
     ConnectionLimiter limiter;
@@ -95,6 +96,7 @@ class ListenerReactor : public std::enable_shared_from_this<ListenerReactor> {
     const std::chrono::milliseconds tick;
     const LoginSlots logins;
     const std::function<bool()> requires_login;
+    const bool one_way;
   };
 
   ListenerReactor(boost::asio::io_context& context, std::shared_ptr<Shared> shared)
@@ -176,7 +178,10 @@ void ListenerReactor::forget(std::uint64_t id) {
 
 void ListenerReactor::drain() {
   draining_ = true;
-  for (const auto& [id, entry] : connections_) entry.connection->drain();
+  for (const auto& [id, entry] : connections_) {
+    entry.connection->drain();
+    if (shared_->one_way) entry.connection->end_output();
+  }
 }
 
 void ListenerReactor::close() {

@@ -77,6 +77,9 @@ struct ListenerOptions {
   // toward the same limits. An empty host means none.
   std::string external_host{};
   std::uint16_t external_port = 0;
+  // For a protocol without replies: drain() closes the sending half of each connection, which is
+  // the only way to make the peer stop while its last bytes can still be read.
+  bool one_way = false;
 };
 
 // Listens on one or two addresses and creates a Session for each connection.

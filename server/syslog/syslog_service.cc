@@ -182,7 +182,8 @@ class SyslogService::Impl {
                              .report =
                                  [this](const std::string& text) {
                                    deps_.logging.write(Severity::kWarn, "syslog: " + text);
-                                 }},
+                                 },
+                             .one_way = true},
         reactor_->contexts(), std::bind_front(&Impl::make_session, this, transport));
     TRY(listener->start());
     listeners_.push_back(std::move(listener));

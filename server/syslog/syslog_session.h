@@ -47,7 +47,11 @@ class SyslogSession final : public net::Session {
   void sent(std::size_t /*bytes*/) override {}
   [[nodiscard]] bool on_tick(MonotonicTime now) override;
   // The session goes on reading until the sender pauses, because unread messages would be lost.
-  void drain() override { draining_ = true; }
+  // An earlier pause does not count: a message may be on its way.
+  void drain() override {
+    draining_ = received_ = true;
+    quiet_ = false;
+  }
   [[nodiscard]] bool finished() const override { return draining_ && quiet_ && !reservation_; }
   [[nodiscard]] std::size_t buffer_bytes() const override;
   [[nodiscard]] bool charge_buffers(std::size_t bytes) override;
