@@ -90,6 +90,15 @@ class Templates(unittest.TestCase):
             "2000000000", "false", "a",
             "lignum,lignum.logs,lignum.logs.svc,lignum.logs.svc.cluster.local,logs.example"])
 
+    def test_only_version_1_0_keeps_the_old_probe_and_has_no_shutdown_delay(self):
+        old, new = ("/readyz", None), ("/trafficz?caught_up", "5s")
+        for values, expected in [("image.tag=", new), ("image.tag=1.10.0", new), ("image.tag=mine", new),
+                                 ("image.tag=1.0.0", old), ("image.tag=mine,image.version=1.0.0", old),
+                                 ("env.LOGD_SHUTDOWN_DELAY=20s", (new[0], "20s"))]:
+            nodes = render("--set", values)["StatefulSet/lignum"]
+            self.assertEqual((pod_of(nodes)["containers"][0]["readinessProbe"]["httpGet"]["path"],
+                              variables_of(nodes).get("LOGD_SHUTDOWN_DELAY")), expected, values)
+
     def test_agent_gets_no_token_and_no_traffic(self):
         objects = render(*EVERYTHING)
         agent = objects["DaemonSet/lignum-agent"]

@@ -5,6 +5,8 @@ image:
   repository: lignum
   # Default: the chart's appVersion.
   tag: ""
+  # The version of Lignum in the image. Needed only for a version 1.0 whose tag does not say so.
+  version: ""
   pullPolicy: IfNotPresent
   # Names of Secrets.
   pullSecrets: []

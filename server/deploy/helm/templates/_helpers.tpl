@@ -109,6 +109,10 @@ LOGD_KAFKA_EXTERNAL_ADDRESS: {{ .Values.kafka.external.address | quote }}
 
 {{/* The variables that other values suggest, and that `env` overrides. */}}
 {{- define "lignum.defaultEnv" -}}
+{{- if not (include "lignum.isVersion1.0" .) }}
+# Kubernetes removes a pod from its Services only after it has sent SIGTERM.
+LOGD_SHUTDOWN_DELAY: 5s
+{{- end }}
 {{- if (.Values.ingress).enabled }}
 LOGD_HTTP_PUBLIC_URL: https://{{ .Values.ingress.host }}/
 {{- end }}
@@ -116,6 +120,11 @@ LOGD_HTTP_PUBLIC_URL: https://{{ .Values.ingress.host }}/
 # The private networks stay allowed, for pods and for load balancers that replace the sender's address.
 LOGD_SYSLOG_ALLOW: "{{ join "," . }},10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fc00::/7"
 {{- end }}
+{{- end }}
+
+{{/* Not empty if the image has version 1.0, which lacks /trafficz and refuses shutdown.delay. */}}
+{{- define "lignum.isVersion1.0" -}}
+{{- regexFind "^v?1\\.0($|[.-])" (.Values.image.version | default .Values.image.tag | default "") }}
 {{- end }}
 
 {{/* The enabled syslog ports. The container may not listen below 1024. */}}

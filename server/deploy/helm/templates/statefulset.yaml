@@ -43,6 +43,8 @@ spec:
       {{- with include "lignum.serviceAccount" . }}
       serviceAccountName: {{ . | quote }}
       {{- end }}
+      # logd exits within 5 s plus shutdown.delay, which is at most 60 s.
+      terminationGracePeriodSeconds: 70
       securityContext:
         {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- if .Values.onePodPerHost }}
@@ -114,10 +116,15 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Succeeds once the next node may be stopped. This paces upgrades and evictions.
+          # Waiting until the node has caught up paces upgrades and evictions. Unlike /readyz, this probe
+          # keeps the Service filled if a group has no leader or all disks are full.
           readinessProbe:
+            {{- if include "lignum.isVersion1.0" . }}
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
-            periodSeconds: 2
+            {{- else }}
+            httpGet: {path: "/trafficz?caught_up", port: https, scheme: HTTPS}
+            {{- end }}
+            periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 3
           resources:
