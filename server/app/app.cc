@@ -765,7 +765,7 @@ void App::Impl::shed_traffic() {
   const auto end = Clock::now() + settings_.options.shutdown_delay;
   sd_notify("STOPPING=1");
   host_->router().fitness().set_stopping();
-  // Without its ticks, the node would lose its lease on the users.
+  // Without its ticks, the state of the probes would go stale, and audit events would wait.
   while (Clock::now() < end) {
     watch_directory();
     interruptible_sleep(std::clamp(std::chrono::ceil<milliseconds>(end - Clock::now()),
