@@ -259,8 +259,10 @@ void RecordSender::run() {
   // before the first record.
   if (options_.events)
     exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
-  // is_open() is a system call, so it runs once for each chunk instead of each record.
-  while (!enough() && (!chunk_.empty() || exchange_.is_open())) {
+  while (!enough()) {
+    // is_open() is a system call, so it runs once for each chunk instead of each record. If the
+    // node is stopping, the reply must not look complete.
+    if (chunk_.empty() && !exchange_.is_open()) return exchange_.abort();
     send_stream_warnings();
     const auto item = tail_.next(chunk_.empty() ? kIdleWait : std::chrono::milliseconds(0));
     if (!item) return fail_with(item.error());
