@@ -167,8 +167,9 @@ lignum_library(lignum_cluster_view FRONT_END
     client/admin/admin_json.cc
     client/admin/cluster_view.cc
     client/admin/documents.cc
+    client/admin/problems.cc
   PUBLIC lignum_client Boost::json
-  PRIVATE lignum_text lignum_wire fmt::fmt)
+  PRIVATE lignum_formats lignum_text lignum_wire fmt::fmt)
 
 # Cluster backup and restore.
 lignum_library(lignum_backup FRONT_END

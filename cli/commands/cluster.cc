@@ -1,4 +1,5 @@
-// `logctl cluster`: shows and watches the state of all nodes, and handles the cluster keys.
+// `logctl status` and `logctl cluster`: show and watch the state of all nodes, and handle the
+// cluster keys.
 
 #include "cli/commands/cluster_changes.h"
 
@@ -31,6 +32,7 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/admin/cluster_view.h"
+#include "net/client/admin/problems.h"
 #include "net/client/client.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/check.h"
@@ -45,11 +47,20 @@ namespace lignum::cli {
 
 namespace {
 
-constexpr const char* kClusterHelp = R"(
-Queries the state of every node. LAG is the number of committed entries that a node lacks.
-Exit status 10 means that a node does not respond, a group has no leader, or a node of another
-cluster responds at the address of a member or at one of the endpoints.
+constexpr const char* kStatusHelp = R"(
+Queries every node, and lists each problem with its remedy. It needs no quorum, and waits at most
+two seconds for a silent node. docs/operating/troubleshooting.md explains each code. Only
+administrators see the names of users, streams, rules and receivers. LAG is the number of committed
+entries that a node lacks.
 
+Exit status 10 means that there is an error, or that the endpoints belong to different clusters.
+Warnings do not change the exit status.
+
+Examples:
+  logctl status
+  logctl status -o json | jq -r '.problems[].code')";
+
+constexpr const char* kClusterHelp = R"(
 Nodes do not disclose the cluster token. Copy the file 'token' from the data directory of a node,
 such as /var/lib/lignum/token. A node on another machine needs it to join:
 'logd --join HOST:PORT --token-file token'.
@@ -211,73 +222,19 @@ void ClusterChanges::update_streams(const std::vector<StreamDescription>& stream
 
 namespace {
 
-// The delay before `logctl cluster status` queries the nodes again if a quorum seems to be missing.
-
-constexpr std::chrono::milliseconds kSettle{500};
-
-bool is_drained(const NodeView& node, const std::vector<NodeView>& nodes,
-                const std::vector<GroupView>& groups) {
-  return node.member.draining && groups_left(nodes, groups, node.member.node) == 0;
-}
-
-// Returns the summary line, which states how many nodes the cluster can lose.
-std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
-  const int spare = spare_nodes(groups);
-  const std::string count = fmt::format("{} node{}", nodes.size(), nodes.size() == 1 ? "" : "s");
-  if (spare < 0) {
-    return count + (std::ranges::any_of(groups, &GroupView::has_quorum)
-                        ? ": some groups have no quorum, and refuse appends"
-                        : ": too few of them respond, appends are refused");
-  }
-  if (spare > 0) return fmt::format("{}: can lose {} of them", count, spare);
-  const bool all_up = std::ranges::all_of(
-      nodes, [&](const NodeView& node) { return node.stat || is_drained(node, nodes, groups); });
-  if (!all_up) return count + ": can lose no more; start those that do not respond";
-  const auto staying =
-      std::ranges::count_if(nodes, [](const auto& node) { return !node.member.draining; });
-  if (staying > 2) {
-    if (std::ranges::any_of(groups, [](const GroupView& group) { return group.full > 0; })) {
-      return count + ": can lose none while a disk is full";
-    }
-    return count + ": can lose none yet; wait until all have copied the records";
-  }
-  if (staying == 1 && nodes.size() > 1) {
-    return count + ": can lose none; the cluster is shrinking to one node";
-  }
-  return fmt::format("{}: can lose none; start {} with 'logd --join HOST:PORT'", count,
-                     staying == 1 ? "two more" : "a third");
-}
-
-std::string state_of(const NodeView& node, const std::vector<NodeView>& all) {
-  const NodeStat& stat = *node.stat;
-  const bool halted = std::ranges::any_of(
-      stat.groups, [](const NodeGroupStat& group) { return !group.corruption.empty(); });
-  if (halted) return "corrupt";
-  if (stat.disk_full) return "disk full";
-  if (const auto percent = percent_rebuilt(node, all))
-    return fmt::format("rebuilding {} %", *percent);
-  if (!node.member.draining) return "ok";
-  return groups_held(node) > 0 ? "draining" : "drained";
-}
-
-// The state of a member that has not responded. See check_identity().
-std::string state_of_absent(const Error& error) {
-  if (error.code() == Errc::kOtherHistory) return "other cluster";
-  return error.code() == Errc::kNotFound ? "other node" : "unreachable";
-}
-
-std::string table_of(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
+std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Problem>& problems) {
+  const std::vector<GroupView> groups = groups_of(nodes);
   Table table(
       {"NODE", "ADDRESS", "STATE", "GROUPS", "LEADERS", "LAG", "DISK FREE", "UP", "VERSION"});
   for (const NodeView& node : nodes) {
     const std::string id = std::to_string(node.member.node.value());
+    const std::string state = node_state(node, nodes, problems);
     if (!node.stat) {
-      table.add({id, node.member.address, state_of_absent(node.stat.error()), "-", "-", "-", "-",
-                 "-", "-"});
+      table.add({id, node.member.address, state, "-", "-", "-", "-", "-", "-"});
       continue;
     }
     const NodeStat& stat = *node.stat;
-    table.add({id, node.member.address, state_of(node, nodes), std::to_string(groups_held(node)),
+    table.add({id, node.member.address, state, std::to_string(groups_held(node)),
                std::to_string(groups_led(node, groups)),
                std::to_string(entries_behind(node, nodes)), human_bytes(stat.disk_free_bytes),
                human_duration(stat.uptime), stat.version});
@@ -285,65 +242,63 @@ std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Group
   return table.text();
 }
 
-// Returns the lines that follow the summary.
-std::string warnings(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
-  std::string text;
-  for (const std::string& line : wait_reasons(nodes, groups)) text += line + "\n";
+std::string status_text(const std::vector<NodeView>& nodes, const std::vector<Problem>& problems) {
+  std::string text = tolerance_summary(nodes) + "\n";
+  if (const NodeBackupStat* const newest = newest_backup(nodes)) {
+    const std::string age = human_duration(std::chrono::floor<std::chrono::seconds>(newest->age));
+    text += newest->exists ? fmt::format("backup: the newest complete backup is {} old, in {}\n",
+                                         age, newest->to)
+                           : fmt::format("backup: no complete backup yet in {}\n", newest->to);
+  }
   for (const NodeView& node : nodes) {
-    if (!is_drained(node, nodes, groups)) continue;
-    text += fmt::format("node {0} is drained: {1}run 'logctl nodes rm {0}'\n",
-                        node.member.node.value(), node.stat ? "stop it, then " : "");
+    const NodeBackupStat* const backup = backup_of(node);
+    if (backup == nullptr || backup->progress.empty()) continue;
+    text += fmt::format("backup: node {} is running a backup: {}\n", node.member.node.value(),
+                        backup->progress);
   }
-  for (const std::string& line : clock_skew_warnings(nodes)) {
-    text += line + ": check the time service there (timedatectl)\n";
-  }
-  if (const std::string open = insecure_nodes_warning(nodes); !open.empty()) text += open + "\n";
-  for (const NodeView& node : nodes) {
-    const NodeCertificateStat* const certificate = certificate_of(node);
-    if (certificate == nullptr || certificate->error.empty()) continue;
-    text += fmt::format("node {}: {}\n", node.member.node.value(), certificate->error);
-  }
-  if (const std::string upgrade = upgrade_notice(nodes); !upgrade.empty()) text += upgrade + "\n";
-  for (const std::string& line : backup_lines(nodes)) text += line + "\n";
-  const auto starting = std::ranges::count_if(groups, &GroupView::starting);
+  const auto starting = std::ranges::count_if(groups_of(nodes), &GroupView::starting);
   if (starting > 0) text += fmt::format("{} new groups are starting\n", starting);
-  return text;
+  for (const Problem& problem : problems) text += "\n" + problem.text();
+  if (!problems.empty()) text += "\nSee docs/operating/troubleshooting.md for each code.\n";
+  return text + "\n" + table_of(nodes, problems);
 }
 
 ExitCode show_status(const Session& session, const std::vector<ClusterMember>& members,
                      std::string_view cluster_id, ListFormat format) {
-  Terminal& terminal = session.terminal;
+  constexpr milliseconds kSettle{300};
   const ClientOptions access = session.global.access.client();
-  std::vector<NodeView> nodes = query_all_nodes(members, cluster_id, access);
-  const bool all_up = std::ranges::all_of(nodes, [](const auto& node) { return !!node.stat; });
-  if (all_up && spare_nodes(groups_of(nodes)) < 0) {
-    // The nodes are queried sequentially. A group that started in the meantime may be missing from
-    // the first replies.
+  // The other endpoints are queried too, in case they belong to another cluster. A single endpoint
+  // is the one that listed the members.
+  std::vector<ClusterMember> targets = members;
+  for (const std::string& endpoint : access.endpoints) {
+    if (access.endpoints.size() > 1 &&
+        std::ranges::count(members, endpoint, &ClusterMember::address) == 0)
+      targets.push_back({.node = {}, .address = endpoint, .zone = {}});
+  }
+  const auto began = steady_clock::now();
+  std::vector<NodeView> nodes = query_all_nodes(targets, cluster_id, access);
+  bool healthy = true;
+  for (; nodes.size() > members.size(); nodes.pop_back()) {
+    const Result<NodeStat>& stat = nodes.back().stat;
+    if (stat || stat.error().code() != Errc::kOtherHistory) continue;
+    session.terminal.status("warning: the endpoints belong to different clusters: " +
+                            stat.error().message());
+    healthy = false;
+  }
+  std::vector<Problem> problems = find_problems(nodes);
+  // The nodes reply at different moments, so a group that is starting or changing its leader can
+  // seem to have none. If no fault is listed before that, and there is time, look again.
+  const std::string first = problems.empty() ? "" : problems.front().code;
+  if ((first == "no_quorum" || first == "no_leader") && steady_clock::now() < began + kSecond) {
     interruptible_sleep(kSettle);
     nodes = query_all_nodes(members, cluster_id, access);
+    problems = find_problems(nodes);
   }
-  const std::vector<GroupView> groups = groups_of(nodes);
-  const int spare = spare_nodes(groups);
-  if (format == ListFormat::kJson) {
-    terminal.data(boost::json::serialize(json_cluster(nodes, groups)) + "\n");
-  } else {
-    terminal.data(verdict(nodes, groups) + "\n" + warnings(nodes, groups) + "\n" +
-                  table_of(nodes, groups));
-  }
-  const std::vector<std::string> foreign = foreign_endpoint_warnings(members, cluster_id, access);
-  for (const std::string& line : foreign) terminal.status("warning: " + line);
-  const bool all_led = std::ranges::all_of(
-      groups, [](const GroupView& group) { return group.leader || group.starting; });
-  const bool all_valid = std::ranges::all_of(nodes, [](const NodeView& node) {
-    return certificate_of(node) == nullptr || certificate_of(node)->valid;
-  });
-  const bool same_level =
-      std::ranges::all_of(nodes, [level = feature_levels(nodes).current](const NodeView& node) {
-        return !node.stat || node.stat->feature_level == level;
-      });
-  const bool healthy =
-      all_led && all_up && all_valid && same_level && spare >= 0 && foreign.empty();
-  return healthy ? ExitCode::kOk : ExitCode::kUnhealthy;
+  session.terminal.data(format == ListFormat::kJson
+                            ? boost::json::serialize(json_status(nodes, problems)) + "\n"
+                            : status_text(nodes, problems));
+  return healthy && std::ranges::none_of(problems, &Problem::is_error) ? ExitCode::kOk
+                                                                       : ExitCode::kUnhealthy;
 }
 
 Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options) {
@@ -464,10 +419,13 @@ class ClusterCommand final : public Command {
         "cluster", "Show the state and keys of the cluster, or finalize an upgrade");
     cluster->require_subcommand(1);
     cluster->footer(kClusterHelp);
-    CLI::App* status =
-        cluster->add_subcommand("status", "Show the nodes, leaders and failure tolerance");
-    status->add_flag("-w,--watch", watch_, "Refresh every second until Ctrl-C");
-    status->add_option("-o,--output", output_, "table or json [table]");
+    for (CLI::App* parent : {&app, cluster}) {
+      CLI::App* status = parent->add_subcommand(
+          "status", "Show the problems of the cluster, and the state of its nodes");
+      status->footer(kStatusHelp);
+      status->add_flag("-w,--watch", watch_, "Refresh every second until Ctrl-C");
+      status->add_option("-o,--output", output_, "table or json [table]");
+    }
     cluster->add_subcommand("watch", "Print a line for each change, until Ctrl-C")
         ->add_option("-o,--output", output_, "table or json [table]");
     CLI::App* finalize = cluster->add_subcommand(
@@ -485,7 +443,8 @@ class ClusterCommand final : public Command {
 
   Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
     TRY_ASSIGN(format, parse_list_format(output_));
-    const std::string& name = parsed.get_subcommands().front()->get_name();
+    const auto chosen = parsed.get_subcommands();
+    const std::string& name = (chosen.empty() ? &parsed : chosen.front())->get_name();
     if (name == "watch")
       return with_client(run_cluster_watch, ClusterWatchOptions{.format = format});
     if (name == "finalize") return with_client(run_cluster_finalize, finalize_);

@@ -376,8 +376,10 @@ Outcome run_cluster_verify(Session& session, const ClusterVerifyOptions& options
   std::vector<std::unique_ptr<Client>> clients;
   std::map<NodeId, Client*> nodes;
   std::map<NodeId, Error> unreachable;
-  for (const ClusterMember& member : members) {
-    auto connected = connect_to(member, own.cluster_id, session.global.access.client());
+  auto all = connect_to_all(members, own.cluster_id, session.global.access.client());
+  for (std::size_t i = 0; i < members.size(); ++i) {
+    const ClusterMember& member = members[i];
+    Result<MemberClient>& connected = all[i];
     if (connected) {
       nodes.emplace(member.node, connected->client.get());
       clients.push_back(std::move(connected->client));

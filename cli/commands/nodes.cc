@@ -24,6 +24,7 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/admin/cluster_view.h"
+#include "net/client/admin/problems.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -151,8 +152,9 @@ Outcome wait_until_drained(Session& session, NodeId node) {
                                           left == 1 ? "" : "s"));
       progress_at = now;
     } else if (now - progress_at >= kExplainAfter) {
-      for (const std::string& reason : wait_reasons(nodes, groups)) {
-        if (told.insert(reason).second) session.terminal.status(reason);
+      for (const Problem& problem : find_problems(nodes)) {
+        if (!problem.is_error() && problem.code != "replica_moving") continue;
+        if (told.insert(problem.message).second) session.terminal.status(problem.message);
       }
     }
     interruptible_sleep(kNodePollInterval);

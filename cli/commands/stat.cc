@@ -22,6 +22,7 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/admin/admin_json.h"
+#include "net/client/admin/problems.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -39,7 +40,7 @@ Examples:
 
 Exit status 10 means that the node is unhealthy: its disk is full or unresponsive, a group is
 corrupt, or the log of a group cannot grow. Indexes are positions in a group's Raft log, not
-offsets.)";
+offsets. 'logctl status' lists the problems of the whole cluster.)";
 
 struct StatOptions {
   ListFormat format = ListFormat::kTable;
@@ -122,15 +123,13 @@ std::string disk_line(const NodeStat& stat) {
   return line;
 }
 
-// Returns the lines about limits.disk; none if the node has no limit.
-std::string disk_limit_lines(const NodeStat& stat) {
+// Returns the line about limits.disk; none if the node has no limit.
+std::string disk_limit_line(const NodeStat& stat) {
   if (!stat.disk_limit) return "";
   const NodeDiskLimitStat& limit = *stat.disk_limit;
-  std::string lines = fmt::format("disk limit: {} of {} used; {} records evicted since start\n",
-                                  human_bytes(limit.used_bytes), human_bytes(limit.limit_bytes),
-                                  grouped(stat.evicted_records));
-  if (!limit.warning.empty()) lines += fmt::format("WARNING: {}\n", limit.warning);
-  return lines;
+  return fmt::format("disk limit: {} of {} used; {} records evicted since start\n",
+                     human_bytes(limit.used_bytes), human_bytes(limit.limit_bytes),
+                     grouped(stat.evicted_records));
 }
 
 json::object json_pool_with_accounts(const NodePoolStat& pool) {
@@ -205,8 +204,9 @@ json::object json_stat(const NodeStat& stat) {
 
 Outcome run_stat(Session& session, const StatOptions& options) {
   TRY_ASSIGN(stat, session.client.stat());
-  bool healthy = !stat.disk_full;
-  for (const NodeGroupStat& group : stat.groups) healthy = healthy && state_of(group) == "ok";
+  const auto problems = find_storage_problems(
+      {.member = {.node = stat.node, .address = {}, .zone = {}}, .stat = stat});
+  const bool healthy = std::ranges::none_of(problems, &Problem::is_error);
   const ExitCode code = healthy ? ExitCode::kOk : ExitCode::kUnhealthy;
   if (options.format == ListFormat::kJson) {
     session.terminal.data(json::serialize(json_stat(stat)) + "\n");
@@ -214,16 +214,16 @@ Outcome run_stat(Session& session, const StatOptions& options) {
   }
   std::string out = fmt::format(
       "node {} of cluster {}, logd {}, up {}\n"
-      "data {}, {} free{}\n"
+      "data {}, {} free\n"
       "{}\n{}"
       "memory {}, CPU {:.1f} s, {} connection{}\n"
       "since start: {} records, {} appended\n\n",
       stat.node.value(), stat.cluster_id, stat.version, human_duration(stat.uptime),
-      stat.data_directory, human_bytes(stat.disk_free_bytes),
-      stat.disk_full ? " - DISK FULL: appends are refused" : "", disk_line(stat),
-      disk_limit_lines(stat), human_bytes(stat.resident_bytes),
+      stat.data_directory, human_bytes(stat.disk_free_bytes), disk_line(stat),
+      disk_limit_line(stat), human_bytes(stat.resident_bytes),
       std::chrono::duration<double>(stat.cpu).count(), stat.connections,
       stat.connections == 1 ? "" : "s", stat.appended_records, human_bytes(stat.appended_bytes));
+  for (const Problem& problem : problems) out += problem.text() + "\n\n";
   Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK",
                "UNCOMPRESSED", "LIVE", "SHARDS", "STATE"});
   for (const NodeGroupStat& group : stat.groups) {

@@ -26,6 +26,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *export* [*--set* _NAME_]++
 *logctl* *shards* *ls*|*move*++
 *logctl* *balance* [*on*|*off*]++
+*logctl* *status*++
 *logctl* *stat*++
 *logctl* *ready* [*--live*] [*--wait* _DURATION_] [_URL_]++
 *logctl* *verify* [*--map*] _DIR_++
@@ -671,9 +672,10 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 
 # CLUSTER
 
-*cluster status* [*-w*, *--watch*]
-	Query every node, and report how many node failures the cluster can tolerate and what the nodes are
-	waiting for. The exit status is 10 if a node is not responding or a group has no leader. *--watch*
+*status*, *cluster status* [*-w*, *--watch*]
+	Query every node, report how many node failures the cluster can tolerate, and list each problem with
+	its remedy. This needs no quorum, and waits at most two seconds for a silent node. The exit status
+	is 10 if there is an error; docs/operating/troubleshooting.md explains the codes. *--watch*
 	refreshes every second until interrupted. A member counts as not responding if a different node, or
 	a node of another cluster, answers at its address. The exit status is also 10 if the endpoints
 	belong to different clusters.
@@ -821,7 +823,7 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *9*
 	With *--partial*: the result lacks unavailable shards.
 *10*
-	*stat*, *cluster status*: the node or cluster is unhealthy. *backups create*, *backups verify*: a
+	*stat*, *status*: the node or cluster is unhealthy. *backups create*, *backups verify*: a
 	backup is incomplete.
 *130*
 	Interrupted.

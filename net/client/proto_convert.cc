@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -170,6 +171,15 @@ NodePoolStat pool_stat_of(const wire::PoolStatus& pool) {
   return stat;
 }
 
+NodeProblem problem_of(const wire::NodeProblem& reported) {
+  NodeProblem problem{
+      .code = reported.code(), .text = reported.text(), .detail = reported.detail()};
+  if (reported.has_duration_ms())
+    problem.duration = std::chrono::milliseconds(reported.duration_ms());
+  for (const std::uint32_t peer : reported.peers()) problem.peers.emplace_back(peer);
+  return problem;
+}
+
 void decode_disk(const wire::StatReply& reply, NodeStat& stat) {
   stat.disk_full = reply.disk_full();
   if (reply.has_disk_accounts()) {
@@ -208,9 +218,8 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.insecure = reply.insecure();
   stat.appended_records = reply.appended_records();
   stat.appended_bytes = reply.appended_bytes();
-  for (const wire::PoolStatus& pool : reply.pools()) {
-    stat.pools.push_back(pool_stat_of(pool));
-  }
+  for (const wire::PoolStatus& pool : reply.pools()) stat.pools.push_back(pool_stat_of(pool));
+  for (const auto& problem : reply.problems()) stat.problems.push_back(problem_of(problem));
   if (reply.has_certificate()) {
     const wire::CertificateStatus& certificate = reply.certificate();
     stat.certificate = {.remaining = std::chrono::milliseconds(certificate.remaining_ms()),
@@ -253,6 +262,18 @@ NodeStat stat_of(const wire::StatReply& reply) {
     stat.groups.push_back(std::move(row));
   }
   return stat;
+}
+
+std::vector<ClusterMember> members_of(const wire::ClusterReply& reply) {
+  std::vector<ClusterMember> members;
+  for (const wire::ClusterNode& node : reply.nodes()) {
+    members.push_back({.node = NodeId(node.node()),
+                       .address = node.address(),
+                       .zone = node.zone(),
+                       .draining = node.draining(),
+                       .cordoned = node.cordoned()});
+  }
+  return members;
 }
 
 SearchWork work_of(const wire::SearchStats& stats) {

@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -25,6 +26,7 @@ namespace lignum::net {
 [[nodiscard]] StreamDescription description_of(const wire::DescribeStreamReply& reply);
 [[nodiscard]] StreamDescription::Tier tier_of(const wire::TierStatus& status);
 [[nodiscard]] NodeStat stat_of(const wire::StatReply& reply);
+[[nodiscard]] std::vector<ClusterMember> members_of(const wire::ClusterReply& reply);
 [[nodiscard]] SearchWork work_of(const wire::SearchStats& stats);
 // Decodes a wire::Counts message. kProtocol if it is malformed.
 [[nodiscard]] Result<Counts> counts_of(Bytes message);

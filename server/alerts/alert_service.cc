@@ -10,8 +10,10 @@
 #include <functional>
 #include <future>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <span>
 #include <string>
@@ -19,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/admin_types.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/rules.pb.h"
 #include "net/rpc/stall_watch.h"
@@ -55,6 +58,30 @@
 
 namespace lignum::server::alerts {
 
+namespace {
+
+// `errors` maps names to reasons. The first few become the detail.
+void add_failures(const std::string& noun, const std::map<std::string, std::string>& errors,
+                  NodeProblem problem, std::vector<NodeProblem>& problems) {
+  constexpr int kNamedMax = 3;
+  if (errors.empty()) return;
+  problem.text += fmt::format(" {} {}{}", errors.size(), noun, errors.size() == 1 ? "" : "s");
+  for (const auto& [name, error] : errors | std::views::take(kNamedMax))
+    problem.detail += fmt::format("{}{} ({})", problem.detail.empty() ? "" : ", ", name, error);
+  problems.push_back(std::move(problem));
+}
+
+std::map<std::string, std::string> rule_errors(const RuleStates& states) {
+  std::map<std::string, std::string> errors;
+  for (const auto& [name, state] : states) {
+    if (state->removed() || state->rule().paused()) continue;
+    if (!state->error().empty()) errors.emplace(name, state->error());
+  }
+  return errors;
+}
+
+}  // namespace
+
 class AlertService::Impl {
  public:
   explicit Impl(Deps deps) : deps_(std::move(deps)) {}
@@ -63,6 +90,9 @@ class AlertService::Impl {
   void watch_evaluator() EXCLUDES(mutex_);
   void serve(Call call, Respond respond);
   [[nodiscard]] AlertingStatus status() const EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<NodeProblem> problems() const EXCLUDES(mutex_);
+  // Runs once a second, so that status requests need not visit every rule on a reactor.
+  void update_problems() EXCLUDES(mutex_);
   void begin_stop() EXCLUDES(mutex_);
   void stop() EXCLUDES(mutex_);
 
@@ -133,6 +163,10 @@ class AlertService::Impl {
   Evaluator::Inputs results_ GUARDED_BY(mutex_);
   EvaluatorStatus status_ GUARDED_BY(mutex_);
   MonotonicTime published_at_ GUARDED_BY(mutex_);
+  // By receiver: why its last request has failed. The evaluator forgets that when it drops a
+  // rejected notification, and mixes it with the mistakes of the rules' owners.
+  std::map<std::string, std::string> receiver_errors_ GUARDED_BY(mutex_);
+  std::vector<NodeProblem> problems_ GUARDED_BY(mutex_);
   // Replaced with each generation.
   std::shared_ptr<OutageAlert> outage_ GUARDED_BY(mutex_) = std::make_shared<OutageAlert>();
   std::thread thread_ GUARDED_BY(mutex_);
@@ -454,8 +488,18 @@ Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
 
 Result<void> AlertService::Impl::deliver(const Delivery& delivery,
                                          const Result<CompiledRule>& compiled, const Send& send) {
+  const Send noted = [&](OutboundRequest request) {
+    Result<void> sent = send(std::move(request));
+    const MutexLock lock(mutex_);
+    if (sent) {
+      receiver_errors_.erase(delivery.receiver->name());
+    } else if (sent.error().code() != Errc::kCancelled) {
+      receiver_errors_[delivery.receiver->name()] = sent.error().message();
+    }
+    return sent;
+  };
   Result<void> outcome =
-      compiled ? send_requests(delivery, *compiled, send) : std::unexpected(compiled.error());
+      compiled ? send_requests(delivery, *compiled, noted) : std::unexpected(compiled.error());
   ++deliveries_;
   if (!outcome) ++failed_deliveries_;
   return outcome;
@@ -515,6 +559,32 @@ AlertingStatus AlertService::Impl::status() const {
   const WallTime time = now().wall;
   status.lag = time - std::min(time, known.next_evaluation);
   return status;
+}
+
+void AlertService::Impl::update_problems() {
+  const auto rules = should_evaluate() ? deps_.node.router.rules() : nullptr;
+  const EvaluatorStatus known = rules ? published() : EvaluatorStatus();
+  auto failing = known.states ? rule_errors(*known.states) : std::map<std::string, std::string>();
+  const MutexLock lock(mutex_);
+  std::erase_if(receiver_errors_,
+                [&](const auto& it) { return !rules || !rules->receivers.contains(it.first); });
+  // A failing receiver is named once, instead of every rule that uses it.
+  if (receiver_errors_.empty())
+    failing.insert(known.delivery_errors.begin(), known.delivery_errors.end());
+  problems_.clear();
+  if (!known.store_error.empty())
+    problems_.push_back({.code = "alerts_stopped",
+                         .text = "no alert rule is evaluated",
+                         .detail = known.store_error});
+  add_failures("receiver", receiver_errors_,
+               {.code = "receiver_failing", .text = "it cannot deliver alerts to"}, problems_);
+  add_failures("rule", failing, {.code = "rule_failing", .text = "cannot evaluate or deliver"},
+               problems_);
+}
+
+std::vector<NodeProblem> AlertService::Impl::problems() const {
+  const MutexLock lock(mutex_);
+  return problems_;
 }
 
 Result<void> AlertService::Impl::check_request(const Call& call) const {
@@ -640,11 +710,13 @@ AlertService::~AlertService() { stop(); }
 void AlertService::on_tick() {
   impl_->wake();
   impl_->watch_evaluator();
+  impl_->update_problems();
 }
 void AlertService::serve(Call call, Respond respond) {
   impl_->serve(std::move(call), std::move(respond));
 }
 AlertingStatus AlertService::status() const { return impl_->status(); }
+std::vector<NodeProblem> AlertService::problems() const { return impl_->problems(); }
 void AlertService::begin_stop() { impl_->begin_stop(); }
 void AlertService::stop() { impl_->stop(); }
 

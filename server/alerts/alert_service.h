@@ -5,7 +5,9 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
+#include "net/client/admin/admin_types.h"
 #include "net/rpc/stall_watch.h"
 #include "raft/base/time.h"
 #include "server/process/logging.h"
@@ -49,6 +51,8 @@ class AlertService {
   // Serves a request that dispatch() has authorized. Does not block.
   void serve(Call call, Respond respond);
   [[nodiscard]] AlertingStatus status() const;
+  // The failing rules and receivers. Empty unless this node evaluates the rules.
+  [[nodiscard]] std::vector<NodeProblem> problems() const;
   // Cancels all work. Call it before the internal clients are canceled, so that their errors are
   // not recorded as failures of rules.
   void begin_stop();

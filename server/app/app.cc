@@ -680,7 +680,14 @@ NodeInfo App::Impl::node_info() {
       .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
       .certificate = [this] { return certificate_->status(); },
       .certificate_expiration = [this] { return certificate_->expiration(); },
-      .disk_limit = &host_->disk_limit()};
+      .disk_limit = &host_->disk_limit(),
+      .problems =
+          [this] {
+            auto problems = alerts_->problems();
+            for (auto& each : front_ends_->access_log().problems())
+              problems.push_back(std::move(each));
+            return problems;
+          }};
 }
 
 Result<void> App::Impl::open_syslog() {

@@ -60,6 +60,14 @@ bool is_refusal(const wire::Response& response) {
          (code == Errc::kPermissionDenied || code == Errc::kUnauthenticated);
 }
 
+// The front ends count the writes that they pass to an internal client, because they know the
+// sender.
+void count_invalid_append(AccessLog& log, const Caller& caller, const wire::Failure& failure) {
+  const auto code = static_cast<Errc>(failure.code());
+  if ((code == Errc::kInvalidArgument || code == Errc::kTooLarge) && !caller.acts_for_others)
+    log.count_refused_write(caller, failure.message());
+}
+
 std::string logged_reason(const wire::Response& response, bool has_query) {
   const auto error = net::failure_of(response);
   return error && has_query && !is_refusal(response) ? withheld_reason(error->code())
@@ -159,7 +167,10 @@ void ServiceHandler::serve(Call call, Respond respond) {
                    respond = std::move(respond)](ServiceReply result) mutable {
     if (append_from != MonotonicTime()) {
       latencies_.append.add(to_micros(context_.router.now().monotonic - append_from));
-      if (result.response.has_failure()) ++latencies_.append_failures;
+      if (result.response.has_failure()) {
+        ++latencies_.append_failures;
+        count_invalid_append(log_, caller, result.response.failure());
+      }
     }
     const bool refused = is_refusal(result.response);
     // Every holder of the token can act for others, so such changes are logged here, too.

@@ -198,6 +198,8 @@ void TierCache::complete(Env& env, Slot& slot, Result<TierObject> loaded) {
     } else {
       ++stats_.failures;
     }
+    stats_.last_download = now;
+    stats_.error = loaded ? "" : loaded.error().message();
     // Readers are not told the reason, so the operator must find it in the log.
     if (!loaded && now >= next_warning_) {
       next_warning_ = now + kMinute;

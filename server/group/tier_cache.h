@@ -62,6 +62,9 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
     std::uint64_t downloaded_bytes = 0;
     // The memory that is reserved now.
     std::uint64_t bytes = 0;
+    // When the latest download ended, and why it failed. `error` is empty after a success.
+    MonotonicTime last_download{};
+    std::string error{};
   };
 
   // The cache takes up to `bytes_max` from `memory`. A larger object is cached alone.

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <expected>
 #include <future>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,6 +19,7 @@
 #include "net/client/admin/admin_client.h"
 #include "net/client/admin/admin_json.h"
 #include "net/client/admin/cluster_view.h"
+#include "net/client/admin/problems.h"
 #include "net/client/asio_client.h"
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
@@ -27,10 +29,12 @@
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/access/caller.h"
 #include "server/base/stream_validation.h"
 #include "server/http/authorized_client.h"
 #include "server/process/access_log.h"
 #include "server/service/consumers.h"
+#include "server/service/node_handlers.h"
 #include "storage/io/thread_name.h"
 #include "storage/text/secret_hash.h"
 
@@ -84,24 +88,59 @@ Result<wire::StreamInfo> create_log_stream(AuthorizedClient& client, const std::
   return response.create_stream().stream();
 }
 
-}  // namespace
-
-Result<std::string> ClusterState::json(Client& client, const NodeStat& own, Detail detail) {
-  const MutexLock lock(mutex_);
-  const auto now = std::chrono::steady_clock::now();
-  if (!seen_.empty() && now - seen_at_ < kFreshFor) return seen_.at(detail);
-  TRY_ASSIGN(members, client.members());
-  const std::vector<NodeView> nodes = query_all_nodes(members, own.cluster_id, clients_.options());
-  const std::vector<GroupView> groups = groups_of(nodes);
-  boost::json::object out = json_cluster(nodes, groups);
+std::map<ClusterState::Detail, std::string> status_replies(const std::vector<NodeView>& nodes,
+                                                           const NodeStat& own) {
+  boost::json::object out = json_status(nodes, find_problems(nodes));
   out["cluster"] = own.cluster_id;
   out["node"] = own.node.value();
   out["version"] = own.version;
-  seen_[Detail::kHealth] = boost::json::serialize(out) + "\n";
-  add_node_resources(nodes, groups, out);
-  seen_[Detail::kResources] = boost::json::serialize(out) + "\n";
+  const std::string health = boost::json::serialize(out) + "\n";
+  add_node_resources(nodes, groups_of(nodes), out);
+  return {{ClusterState::Detail::kHealth, health},
+          {ClusterState::Detail::kResources, boost::json::serialize(out) + "\n"}};
+}
+
+// The nodes have answered this node, so they have not hidden anything themselves.
+void hide_details(NodeStat& stat) {
+  for (NodeProblem& problem : stat.problems) problem.detail.clear();
+  if (!stat.backup) return;
+  if (!stat.backup->missing.empty()) stat.backup->missing = kHiddenBackupGap;
+  if (!stat.backup->error.empty()) stat.backup->error = kHiddenBackupError;
+}
+
+}  // namespace
+
+Result<std::shared_ptr<const ClusterState::Snapshot>> ClusterState::get(
+    const HandlerContext& backend) {
+  const MutexLock lock(mutex_);
+  if (seen_ && std::chrono::steady_clock::now() - seen_at_ < kFreshFor) return seen_;
+  // The internal client might send these two requests to a silent node.
+  wire::Request request;
+  request.mutable_cluster();
+  std::vector<ClusterMember> others =
+      net::members_of(backend.call_node(Caller::node(), request).cluster());
+  const NodeStat own = net::stat_of(backend.stat(Caller::node()));
+  if (own.groups.empty())
+    return fail(Errc::kUnavailable, "this node does not know its own status; use another node");
+  std::vector<NodeView> nodes;
+  if (const auto self = std::ranges::find(others, own.node, &ClusterMember::node);
+      self != others.end()) {
+    nodes.push_back({.member = *self, .stat = own});
+    others.erase(self);
+  }
+  for (NodeView& node : query_all_nodes(others, own.cluster_id, clients_.options()))
+    nodes.push_back(std::move(node));
+  std::ranges::sort(nodes, {}, [](const NodeView& node) { return node.member.node; });
+  const auto snapshot = std::make_shared<Snapshot>();
+  snapshot->json = status_replies(nodes, own);
+  for (NodeView& node : nodes) {
+    if (node.stat) hide_details(*node.stat);
+  }
+  snapshot->redacted_json = status_replies(nodes, own);
+  snapshot->problems = find_problems(nodes);
+  seen_ = snapshot;
   seen_at_ = std::chrono::steady_clock::now();
-  return seen_.at(detail);
+  return seen_;
 }
 
 std::size_t consumer_group_bytes(const ConsumerGroup& group) {

@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/problems.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
@@ -41,19 +42,27 @@
 
 namespace lignum::server::http {
 
-// Caches the status of all nodes as JSON. Many browsers may poll it, so the nodes are queried at
-// most once per second. Thread-safe.
+struct HandlerContext;
+
+// Caches the status of all nodes. Many browsers may poll it, so the nodes are queried at most once
+// per second. Thread-safe.
 class ClusterState {
  public:
   // kResources adds the memory, CPU time, disk space and pools that each node uses.
   enum class Detail : std::uint8_t { kHealth, kResources };
 
+  struct Snapshot {
+    // The reply of /v1/cluster, for the callers who satisfy may_see_details() and for the others.
+    std::map<Detail, std::string> json, redacted_json;
+    // Without those details.
+    std::vector<Problem> problems;
+  };
+
   // `clients` must outlive this object.
   explicit ClusterState(const InternalClients& clients) : clients_(clients) {}
 
-  // Returns the status of all nodes. Blocks for up to two seconds for each unresponsive node.
-  // `client` acts for the requesting user, and `own` is the status of this node.
-  [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own, Detail detail)
+  // Blocks for up to two seconds if nodes are silent. Needs no quorum, and checks no permission.
+  [[nodiscard]] Result<std::shared_ptr<const Snapshot>> get(const HandlerContext& backend)
       EXCLUDES(mutex_);
 
  private:
@@ -61,7 +70,7 @@ class ClusterState {
 
   const InternalClients& clients_;
   Mutex mutex_;
-  std::map<Detail, std::string> seen_ GUARDED_BY(mutex_);
+  std::shared_ptr<const Snapshot> seen_ GUARDED_BY(mutex_);
   std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
 };
 

@@ -197,6 +197,7 @@ class HttpService::Impl final : public Application {
   Reply quota_exceeded_reply(const Exchange& exchange, RateLimits::Flow flow, Duration wait) {
     const bool writes = flow == RateLimits::Flow::kWrite;
     if (writes) ++rejections_.rate_limited_requests;
+    if (writes) deps_.log.count_refused_write(exchange.caller(), "the write quota is exceeded");
     const std::int64_t seconds = std::chrono::ceil<std::chrono::seconds>(wait).count();
     Reply reply = exchange.error_reply(
         Error(Errc::kOverloaded,

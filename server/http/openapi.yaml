@@ -2570,7 +2570,28 @@ components:
           type: integer
           format: int64
           description: How many more nodes may fail. Negative if a group has no quorum.
-        warnings: {type: array, items: {type: string}}
+        summary: {type: string, description: The failure tolerance in words.}
+        problems:
+          type: array
+          description: Errors come first.
+          items:
+            type: object
+            required: [code, severity, nodes, hosts, message, remedy]
+            properties:
+              code: {type: string, description: A section of docs/operating/troubleshooting.md.}
+              severity: {type: string, enum: [error, warning]}
+              nodes:
+                type: array
+                description: The nodes to look at. Empty if it concerns the whole cluster.
+                items: {type: integer, format: int64}
+              hosts: {type: array, description: Their addresses., items: {type: string}}
+              message: {type: string}
+              remedy: {type: string}
+              duration_ms: {type: integer, format: int64, description: Absent if unknown.}
+        warnings:
+          type: array
+          description: The messages of the errors, and of moving replicas.
+          items: {type: string}
         backup: {$ref: "#/components/schemas/Backup"}
         nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
         groups:
@@ -2599,6 +2620,7 @@ components:
         draining: {type: boolean}
         cordoned: {type: boolean}
         reachable: {type: boolean}
+        state: {type: string, description: "For display: `ok`, or the worst problem."}
         error:
           type: string
           description: Why the node is unreachable. The following members are then absent.

@@ -57,7 +57,10 @@ PushOutcome read_and_append(const HandlerContext& backend, Exchange& exchange, E
                 "the body looks like JSON; send the header Content-Type: application/json");
   };
   auto batch = read_push(backend, exchange.request(), decode);
-  if (!batch) return {.error = batch.error()};
+  if (!batch) {
+    log_refusal(backend.log, exchange, batch.error());
+    return {.error = batch.error()};
+  }
   return append_push(backend, exchange, *std::move(batch), deduplication);
 }
 

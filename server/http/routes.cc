@@ -266,6 +266,10 @@ std::string route_name(const Request& request) {
 
 void log_refusal(AccessLog& log, Exchange& exchange, const Error& error) {
   const Route* const found = route_of(exchange.request());
+  const bool is_invalid = error.code() == Errc::kInvalidArgument ||
+                          error.code() == Errc::kTooLarge || error.code() == Errc::kNotFound;
+  if (is_invalid && found != nullptr && found->action == "append")
+    log.count_refused_write(exchange.caller(), error.message());
   log.note_refusal(exchange.caller(), found == nullptr ? "connect" : found->action,
                    Error(error.code(), route_name(exchange.request()) + ": " + error.message()));
 }

@@ -8,10 +8,13 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "net/client/admin/admin_types.h"
 #include "net/client/logger/log_formatter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -29,6 +32,9 @@ namespace {
 constexpr std::size_t kAccessUserBytesMax = 128;
 constexpr std::size_t kAccessNameBytesMax = 320;
 constexpr std::size_t kAccessDetailBytesMax = 512;
+
+// Longer than the pause between the retries of common senders, and between scrapes.
+constexpr Duration kRefusalsShownFor = 2 * kMinute;
 
 // Truncates a value, and quotes it if it could be parsed as more than one word.
 std::string value_of(std::string_view whole, std::size_t bytes_max = kAccessUserBytesMax) {
@@ -93,8 +99,47 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
   note(caller, {.action = action, .failure = error.message(), .refused = true});
 }
 
+void AccessLog::count_refused_write(const Caller& caller, std::string_view reason) {
+  count_refusal("write", access_time(), caller, reason);
+}
+
+void AccessLog::count_refusal(std::string_view what, MonotonicTime now, const Caller& caller,
+                              std::string_view reason) {
+  std::string latest(reason.substr(0, kAccessDetailBytesMax));
+  if (!caller.address.empty())
+    latest = fmt::format("the last from user {} at {}: {}", value_of(owner_of(caller).user),
+                         caller.address, latest);
+  const MutexLock lock(mutex_);
+  Refusals& run = refusals_[what];
+  if (run.count == 0 || now - run.last >= kRefusalsShownFor) run = {.first = now, .latest = {}};
+  ++run.count;
+  run.last = now;
+  run.latest = std::move(latest);
+}
+
+std::vector<NodeProblem> AccessLog::problems(std::optional<MonotonicTime> now) {
+  const MonotonicTime time = now.value_or(access_time());
+  const auto refusals = [this] {
+    const MutexLock lock(mutex_);
+    return refusals_;
+  }();
+  std::vector<NodeProblem> problems;
+  for (const auto& [what, run] : refusals) {
+    if (time - run.last >= kRefusalsShownFor) continue;
+    problems.push_back(
+        {.code = what == "write" ? "writes_refused" : "logins_refused",
+         .text = fmt::format("it has refused {} {}{}", run.count, what, run.count == 1 ? "" : "s"),
+         .detail = logging_.sanitized(run.latest),
+         .duration = std::chrono::floor<std::chrono::milliseconds>(time - run.first)});
+  }
+  return problems;
+}
+
 void AccessLog::note_at(MonotonicTime now, const Caller& caller, const Event& event) {
   if (observer_) observer_(caller, event);
+  // A native or Kafka writer whose key has expired never gets as far as an append.
+  if (event.refused && (event.action == "append" || event.action == "login"))
+    count_refusal(event.action == "login" ? "login" : "write", now, caller, event.failure);
   const KeyOwner who = owner_of(caller);
   const bool identified = caller.has_token || who.key > 0 || who.external;
   const bool audited = event.changes && !event.refused && (identified || event.failure.empty());

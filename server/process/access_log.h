@@ -8,10 +8,13 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "net/client/admin/admin_types.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -82,7 +85,25 @@ class AccessLog {
   // Like note(), at a given time.
   void note_at(MonotonicTime now, const Caller& caller, const Event& event) EXCLUDES(mutex_);
 
+  // Counts a write that was refused for its content or a quota, without logging it. note() counts
+  // those that lack a permission.
+  void count_refused_write(const Caller& caller, std::string_view reason) EXCLUDES(mutex_);
+  // Reports the refused writes and logins, each until there has been none for two minutes. `now`
+  // is as in note_at(), and defaults to the present.
+  [[nodiscard]] std::vector<NodeProblem> problems(std::optional<MonotonicTime> now = {})
+      EXCLUDES(mutex_);
+
  private:
+  // A run of refusals without a long pause.
+  struct Refusals {
+    std::uint64_t count = 0;
+    MonotonicTime first{}, last{};
+    std::string latest;
+  };
+
+  // `what` is static text: "write" or "login".
+  void count_refusal(std::string_view what, MonotonicTime now, const Caller& caller,
+                     std::string_view reason) EXCLUDES(mutex_);
   [[nodiscard]] KeyOwner owner_of(const Caller& caller) const;
   // Applies the limits to a line. `key` is the line without the port. Returns false
   // if it is only counted.
@@ -98,6 +119,7 @@ class AccessLog {
   // The number of these lines under each of the two limits.
   std::map<std::size_t, std::size_t> used_ GUARDED_BY(mutex_);
   std::uint64_t dropped_ GUARDED_BY(mutex_) = 0;
+  std::map<std::string_view, Refusals> refusals_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

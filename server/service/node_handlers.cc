@@ -2,13 +2,17 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/admin_types.h"
+#include "net/peer/fitness_report.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "net/wire/login_slots.h"
@@ -17,18 +21,24 @@
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/base/env.h"
 #include "server/group/compaction_queue.h"
 #include "server/group/data/data_group.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
+#include "server/group/tier_cache.h"
 #include "server/group/tier_usage.h"
 #include "server/group/trim_cause.h"
+#include "server/replica/node_fitness.h"
 #include "server/replica/replica.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/log/log.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::server {
 
@@ -54,6 +64,20 @@ constexpr std::size_t kCorruptionBytesMax = std::size_t{80} << 10;
 // Maximum length of the data directory's path in a reply.
 constexpr std::size_t kPathBytesMax = 4096;
 
+// A node without the setting attempts neither downloads nor backups, so no failure would show it.
+void check_backup_url(wire::StatReply& reply) {
+  if (reply.has_backup() || std::ranges::none_of(reply.groups(), &wire::GroupStatus::has_tier))
+    return;
+  const bool offloaded = std::ranges::any_of(reply.groups(), [](const wire::GroupStatus& group) {
+    return group.tier().offloaded_records() > 0;
+  });
+  wire::NodeProblem& problem = *reply.add_problems();
+  problem.set_code(offloaded ? "tier_unreadable" : "backup_failing");
+  problem.set_text(
+      "it has tiered streams, but backup.url is not set, so it can neither offload records nor "
+      "read offloaded ones");
+}
+
 // The reply under construction. Each group writes its own message.
 struct Stat {
   ServiceReply result;
@@ -70,6 +94,7 @@ struct Stat {
     if (open.fetch_sub(1) != 1) return;
     wire::StatReply& reply = *result.response.mutable_stat();
     reply.set_disk_full(disk_full.load());
+    check_backup_url(reply);
     storage::SpaceAccounts sum{.temporary = reserved_bytes};
     for (const storage::SpaceAccounts& each : accounts) sum += each;
     wire::DiskAccounts& out = *reply.mutable_disk_accounts();
@@ -170,14 +195,89 @@ void encode_node(const NodeInfo& info, wire::StatReply& reply) {
   }
 }
 
-// These texts can quote the store, and name streams. The metrics need only know that there is one.
-void hide_backup_details(wire::BackupStatus& backup) {
-  if (!backup.missing().empty()) backup.set_missing("only administrators see what is missing");
-  if (!backup.error().empty())
-    backup.set_error("the last backup had an error or a warning, which only administrators see");
+// Empty for a cordon, which the list of members has even while the node is down.
+std::string_view problem_code(net::Unfit cause) {
+  using enum net::Unfit;
+  switch (cause) {
+    case kStopping:
+      return "node_stopping";
+    case kCutOff:
+      return "node_cut_off";
+    case kNoMetadata:
+      return "metadata_stale";
+    case kDiskFull:
+      return "disk_full";
+    case kDiskStuck:
+    case kDiskError:
+      return "disk_failing";
+    case kHalted:
+      return "replica_corrupt";
+    case kBrokenLink:
+      return "link_broken";
+    case kSlowCpu:
+    case kSlowDisk:
+    case kSlowLink:
+      return "node_slow";
+    case kRecovering:
+      return "node_recovering";
+    case kCordoned:
+      break;
+  }
+  return {};
+}
+
+std::vector<NodeProblem> own_problems(const ServiceContext& context) {
+  // Only a read shows whether the tier works again, and there may be none.
+  constexpr Duration kTierFailureShownFor = 10 * kMinute;
+  const Router& router = context.router;
+  const Now now = router.now();
+  std::vector<NodeProblem> problems = context.info.problems();
+  const auto fitness = router.fitness().view();
+  for (const net::UnfitReason& reason : fitness->own.reasons) {
+    const std::string_view code = problem_code(reason.cause);
+    if (code.empty()) continue;
+    problems.push_back(
+        {.code = std::string(code),
+         .text = describe(reason),
+         .duration = std::chrono::floor<std::chrono::milliseconds>(now.wall - reason.since),
+         .peers = reason.peers});
+  }
+  const auto tier =
+      router.tier_cache() == nullptr ? TierCache::Stats() : router.tier_cache()->stats();
+  if (!tier.error.empty() && now.monotonic < tier.last_download + kTierFailureShownFor)
+    problems.push_back({.code = "tier_unreadable",
+                        .text = "it cannot read offloaded records",
+                        .detail = tier.error});
+  return problems;
+}
+
+void encode_problems(const ServiceContext& context, const Caller& caller, wire::StatReply& reply) {
+  constexpr std::size_t kDetailBytesMax = 600;
+  const bool with_details = may_see_details(context, caller);
+  for (const NodeProblem& problem : own_problems(context)) {
+    wire::NodeProblem& out = *reply.add_problems();
+    out.set_code(problem.code);
+    out.set_text(problem.text);
+    // A detail can quote a client, and text that is not UTF-8 would invalidate the whole reply.
+    if (with_details) out.set_detail(cut_text(visible(problem.detail), kDetailBytesMax));
+    if (problem.duration && problem.duration->count() >= 0)
+      out.set_duration_ms(static_cast<std::uint64_t>(problem.duration->count()));
+    for (const NodeId peer : problem.peers) out.add_peers(peer.value());
+  }
+  if (with_details) return;
+  // These texts can quote the store, and name streams. The metrics need only know that there is
+  // one.
+  if (!reply.backup().missing().empty()) reply.mutable_backup()->set_missing(kHiddenBackupGap);
+  if (!reply.backup().error().empty()) reply.mutable_backup()->set_error(kHiddenBackupError);
 }
 
 }  // namespace
+
+bool may_see_details(const ServiceContext& context, const Caller& caller) {
+  return check_requirement(context.router, context.access, caller,
+                           {.permission = Permission::kAdmin})
+      .has_value();
+}
 
 void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
                   wire::GroupStatus& group) {
@@ -220,10 +320,7 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   stat->respond = std::move(respond);
   wire::StatReply& reply = *stat->result.response.mutable_stat();
   encode_node(context.info, reply);
-  if (reply.has_backup() &&
-      !check_access(*router.users(), context.access, call.caller, Permission::kAdmin, {})) {
-    hide_backup_details(*reply.mutable_backup());
-  }
+  encode_problems(context, call.caller, reply);
   encode_pools(context, call, reply);
   reply.set_feature_level(router.feature_level().value());
   reply.set_max_feature_level(router.max_feature_level().value());

@@ -10,10 +10,13 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "net/client/admin/admin_types.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "server/access/caller.h"
 #include "server/group/disk_limit.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
@@ -84,7 +87,17 @@ struct NodeInfo {
   std::function<std::optional<WallTime>()> certificate_expiration = [] { return std::nullopt; };
   // Outlives the handlers. May be null.
   const DiskLimit* disk_limit = nullptr;
+  // The problems of alerting, and the refused clients, with all details. At most one for each code.
+  std::function<std::vector<NodeProblem>()> problems = [] { return std::vector<NodeProblem>(); };
 };
+
+// True if the status may show the caller the names of users, streams, rules and receivers. Status
+// requests are served from an outdated table of users, but this needs a current one. Thread-safe.
+[[nodiscard]] bool may_see_details(const ServiceContext& context, const Caller& caller);
+// What the other callers get instead of BackupStatus.missing and BackupStatus.error.
+inline constexpr const char* kHiddenBackupGap = "only administrators see what is missing";
+inline constexpr const char* kHiddenBackupError =
+    "the last backup had an error or a warning, which only administrators see";
 
 // Fills in the status of one group. Its corruption and error messages together take at most
 // `corruption_bytes_max`; longer ones are visibly truncated.

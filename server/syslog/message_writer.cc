@@ -234,6 +234,7 @@ Result<void> MessageWriter::append(Messages& messages) {
   }
   messages = std::move(failed);
   if (summary.rejection) {
+    deps_.access_log.count_refused_write({}, "syslog: " + summary.rejection->message());
     warn(rejection_warning_, "a stream has rejected messages: " + summary.rejection->message());
   }
   if (summary.failure || summary.rejection) {

@@ -215,6 +215,8 @@ class SyslogService::Impl {
     const std::uint64_t dropped = counters_.dropped_by_kernel + counters_.dropped_for_overload;
     const std::uint64_t more = dropped - std::exchange(reported_drops_, dropped);
     if (more == 0) return false;
+    deps_.access_log.count_refused_write(
+        {}, fmt::format("syslog: dropped {} messages that arrived too fast", more));
     deps_.logging.write(Severity::kWarn,
                         fmt::format("syslog: dropped {} messages that arrived faster than they "
                                     "could be stored; see docs/inputs.md#lost-messages",

@@ -383,7 +383,7 @@ class Upgrade(unittest.TestCase):
 
     def test_02_finalize_is_refused_while_a_node_is_old(self):
         self.require_new_level()
-        self.assertIn("an upgrade is in progress: node 3 ", self.status())
+        self.assertIn("upgrade_pending: node 3 ", self.status())
         self.assert_fails(self.finalize("--yes"), "node 3 .* does not support feature level", 6)
 
     def test_03_upgrade_of_the_last_node(self):

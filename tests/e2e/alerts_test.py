@@ -358,6 +358,32 @@ class Notifications(AlertsCase):
             self.refused(2, "from 0 to 10", "alerts", "set", "Oops", f"--samples={value}")
 
 
+class Problems(AlertsCase):
+    def test_every_front_end_lists_them_and_only_administrators_see_names(self):
+        ada, eve = self.add_user("ada", "--admin"), self.add_user("eve", "--read", "web")
+        shipper_key = self.add_user("shipper", "--read", "shop")[1]
+        self.append("shop", {"msg": "x"})
+        # A rejected notification is dropped, so no retry would reveal this receiver.
+        self.receiver.statuses["/pager"] = [400] * 100
+        self.logctl("alerts", "add", "orders", "shop", "--every", "1s", "--notify", self.hook("pager"),
+                    "--owner", "shipper")
+        self.wait_until(lambda: self.run_logctl("status").returncode == 10, "the receiver is listed")
+        self.assertEqual(self.http("POST", "/v1/streams/shop/records", {}, shipper_key)[0], 403)
+        self.logctl("streams", "delete", "shop", "--yes")
+        codes = ["receiver_failing", "rule_failing", "writes_refused"]
+        self.wait_until(lambda: codes == re.findall(r'lignum_problem.code="(\w+)',
+                                                    self.http("GET", "/metrics", key=eve[1])[1]), "all are listed")
+        for (login, key), sees_names in (ada, True), (eve, False):
+            for status in (json.loads(self.run_logctl("status", "-o", "json", login=login).stdout),
+                           self.http("GET", "/v1/cluster", key=key)[1]):
+                self.assertEqual([problem["code"] for problem in status["problems"]], codes)
+                for name in "pager", "orders", "shipper", "shop":
+                    self.assertEqual(name in str(status), sees_names, status)
+        self.receiver.statuses.clear()
+        self.logctl("receivers", "test", "pager")
+        self.wait_until(lambda: self.run_logctl("status").returncode == 0, "only warnings remain")
+
+
 class Permissions(AlertsCase):
     def test_rules_run_as_their_owner_and_report_a_lost_permission(self):
         self.add_user("ada", "--admin")

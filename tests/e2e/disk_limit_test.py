@@ -75,7 +75,7 @@ class Limit(NodeCase):
         self.logctl("append", "orders", stdin=("x" * 9999 + "\n") * 2400)
         log = self.directory / "log"
         self.wait_until(lambda: "nothing more can be evicted" in log.read_text(), "the node warns")
-        self.assertIn("WARNING: the logs take", self.logctl("stat"))
+        self.assertIn("WARNING disk_limit_exceeded: node 1: the logs take", self.logctl("stat"))
         self.assertIn("the logs take", self.logctl_json("stat")[0]["disk_limit"]["warning"])
         self.assertIn("\nlignum_disk_limit_blocked 1\n", self.node.request("/metrics"))
 

@@ -8,6 +8,7 @@ import fcntl
 import os
 import pathlib
 import shutil
+import signal
 import socket
 import struct
 import subprocess
@@ -108,11 +109,15 @@ class ClusterCase(unittest.TestCase):
     def status(self):
         return self.logctl("cluster", "status", fails=None)
 
+    def is_settled(self):
+        status = self.status()
+        return "can lose 1 of them" in status and "ERROR" not in status and "replica_moving" not in status
+
     def grow(self, *numbers):
         first = next(iter(self.nodes))
         for number in numbers:
             self.start(number, join=first)
-        wait_for(lambda: "can lose 1 of them\n\n" in self.status(), self.status)
+        wait_for(self.is_settled, self.status)
 
 
 class Membership(ClusterCase):
@@ -122,22 +127,20 @@ class Membership(ClusterCase):
         self.logctl("append", "app", "--create", text="one\n")
         self.kill(1)
         self.logctl("nodes", "rm", 1, "--yes")
-        self.assertIn("node 1 was removed, but keeps its vote", self.status())
+        self.assertIn("node 1 (removed) keeps its vote", self.status())
         running = subprocess.run(self.command("nodes", "rm", 3, "--yes"), capture_output=True, text=True,
                                  timeout=60, check=False)
         self.assertEqual(running.returncode, 6, running.stderr)
         self.assertIn("run 'logctl nodes drain 3'", running.stderr)
 
         self.kill(3)
-        self.assertIn("no quorum, because node 1 was removed and node 3 is not responding",
-                      self.status())
+        self.assertIn(f"no quorum without node 1 (removed) and node 3 ({self.addresses[3]})", self.status())
         self.start(3)
 
         self.logctl("nodes", "drain", 3)
-        self.assertIn("shrinking to one node\nnode 3 is drained: stop it, then run "
-                      "'logctl nodes rm 3'", self.status())
+        self.assertRegex(self.status(), "(?s)shrinking to one node.*Stop it and run 'logctl nodes rm 3'")
         self.kill(3)
-        self.assertRegex(self.status(), "(?s)shrinking to one node.*node 3 is drained: run")
+        self.assertRegex(self.status(), "(?s)shrinking to one node.*It is drained. .* 'logctl nodes rm 3'")
         self.logctl("nodes", "rm", 3, "--yes")
         self.kill(2)
         self.start(2)
@@ -176,7 +179,8 @@ class Membership(ClusterCase):
         self.grow(4)
         self.kill(4)
         drain = self.spawn(self.command("nodes", "drain", 1), "drain")
-        wait_for(lambda: "node 4 is not responding" in self.text("drain"), lambda: self.text("drain"))
+        wait_for(lambda: f"({self.addresses[4]}): not responding" in self.text("drain"),
+                 lambda: self.text("drain"))
         self.start(4)
         self.assertEqual(drain.wait(90), 0, self.text("drain"))
 
@@ -204,6 +208,26 @@ class Membership(ClusterCase):
         both = status(1, 2)
         self.assertEqual(both.returncode, 10)
         self.assertIn("the endpoints belong to different clusters", both.stderr)
+
+
+class Status(ClusterCase):
+    def test_frozen_nodes_are_awaited_together_without_a_quorum(self):
+        self.start(1)
+        self.grow(2, 3)
+        for number in 1, 2:
+            self.nodes[number].send_signal(signal.SIGSTOP)
+
+        def is_quick():
+            began = time.monotonic()
+            status = self.logctl("status", fails=None)
+            return time.monotonic() - began < 4 and status
+
+        # A busy machine can delay one attempt, but waiting for each node in turn would delay all.
+        status = wait_for(is_quick)
+        for number in 1, 2:
+            self.assertIn(f"ERROR node_down: node {number} ({self.addresses[number]})", status)
+        self.assertIn("ERROR no_quorum", status)
+        self.assertNotIn("node 3", status)
 
 
 class StreamList(ClusterCase):
@@ -245,7 +269,7 @@ class Tunnel(ClusterCase):
         self.records = "".join(f'{{"msg":"{key}","key":"{key}"}}\n' for key in range(2000))
         self.logctl("append", "other", "--create", "--records", text=self.records)
         self.start(1)
-        wait_for(lambda: "can lose 1 of them\n\n" in self.status(), self.status)
+        wait_for(self.is_settled, self.status)
         listener = socket.create_server(str(self.directory / "tunnel"), family=socket.AF_UNIX)
         self.addCleanup(listener.close)
         relay(listener, socket.AF_INET, ("127.0.0.1", self.port(1)))

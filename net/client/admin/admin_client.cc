@@ -365,15 +365,7 @@ Result<std::vector<ClusterMember>> AdminClient::members() {
   wire::Request request;
   request.mutable_cluster();
   TRY_ASSIGN(response, call(std::move(request)));
-  std::vector<ClusterMember> members;
-  for (const wire::ClusterNode& node : response.cluster().nodes()) {
-    members.push_back({.node = NodeId(node.node()),
-                       .address = node.address(),
-                       .zone = node.zone(),
-                       .draining = node.draining(),
-                       .cordoned = node.cordoned()});
-  }
-  return members;
+  return members_of(response.cluster());
 }
 
 Result<Epoch> AdminClient::wait_for_change(Epoch known) {

@@ -108,6 +108,17 @@ struct NodePoolStat {
   std::vector<Account> largest{};
 };
 
+// A fault that a node observes. Another node may be its cause.
+struct NodeProblem {
+  // One of the codes in docs/operating/troubleshooting.md.
+  std::string code;
+  // Only `detail` names users, streams, rules or receivers, and only administrators receive it.
+  std::string text{}, detail{};
+  std::optional<std::chrono::milliseconds> duration{};
+  // The nodes to which this one has no working link.
+  std::vector<NodeId> peers{};
+};
+
 // The status of one node, as Client::stat() returns it.
 struct NodeStat {
   std::string cluster_id;  // hexadecimal
@@ -144,6 +155,8 @@ struct NodeStat {
   std::uint64_t evicted_records = 0;
   // The level that is in effect on the node, and the highest one that its version supports.
   FeatureLevel feature_level = kFirstFeatureLevel, max_feature_level = kFirstFeatureLevel;
+  // Empty if the node runs version 1.0.0.
+  std::vector<NodeProblem> problems{};
 };
 
 // A node of the cluster, as the cluster metadata records it.

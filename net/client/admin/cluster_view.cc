@@ -1,7 +1,6 @@
 #include "net/client/admin/cluster_view.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <boost/json/array.hpp>
@@ -10,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <future>
 #include <limits>
 #include <map>
 #include <memory>
@@ -20,12 +20,16 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/asio_client.h"
 #include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
-#include "storage/text/units.h"
+#include "storage/io/sleep.h"
 
 namespace lignum {
 
@@ -63,10 +67,40 @@ bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
          std::ranges::count(own->voters, id) > 0 && std::ranges::count(own->learners, id) == 0;
 }
 
-bool has_full_disk(const std::vector<NodeView>& nodes, NodeId id) {
-  return std::ranges::any_of(nodes, [id](const NodeView& node) {
-    return node.member.node == id && node.stat && node.stat->disk_full;
-  });
+// Peers notice only after a moment that a node is back, and it needs as long to hear from them.
+bool has_settled(const NodeView* node) {
+  return node != nullptr && node->stat && node->stat->uptime >= 5 * kSecond;
+}
+
+std::set<NodeId> unreached_peers(const NodeStat& stat, const std::vector<GroupView>& groups) {
+  std::set<NodeId> peers;
+  for (const NodeProblem& problem : stat.problems)
+    peers.insert(problem.peers.begin(), problem.peers.end());
+  if (stat.feature_level > kFirstFeatureLevel) return peers;
+  // At the first level, nodes do not probe their links. But one that does not hear a leader
+  // campaigns.
+  for (const NodeGroupStat& own : stat.groups) {
+    if (own.role != "pre-candidate") continue;
+    const auto group = std::ranges::find(groups, own.group, &GroupView::group);
+    if (const auto leader = group == groups.end() ? std::nullopt : group->leader)
+      peers.insert(*leader);
+  }
+  return peers;
+}
+
+void count_impaired(const std::vector<NodeView>& nodes, std::vector<GroupView>& groups) {
+  auto lost = broken_links(nodes, groups);
+  for (GroupView& group : groups) {
+    std::set<NodeId> sound;
+    for (const NodeId voter : group.voter_nodes) {
+      if (std::ranges::count(group.missing_voters, voter) > 0) continue;
+      // A majority can include either end of a broken link, so only the second one counts.
+      const bool is_second_end =
+          std::ranges::any_of(lost[voter], [&](NodeId peer) { return sound.contains(peer); });
+      if (!is_second_end && !find_node(nodes, voter)->stat->disk_full) sound.insert(voter);
+    }
+    group.impaired = group.responding - static_cast<std::uint32_t>(sound.size());
+  }
 }
 
 // True if the node responds to this client but campaigns in a group that has a leader. It is cut
@@ -88,7 +122,8 @@ std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
     GroupView group{.group = id,
                     .starting = report->commit == Index(0),
                     .voter_nodes = report->voters,
-                    .learner_nodes = report->learners};
+                    .learner_nodes = report->learners,
+                    .commit = report->commit};
     for (const NodeView& node : nodes) {
       if (!node.stat || report->role != "leader") continue;
       const auto same = std::ranges::find(node.stat->groups, id, &NodeGroupStat::group);
@@ -96,12 +131,13 @@ std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
     }
     for (const NodeId voter : report->voters) {
       ++group.voters;
-      if (!can_vote(nodes, voter, id) || is_cut_off(nodes, voter, group)) continue;
-      ++group.responding;
-      if (has_full_disk(nodes, voter)) ++group.full;
+      if (!can_vote(nodes, voter, id) || is_cut_off(nodes, voter, group))
+        group.missing_voters.push_back(voter);
     }
+    group.responding = group.voters - static_cast<std::uint32_t>(group.missing_voters.size());
     groups.push_back(group);
   }
+  count_impaired(nodes, groups);
   return groups;
 }
 
@@ -112,12 +148,10 @@ int spare_nodes(const std::vector<GroupView>& groups) {
     const std::uint32_t majority = group.voters / 2 + 1;
     const int beyond = static_cast<int>(group.responding) - static_cast<int>(majority);
     // A negative result is reserved for a lost quorum.
-    spare = std::min({spare, beyond, std::max(0, beyond - static_cast<int>(group.full))});
+    spare = std::min({spare, beyond, std::max(0, beyond - static_cast<int>(group.impaired))});
   }
   return spare == std::numeric_limits<int>::max() ? -1 : spare;
 }
-
-namespace {
 
 const NodeView* find_node(const std::vector<NodeView>& nodes, NodeId id) {
   const auto found =
@@ -125,144 +159,18 @@ const NodeView* find_node(const std::vector<NodeView>& nodes, NodeId id) {
   return found == nodes.end() ? nullptr : &*found;
 }
 
-std::string quorum_reason(const std::vector<NodeView>& nodes, const GroupView& group) {
-  std::vector<std::string> missing;
-  for (const NodeId voter : group.voter_nodes) {
-    if (is_cut_off(nodes, voter, group)) {
-      missing.push_back(fmt::format("node {} is cut off from the leader", voter.value()));
-    }
-    if (can_vote(nodes, voter, group.group)) continue;
-    const NodeView* const node = find_node(nodes, voter);
-    const char* why = "was removed";
-    if (node != nullptr) why = node->stat ? "has no usable replica" : "is not responding";
-    missing.push_back(fmt::format("node {} {}", voter.value(), why));
-  }
-  return fmt::format(
-      "no quorum, because {}; if these replicas are permanently lost, see "
-      "docs/operating/lost-quorum.md",
-      fmt::join(missing, " and "));
-}
-
-// Empty if the learner has caught up.
-std::string learner_reason(const NodeView& node, const NodeGroupStat& leader) {
-  // Nodes are queried sequentially, so a learner can always appear to lag slightly.
-  constexpr std::uint64_t kLagMax = 1000;
-  const std::uint32_t id = node.member.node.value();
-  if (!node.stat) return fmt::format("waiting for node {}, which is not responding", id);
-  const auto own = std::ranges::find(node.stat->groups, leader.group, &NodeGroupStat::group);
-  if (own == node.stat->groups.end())
-    return fmt::format("waiting for node {} to create its replica", id);
-  if (!own->error.empty() || !own->corruption.empty())
-    return fmt::format("waiting for node {}, which cannot store the log", id);
-  if (own->applied == Index(0) && own->received == Index(0))
-    return fmt::format("waiting for node {}, which has received nothing from the leader yet", id);
-  return own->applied + kLagMax < leader.commit ? fmt::format("copying the log to node {}", id)
-                                                : "";
-}
-
-std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const GroupView& group,
-                                       const NodeGroupStat& report) {
-  if (group.starting) return {};
-  if (!group.has_quorum()) return {quorum_reason(nodes, group)};
-  if (!group.leader)
-    return {
-        "no leader yet, although a majority is responding; if this persists, check the network "
-        "between the nodes"};
-  std::vector<std::string> reasons;
-  for (const NodeId voter : group.voter_nodes) {
-    if (!is_cut_off(nodes, voter, group)) continue;
-    reasons.push_back(fmt::format(
-        "node {} is cut off from the leader; check its network and its token", voter.value()));
-  }
-  // Every non-voting node is a learner of the metadata group.
-  const bool copies = group.group != kMetaGroup && !group.learner_nodes.empty();
-  for (const NodeId learner : copies ? group.learner_nodes : std::vector<NodeId>()) {
-    if (const NodeView* const node = find_node(nodes, learner))
-      reasons.push_back(learner_reason(*node, report));
-  }
-  for (const NodeId voter : copies ? std::vector<NodeId>() : group.voter_nodes) {
-    const NodeView* const node = find_node(nodes, voter);
-    if (node != nullptr && !node->member.draining) continue;
-    reasons.push_back(
-        fmt::format("node {} {}, but keeps its vote until a responding node can take over",
-                    voter.value(), node == nullptr ? "was removed" : "is draining"));
-  }
-  std::erase(reasons, "");
-  return reasons;
-}
-
-// Empty if the node has no problem.
-std::string node_reason(const NodeView& node) {
-  const std::uint32_t id = node.member.node.value();
-  if (!node.stat)
-    return fmt::format("node {} is not responding: {}", id, node.stat.error().message());
-  if (node.stat->disk_full) {
-    return fmt::format(
-        "node {}: the disk is full, and the groups that it leads refuse appends; trim or delete "
-        "streams, or free disk space",
-        id);
-  }
-  for (const NodeGroupStat& group : node.stat->groups) {
-    const std::string& why = group.corruption.empty() ? group.error : group.corruption;
-    if (!why.empty()) return fmt::format("node {}, group {}: {}", id, group.group.value(), why);
-  }
-  return {};
-}
-
-}  // namespace
-
-std::vector<std::string> wait_reasons(const std::vector<NodeView>& nodes,
-                                      const std::vector<GroupView>& groups) {
-  std::vector<std::string> lines;
+std::map<NodeId, std::set<NodeId>> broken_links(const std::vector<NodeView>& nodes,
+                                                const std::vector<GroupView>& groups) {
+  std::map<NodeId, std::set<NodeId>> lost;
   for (const NodeView& node : nodes) {
-    if (std::string line = node_reason(node); !line.empty()) lines.push_back(std::move(line));
-  }
-  const auto reports = best_reports(nodes);
-  std::map<std::string, std::vector<std::uint32_t>> by_reason;
-  for (const GroupView& group : groups) {
-    for (const std::string& reason : group_reasons(nodes, group, *reports.at(group.group))) {
-      by_reason[reason].push_back(group.group.value());
+    if (!has_settled(&node)) continue;
+    for (const NodeId peer : unreached_peers(*node.stat, groups)) {
+      if (peer == node.member.node || !has_settled(find_node(nodes, peer))) continue;
+      lost[node.member.node].insert(peer);
+      lost[peer].insert(node.member.node);
     }
   }
-  for (const auto& [reason, ids] : by_reason) {
-    lines.push_back(
-        fmt::format("group{} {}: {}", ids.size() == 1 ? "" : "s", fmt::join(ids, ", "), reason));
-  }
-  return lines;
-}
-
-std::vector<std::string> clock_skew_warnings(const std::vector<NodeView>& nodes) {
-  constexpr std::chrono::seconds kWrong{1};
-  std::vector<std::string> lines;
-  for (const NodeView& node : nodes) {
-    if (!node.stat) continue;
-    const auto ahead = node.stat->clock_ahead.value_or(Duration::zero());
-    if (std::chrono::abs(ahead) < kWrong) continue;
-    if (nodes.size() == 2) {
-      return {fmt::format("the clocks of nodes {} and {} are {} apart",
-                          nodes[0].member.node.value(), nodes[1].member.node.value(),
-                          clock_difference(ahead))};
-    }
-    lines.push_back(fmt::format("the clock of node {} is {} those of the other nodes",
-                                node.member.node.value(), clock_distance(ahead)));
-  }
-  return lines;
-}
-
-std::string insecure_nodes_warning(const std::vector<NodeView>& nodes) {
-  std::vector<std::uint32_t> open;
-  std::uint32_t connections = 0;
-  for (const NodeView& node : nodes) {
-    if (!node.stat || !node.stat->insecure) continue;
-    open.push_back(node.member.node.value());
-    connections += node.stat->connections_without_login;
-  }
-  if (open.empty()) return {};
-  const bool one = open.size() == 1;
-  return fmt::format(
-      "node{} {} serve{} unauthenticated clients (--insecure); {} connection{} without a login",
-      one ? "" : "s", fmt::join(open, ", "), one ? "s" : "", connections,
-      connections == 1 ? "" : "s");
+  return lost;
 }
 
 std::size_t groups_held(const NodeView& node) {
@@ -302,37 +210,6 @@ FeatureLevels feature_levels(const std::vector<NodeView>& nodes) {
   return levels;
 }
 
-std::string upgrade_notice(const std::vector<NodeView>& nodes) {
-  const FeatureLevels levels = feature_levels(nodes);
-  for (const NodeView& node : nodes) {
-    if (!node.stat || node.stat->feature_level == levels.current) continue;
-    return fmt::format(
-        "node {} has not stored feature level {}, and ignores the nodes that have; check its log",
-        node.member.node.value(), levels.current.value());
-  }
-  if (levels.current >= levels.highest_supported) return {};
-  std::vector<std::uint32_t> older;
-  for (const NodeView& node : nodes) {
-    if (node.stat && node.stat->max_feature_level == levels.highest_supported) continue;
-    older.push_back(node.member.node.value());
-  }
-  if (!older.empty()) {
-    return fmt::format("an upgrade is in progress: node{} {} {} not upgraded, or down",
-                       older.size() == 1 ? "" : "s", fmt::join(older, ", "),
-                       older.size() == 1 ? "is" : "are");
-  }
-  return fmt::format(
-      "the upgrade can still be rolled back; 'logctl cluster finalize' raises the feature level "
-      "from {} to {}",
-      levels.current.value(), levels.highest_supported.value());
-}
-
-const NodeCertificateStat* certificate_of(const NodeView& node) {
-  if (!node.stat) return nullptr;
-  const std::optional<NodeCertificateStat>& certificate = node.stat->certificate;
-  return certificate ? &*certificate : nullptr;
-}
-
 const NodeBackupStat* backup_of(const NodeView& node) {
   if (!node.stat) return nullptr;
   const std::optional<NodeBackupStat>& backup = node.stat->backup;
@@ -351,39 +228,6 @@ const NodeBackupStat* newest_backup(const std::vector<NodeView>& nodes) {
     if (newest == nullptr || rank(*backup) < rank(*newest)) newest = backup;
   }
   return newest;
-}
-
-std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
-  const NodeBackupStat* const newest = newest_backup(nodes);
-  if (newest == nullptr) return {};
-  const auto is_overdue = [](const NodeBackupStat& it) { return it.age > 2 * it.every; };
-  const std::string age = human_duration(std::chrono::floor<std::chrono::seconds>(newest->age));
-  std::vector<std::string> lines = {fmt::format(
-      "backup: {}{}", is_overdue(*newest) ? "OVERDUE: " : "",
-      newest->exists ? fmt::format("the newest complete backup is {} old, in {}", age, newest->to)
-                     : fmt::format("no complete backup yet in {}", newest->to))};
-  std::vector<std::string> missing;
-  for (const NodeView& node : nodes) {
-    if (!node.stat) continue;
-    const auto add = [&](const std::string& text) {
-      lines.push_back(fmt::format("backup: node {}{}", node.member.node.value(), text));
-    };
-    const std::optional<NodeBackupStat>& backup = node.stat->backup;
-    if (!backup) {
-      add(" has no backup.url setting, so no backups run while it is the metadata leader");
-      continue;
-    }
-    if (!backup->missing.empty()) missing = {"backup: INCOMPLETE: " + backup->missing};
-    if (!backup->progress.empty()) add(" is running a backup: " + backup->progress);
-    if (!backup->error.empty()) {
-      add(": " + backup->error);
-    } else if (is_overdue(*backup) && !is_overdue(*newest) && newest->exists) {
-      add(fmt::format(" cannot find that backup in {}; all nodes must use the same backup location",
-                      backup->to));
-    }
-  }
-  lines.insert(lines.begin(), missing.begin(), missing.end());
-  return lines;
 }
 
 std::uint64_t entries_behind(const NodeView& node, const std::vector<NodeView>& all) {
@@ -451,35 +295,124 @@ ClientOptions options_for(std::vector<std::string> endpoints, const ClientOption
           .request_timeout = kReplyTimeout};
 }
 
-Result<MemberClient> query_member(const ClusterMember& member, std::string_view cluster_id,
-                                  ClientOptions options) {
-  options.only_endpoints = true;
-  TRY_ASSIGN(client, Client::connect(std::move(options)));
-  TRY_ASSIGN(stat, client->stat());
-  TRY(check_identity(stat, member, cluster_id));
-  return MemberClient{.client = std::move(client), .stat = std::move(stat)};
-}
+// One request for a member's status. It has a client of its own, so that neither a slow name lookup
+// nor a node of another cluster affects the other requests.
+class StatusAttempt {
+ public:
+  // `via` is the address of the member, or of a node that forwards to it.
+  StatusAttempt(const ClusterMember& member, const std::string& via, const ClientOptions& access,
+                std::string forward_to) {
+    if (member.address.empty()) {
+      result_ =
+          fail(Errc::kUnavailable,
+               fmt::format(
+                   "it has joined but not started yet; if it never will, run 'logctl nodes rm {}'",
+                   member.node.value()));
+      return;
+    }
+    ClientOptions options = options_for({via}, access);
+    options.only_endpoints = options.connect_later = true;
+    options.forward_to = std::move(forward_to);
+    auto client = std::make_unique<net::AsioClient>(std::move(options));
+    if (const auto started = client->start(); !started) {
+      result_ = std::unexpected(started.error());
+      return;
+    }
+    wire::Request request;
+    request.mutable_stat();
+    reply_ = client->send_request_async(std::move(request), {}, net::Retry::kNever, {});
+    client_ = std::move(client);
+  }
+
+  // Returns false while the reply is outstanding.
+  bool poll(const ClusterMember& member, std::string_view cluster_id) {
+    if (!reply_.valid()) return true;
+    if (reply_.wait_for(Duration::zero()) != std::future_status::ready) return false;
+    const net::CallResult reply = reply_.get();
+    if (reply.error && reply.error->code() == Errc::kTimeout) return true;
+    result_ = [&]() -> Result<MemberClient> {
+      if (reply.error) return std::unexpected(*reply.error);
+      NodeStat stat = net::stat_of(reply.response.stat());
+      TRY(check_identity(stat, member, cluster_id));
+      return MemberClient{.client = std::move(client_), .stat = std::move(stat)};
+    }();
+    return true;
+  }
+  [[nodiscard]] Result<MemberClient>& result() { return result_; }
+
+ private:
+  std::unique_ptr<Client> client_;
+  std::future<net::CallResult> reply_;
+  Result<MemberClient> result_ = fail(Errc::kTimeout, "no reply within 2 s");
+};
+
+// All attempts to reach one member.
+struct MemberQuery {
+  // A second route covers a broken link between the member and the first forwarder.
+  static constexpr std::size_t kForwardersMax = 2;
+
+  const ClusterMember& member;
+  StatusAttempt direct;
+  std::map<std::string, StatusAttempt> forwarded{};
+
+  // Tries `forwarders` unless the member has responded. Returns false while replies are
+  // outstanding.
+  bool forward(const std::vector<std::string>& forwarders, std::string_view cluster_id,
+               const ClientOptions& access) {
+    if (direct.result()) return true;
+    // If a different node responded, the address may be a tunnel to that node.
+    const bool is_tunnel = direct.result().error().code() == Errc::kNotFound;
+    bool done = true;
+    for (const std::string& via : forwarders) {
+      if (forwarded.size() < kForwardersMax && (is_tunnel || via != member.address))
+        forwarded.try_emplace(via, member, via, access, member.address);
+    }
+    for (auto& [via, attempt] : forwarded) done = attempt.poll(member, cluster_id) && done;
+    return done;
+  }
+
+  Result<MemberClient> take() {
+    if (direct.result()) return std::move(direct.result());
+    for (auto& [via, attempt] : forwarded) {
+      Result<MemberClient>& result = attempt.result();
+      if (result) result->forwarded = true;
+      if (result || result.error().code() == Errc::kOtherHistory) return std::move(result);
+    }
+    return std::move(direct.result());
+  }
+};
 
 }  // namespace
 
-Result<MemberClient> connect_to(const ClusterMember& member, std::string_view cluster_id,
-                                const ClientOptions& access) {
-  if (member.address.empty()) {
-    return fail(
-        Errc::kUnavailable,
-        fmt::format("it has joined but not started yet; if it never will, run 'logctl nodes rm {}'",
-                    member.node.value()));
+std::vector<Result<MemberClient>> connect_to_all(const std::vector<ClusterMember>& members,
+                                                 std::string_view cluster_id,
+                                                 const ClientOptions& access) {
+  using std::chrono::steady_clock;
+  constexpr std::chrono::milliseconds kForwardAfter{700};
+  constexpr std::chrono::milliseconds kPollEvery{2};
+  std::vector<MemberQuery> queries;
+  queries.reserve(members.size());
+  for (const ClusterMember& member : members)
+    queries.push_back(
+        {.member = member, .direct = StatusAttempt(member, member.address, access, {})});
+  const auto began = steady_clock::now();
+  for (bool done = false; !done && steady_clock::now() < began + kReplyTimeout;) {
+    interruptible_sleep(kPollEvery);
+    done = true;
+    std::vector<std::string> forwarders;
+    for (MemberQuery& query : queries) {
+      done = query.direct.poll(query.member, cluster_id) && done;
+      if (query.direct.result()) forwarders.push_back(query.member.address);
+    }
+    if (!done && steady_clock::now() < began + kForwardAfter) continue;
+    // Through a tunnel, only these can be reached.
+    if (forwarders.empty()) forwarders = access.endpoints;
+    for (MemberQuery& query : queries) done = query.forward(forwarders, cluster_id, access) && done;
   }
-  auto direct = query_member(member, cluster_id, options_for({member.address}, access));
-  if (direct) return direct;
-  ClientOptions relayed = options_for(access.endpoints, access);
-  relayed.forward_to = member.address;
-  // If a different node responded, the address may be a tunnel to that node.
-  if (direct.error().code() != Errc::kNotFound) std::erase(relayed.endpoints, member.address);
-  if (relayed.endpoints.empty()) return direct;
-  auto forwarded = query_member(member, cluster_id, std::move(relayed));
-  const bool responded = forwarded || forwarded.error().code() == Errc::kOtherHistory;
-  return responded ? std::move(forwarded) : std::move(direct);
+  std::vector<Result<MemberClient>> results;
+  results.reserve(queries.size());
+  for (MemberQuery& query : queries) results.push_back(query.take());
+  return results;
 }
 
 Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>& members,
@@ -506,29 +439,13 @@ Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>&
 std::vector<NodeView> query_all_nodes(const std::vector<ClusterMember>& members,
                                       std::string_view cluster_id, const ClientOptions& access) {
   std::vector<NodeView> nodes;
-  for (const ClusterMember& member : members) {
-    auto node = connect_to(member, cluster_id, access);
+  for (Result<MemberClient>& node : connect_to_all(members, cluster_id, access)) {
     nodes.push_back(
-        {.member = member,
-         .stat = node ? Result<NodeStat>(std::move(node->stat)) : std::unexpected(node.error())});
+        {.member = members.at(nodes.size()),
+         .stat = node ? Result<NodeStat>(std::move(node->stat)) : std::unexpected(node.error()),
+         .forwarded = node && node->forwarded});
   }
   return nodes;
-}
-
-std::vector<std::string> foreign_endpoint_warnings(const std::vector<ClusterMember>& members,
-                                                   std::string_view cluster_id,
-                                                   const ClientOptions& access) {
-  // A single endpoint is the one that listed the members.
-  if (access.endpoints.size() < 2) return {};
-  std::vector<std::string> lines;
-  for (const std::string& endpoint : access.endpoints) {
-    if (std::ranges::count(members, endpoint, &ClusterMember::address) > 0) continue;
-    const auto node =
-        query_member({.address = endpoint}, cluster_id, options_for({endpoint}, access));
-    if (node || node.error().code() != Errc::kOtherHistory) continue;
-    lines.push_back("the endpoints belong to different clusters: " + node.error().message());
-  }
-  return lines;
 }
 
 namespace json = boost::json;
@@ -576,7 +493,7 @@ json::object json_node(const NodeView& node, const std::vector<NodeView>& nodes,
     row["version"] = node.stat->version;
     row["max_feature_level"] = node.stat->max_feature_level.value();
     if (const NodeBackupStat* const backup = backup_of(node)) row["backup"] = json_backup(*backup);
-    if (const NodeCertificateStat* const certificate = certificate_of(node))
+    if (const auto& certificate = node.stat->certificate)
       row["certificate"] = json_certificate(*certificate);
   } else {
     row["error"] = node.stat.error().message();
@@ -606,8 +523,6 @@ json::object json_cluster(const std::vector<NodeView>& nodes,
   out["failure_tolerance"] = spare_nodes(groups);
   if (const NodeBackupStat* const backup = newest_backup(nodes))
     out["backup"] = json_backup(*backup);
-  json::array& warnings = out["warnings"].emplace_array();
-  for (const std::string& line : wait_reasons(nodes, groups)) warnings.emplace_back(line);
   out["feature_level"] = feature_levels(nodes).current.value();
   out["nodes"] = std::move(rows);
   out["groups"] = std::move(group_rows);

@@ -1,14 +1,16 @@
 #pragma once
 
-// Collects the status of all nodes, derives cluster health from it, and renders it as JSON, for
-// `logctl` and the HTTP API.
+// Collects the status of all nodes, combines their reports, and renders them as JSON, for `logctl`
+// and the HTTP API. problems.h judges the result.
 
 #include <boost/json/object.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,7 +27,12 @@ struct NodeView {
   ClusterMember member;
   // An error explains why the node did not respond.
   Result<NodeStat> stat;
+  // True if the node has responded only through another node.
+  bool forwarded = false;
 };
+
+// Null if the node is not a member.
+[[nodiscard]] const NodeView* find_node(const std::vector<NodeView>& nodes, NodeId id);
 
 // The health of one Raft group, derived from the reports of the nodes.
 struct GroupView {
@@ -39,8 +46,12 @@ struct GroupView {
   // The nodes that host its voters and learners.
   std::vector<NodeId> voter_nodes{};
   std::vector<NodeId> learner_nodes{};
-  // The responding voters that cannot acknowledge appends because their disks are full.
-  std::uint32_t full = 0;
+  // The voters that do not count as responding.
+  std::vector<NodeId> missing_voters{};
+  // The responding voters that cannot stand in for a failed one, because of a full disk or a broken
+  // link.
+  std::uint32_t impaired = 0;
+  Index commit{};
 
   [[nodiscard]] bool has_quorum() const { return responding > voters / 2; }
 };
@@ -65,19 +76,10 @@ struct GroupView {
 // Negative if one already has. Ignores groups that are starting.
 [[nodiscard]] int spare_nodes(const std::vector<GroupView>& groups);
 
-// Explains what nodes and groups are waiting for: one line per node with a problem, then one per
-// set of groups with the same cause, such as "groups 2, 5: waiting for node 3, which is not
-// responding". Empty if nothing is blocked.
-[[nodiscard]] std::vector<std::string> wait_reasons(const std::vector<NodeView>& nodes,
-                                                    const std::vector<GroupView>& groups);
-
-// Returns a warning for each node whose clock is off by a second or more. With only two nodes it is
-// impossible to tell which clock is wrong, so one warning covers both.
-[[nodiscard]] std::vector<std::string> clock_skew_warnings(const std::vector<NodeView>& nodes);
-
-// Lists the nodes that serve unauthenticated clients, and how many such clients they have. Empty if
-// there are no such nodes.
-[[nodiscard]] std::string insecure_nodes_warning(const std::vector<NodeView>& nodes);
+// Maps responding nodes to the responding nodes to which they have no working link. Each link
+// appears under both of its ends.
+[[nodiscard]] std::map<NodeId, std::set<NodeId>> broken_links(const std::vector<NodeView>& nodes,
+                                                              const std::vector<GroupView>& groups);
 
 // The feature levels of the responding nodes.
 struct FeatureLevels {
@@ -87,19 +89,11 @@ struct FeatureLevels {
   FeatureLevel highest_supported = kFirstFeatureLevel;
 };
 [[nodiscard]] FeatureLevels feature_levels(const std::vector<NodeView>& nodes);
-// Says what remains to be done about an upgrade that is not finalized. Empty if there is none.
-[[nodiscard]] std::string upgrade_notice(const std::vector<NodeView>& nodes);
-
-// Null if the node is not responding or has no certificate yet.
-[[nodiscard]] const NodeCertificateStat* certificate_of(const NodeView& node);
 
 // Null if the node is not responding or has no backups configured.
 [[nodiscard]] const NodeBackupStat* backup_of(const NodeView& node);
 // Returns the report with the newest backup. Null if no responding node has backups configured.
 [[nodiscard]] const NodeBackupStat* newest_backup(const std::vector<NodeView>& nodes);
-// Reports the age of the newest backup, followed by each node's backup problems. Empty if no
-// responding node has backups configured.
-[[nodiscard]] std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes);
 
 // Returns the number of committed entries that the node's replicas are missing.
 [[nodiscard]] std::uint64_t entries_behind(const NodeView& node, const std::vector<NodeView>& all);
@@ -119,17 +113,20 @@ struct FeatureLevels {
 struct MemberClient {
   std::unique_ptr<Client> client;
   NodeStat stat;
+  // As in NodeView.
+  bool forwarded = false;
 };
 
 // The functions below use only these members of `access`: endpoints, name, login, token and
 // insecure. `cluster_id` is the NodeStat::cluster_id of the cluster that listed the members.
 
-// Connects to a node and fetches its status. If its address is unreachable from here, requests are
-// forwarded through the endpoints of `access`. Blocks for at most a few seconds. Fails as
-// check_identity() does if a different node responds at the address.
-[[nodiscard]] Result<MemberClient> connect_to(const ClusterMember& member,
-                                              std::string_view cluster_id,
-                                              const ClientOptions& access);
+// Connects to all `members` concurrently, and fetches their status. Blocks for at most two seconds.
+// If an address is unreachable from here, requests are forwarded through other members, or through
+// the endpoints of `access`. An element fails as check_identity() does if a different node responds
+// at the address.
+[[nodiscard]] std::vector<Result<MemberClient>> connect_to_all(
+    const std::vector<ClusterMember>& members, std::string_view cluster_id,
+    const ClientOptions& access);
 
 // Connects to any of the nodes, with the given request timeout. A new connection is needed because
 // an existing client does not discover a node that joins a single-node cluster. Nodes of other
@@ -138,16 +135,10 @@ struct MemberClient {
     const std::vector<ClusterMember>& members, std::string_view cluster_id,
     const ClientOptions& access, std::chrono::milliseconds request_timeout);
 
-// Fetches the status of each node sequentially.
+// Like connect_to_all(), but keeps only the status.
 [[nodiscard]] std::vector<NodeView> query_all_nodes(const std::vector<ClusterMember>& members,
                                                     std::string_view cluster_id,
                                                     const ClientOptions& access);
-
-// Returns a warning for each endpoint of `access` at which a node of another cluster responds. The
-// addresses of `members` are skipped, because query_all_nodes() checks them.
-[[nodiscard]] std::vector<std::string> foreign_endpoint_warnings(
-    const std::vector<ClusterMember>& members, std::string_view cluster_id,
-    const ClientOptions& access);
 
 // The state of the cluster as a JSON object. docs/cli-reference.md describes the members.
 [[nodiscard]] boost::json::object json_cluster(const std::vector<NodeView>& nodes,

@@ -10,6 +10,20 @@
 groups:
   - name: lignum
     rules:
+      # The errors of "logctl status", except those that the rules below report as soon. A node that
+      # is cut off can still be scraped, and blames all others, so most nodes must agree.
+      - alert: LignumProblem
+        expr: >-
+          count without (instance, severity) (lignum_problem{severity="error",
+            code!~"no_quorum|no_leader|disk_full|disk_failing|replica_corrupt|certificate_invalid|backup_overdue"})
+          > ignoring (code, host) group_left 0.5 * count without (instance) (lignum_cluster_nodes)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The cluster reports {{ $labels.code }} {{ $labels.host }}. "logctl status" shows the remedy.
+          runbook: docs/operating/troubleshooting.md
+
       # Nodes
 
       - alert: LignumNodeDown

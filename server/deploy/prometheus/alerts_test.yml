@@ -359,3 +359,19 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 55m
         exp_samples: [{labels: '{alertname="LignumNotificationsFailing"}', value: 1}]
+
+  - name: A node that is cut off is blamed, and the nodes that it blames are not
+    interval: 1m
+    input_series:
+      - {series: 'lignum_cluster_nodes{job="lignum", instance="a"}', values: '3x10'}
+      - {series: 'lignum_cluster_nodes{job="lignum", instance="b"}', values: '3x10'}
+      - {series: 'lignum_cluster_nodes{job="lignum", instance="c"}', values: '3x10'}
+      - {series: 'lignum_problem{job="lignum", instance="a", code="node_down", severity="error", host="b"}', values: '1x10'}
+      - {series: 'lignum_problem{job="lignum", instance="a", code="node_down", severity="error", host="c"}', values: '1x10'}
+      - {series: 'lignum_problem{job="lignum", instance="b", code="node_down", severity="error", host="a"}', values: '1x10'}
+      - {series: 'lignum_problem{job="lignum", instance="c", code="node_down", severity="error", host="a"}', values: '1x10'}
+    promql_expr_test:
+      - expr: count by (alertname, host) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LignumProblem", host="a"}', value: 1}

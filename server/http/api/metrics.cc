@@ -3,16 +3,18 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "net/client/admin/admin_types.h"
-#include "net/client/proto_convert.h"
+#include "net/client/admin/problems.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
@@ -41,10 +43,10 @@ HandlerResult serve_cluster_state(const HandlerContext& backend, Exchange& excha
   using Detail = ClusterState::Detail;
   TRY(exchange.request().check_parameters({"resources"}));
   TRY_ASSIGN(resources, exchange.request().flag("resources"));
-  TRY_ASSIGN(body,
-             backend.cluster.json(backend.client, net::stat_of(backend.stat(exchange.caller())),
-                                  resources ? Detail::kResources : Detail::kHealth));
-  return Reply{.body = std::move(body)};
+  TRY_ASSIGN(state, backend.cluster.get(backend));
+  const auto& json =
+      may_see_details(backend.node, exchange.caller()) ? state->json : state->redacted_json;
+  return Reply{.body = json.at(resources ? Detail::kResources : Detail::kHealth)};
 }
 
 namespace {
@@ -356,6 +358,24 @@ void add_alerting(MetricsWriter& out, const AlertingStatus& status) {
               static_cast<double>(status.failed_deliveries));
 }
 
+void add_problems(MetricsWriter& out, const HandlerContext& backend) {
+  out.begin(MetricType::kGauge, "problem",
+            "1 for each problem of the cluster, as this node sees it");
+  const auto state = backend.cluster.get(backend);
+  if (!state) return;
+  std::set<std::array<std::string, 3>> series;
+  for (const Problem& problem : (*state)->problems) {
+    const std::string severity(problem.severity);
+    if (problem.nodes.empty()) series.insert({problem.code, severity, ""});
+    for (const ClusterMember& node : problem.nodes)
+      series.insert({problem.code, severity, node.address});
+  }
+  for (const auto& [code, severity, host] : series)
+    out.add(1, {{.name = "code", .value = code},
+                {.name = "severity", .value = severity},
+                {.name = "host", .value = host}});
+}
+
 // Prometheus refuses the whole reply if a label is not UTF-8. Backslashes are escaped, too, so
 // that two names never get the same label.
 MetricLabel label_of(const ConsumerGroup& group) {
@@ -492,6 +512,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_certificate(out, stat, backend.node.info);
   add_backups(out, stat);
   add_alerting(out, backend.node.info.alerting());
+  add_problems(out, backend);
   add_groups(out, stat);
   add_offloading(out, stat);
   add_consumers(out, backend, exchange.caller(), stat);

@@ -842,6 +842,8 @@ Result<PushBatch> read_push(const HandlerContext& backend, const Request& reques
 PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushBatch batch,
                         Deduplication deduplication) {
   backend.rejections.invalid_records += batch.refused;
+  if (batch.refused > 0)
+    backend.log.count_refused_write(exchange.caller(), "invalid records. " + batch.error_message);
   // This includes the records of rejected streams, as `batch.repeatable` does.
   const std::uint64_t salt = salt_of(batch, deduplication, backend.node.router.feature_level());
   auto streams = resolve_streams(backend, exchange, batch);

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/problems.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -36,13 +37,34 @@ NodeGroupStat group(std::uint32_t id, std::string role, std::initializer_list<st
 NodeView node(std::uint32_t id, std::vector<NodeGroupStat> groups) {
   NodeStat stat;
   stat.node = NodeId(id);
+  stat.uptime = std::chrono::minutes(1);
   stat.groups = std::move(groups);
-  return {.member = {.node = NodeId(id), .address = "127.0.0.1:1"}, .stat = std::move(stat)};
+  return {.member = {.node = NodeId(id), .address = "n" + std::to_string(id)},
+          .stat = std::move(stat)};
 }
 
 NodeView silent(std::uint32_t id) {
-  return {.member = {.node = NodeId(id), .address = "127.0.0.1:1"},
+  return {.member = {.node = NodeId(id), .address = "n" + std::to_string(id)},
           .stat = fail(Errc::kUnavailable, "refused")};
+}
+
+// Healthy nodes, all of which vote in one group.
+std::vector<NodeView> healthy_nodes(std::initializer_list<std::uint32_t> ids) {
+  std::vector<NodeView> nodes;
+  for (const std::uint32_t id : ids)
+    nodes.push_back(node(id, {group(0, id == 1 ? "leader" : "follower", ids)}));
+  return nodes;
+}
+
+// Returns the codes and their culprits, such as "link_broken! 1 2; clock_skew 3". "!" marks errors.
+std::string culprits(const std::vector<NodeView>& nodes) {
+  std::string text;
+  for (const Problem& problem : find_problems(nodes)) {
+    text += (text.empty() ? "" : "; ") + problem.code + (problem.is_error() ? "!" : "");
+    for (const ClusterMember& member : problem.nodes)
+      text += " " + std::to_string(member.node.value());
+  }
+  return text;
 }
 
 TEST(ClusterView, SingleNodeToleratesNoFailure) {
@@ -86,9 +108,7 @@ TEST(ClusterView, ReachableNodeCutOffFromLeaderCountsAsFailed) {
                                        node(2, {group(0, "follower", {1, 2, 3})}),
                                        node(3, {group(0, "pre-candidate", {1, 2, 3})})};
   EXPECT_EQ(spare_nodes(groups_of(nodes)), 0);
-  EXPECT_EQ(wait_reasons(nodes, groups_of(nodes)),
-            std::vector<std::string>{
-                "group 0: node 3 is cut off from the leader; check its network and its token"});
+  EXPECT_EQ(culprits(nodes), "link_broken! 1 3");
 }
 
 TEST(ClusterView, WeakestGroupDeterminesFailureTolerance) {
@@ -118,30 +138,6 @@ TEST(ClusterView, ADrainedNodeHoldsNoGroup) {
   metadata.learners = {NodeId(2)};
   EXPECT_EQ(groups_held(node(2, {metadata})), 0U);
   EXPECT_EQ(groups_held(silent(2)), 0U);
-}
-
-TEST(ClusterView, WaitReasonsNameBlockingNode) {
-  const auto waits = [](const std::vector<NodeView>& nodes) {
-    return wait_reasons(nodes, groups_of(nodes));
-  };
-  using Lines = std::vector<std::string>;
-  NodeGroupStat moving = group(1, "leader", {1});
-  EXPECT_EQ(waits({node(1, {moving})}), Lines());
-  moving.learners = {NodeId(2)};
-  EXPECT_EQ(waits({node(1, {moving}), silent(2)}),
-            (Lines{"node 2 is not responding: refused",
-                   "group 1: waiting for node 2, which is not responding"}));
-  EXPECT_EQ(waits({node(1, {moving}), node(2, {})}),
-            Lines{"group 1: waiting for node 2 to create its replica"});
-  EXPECT_EQ(waits({node(1, {moving}), node(2, {group(1, "follower", {1})})}), Lines());
-  moving.commit = Index(5000);
-  EXPECT_EQ(waits({node(1, {moving}), node(2, {group(1, "follower", {1})})}),
-            Lines{"group 1: copying the log to node 2"});
-  const Lines stuck = waits(
-      {node(1, {group(0, "follower", {1, 2, 3}), group(1, "follower", {1, 2, 3})}), silent(2)});
-  EXPECT_TRUE(stuck.back().starts_with(
-      "groups 0, 1: no quorum, because node 2 is not responding and node 3 was removed"))
-      << stuck.back();
 }
 
 TEST(ClusterView, IdentityCheckComparesClusterAndNode) {
@@ -178,49 +174,6 @@ TEST(ClusterView, JsonOmitsEmptyBackupMessages) {
   EXPECT_FALSE(out.contains("progress"));
 }
 
-TEST(ClusterView, WarnsAboutClockSkew) {
-  std::vector<NodeView> nodes = {node(1, {}), node(2, {}), node(3, {}), silent(4)};
-  nodes[0].stat->clock_ahead = std::chrono::milliseconds(3);
-  nodes[1].stat->clock_ahead = std::chrono::hours(1) - std::chrono::microseconds(700);
-  nodes[2].stat->clock_ahead = std::chrono::milliseconds(-1500);
-  EXPECT_EQ(
-      clock_skew_warnings(nodes),
-      (std::vector<std::string>{"the clock of node 2 is 1h ahead of those of the other nodes",
-                                "the clock of node 3 is 1s500ms behind those of the other nodes"}));
-  // With two nodes, it is impossible to determine which clock is wrong.
-  nodes.resize(2);
-  nodes[0].stat->clock_ahead = std::chrono::hours(-1);
-  EXPECT_EQ(clock_skew_warnings(nodes),
-            std::vector<std::string>{"the clocks of nodes 1 and 2 are 1h apart"});
-}
-
-TEST(ClusterView, WarnsAboutInsecureNodes) {
-  std::vector<NodeView> nodes = {node(1, {}), node(2, {}), node(3, {}), silent(4)};
-  nodes[0].stat->connections_without_login = 7;
-  EXPECT_EQ(insecure_nodes_warning(nodes), "");
-  nodes[1].stat->insecure = true;
-  nodes[1].stat->connections_without_login = 1;
-  EXPECT_EQ(insecure_nodes_warning(nodes),
-            "node 2 serves unauthenticated clients (--insecure); 1 connection without a login");
-  nodes[2].stat->insecure = true;
-  nodes[2].stat->connections_without_login = 4;
-  EXPECT_EQ(insecure_nodes_warning(nodes),
-            "nodes 2, 3 serve unauthenticated clients (--insecure); 5 connections without a login");
-}
-
-TEST(ClusterView, DescribesEachStageOfAnUpgrade) {
-  std::vector<NodeView> nodes = {node(1, {}), node(2, {})};
-  EXPECT_EQ(upgrade_notice(nodes), "");
-  nodes[0].stat->max_feature_level = FeatureLevel(2);
-  EXPECT_EQ(upgrade_notice(nodes), "an upgrade is in progress: node 2 is not upgraded, or down");
-  nodes[1].stat->max_feature_level = FeatureLevel(2);
-  EXPECT_TRUE(upgrade_notice(nodes).starts_with("the upgrade can still be rolled back"));
-  nodes[0].stat->feature_level = FeatureLevel(2);
-  EXPECT_TRUE(upgrade_notice(nodes).starts_with("node 2 has not stored feature level 2"));
-  nodes[1].stat->feature_level = FeatureLevel(2);
-  EXPECT_EQ(upgrade_notice(nodes), "");
-}
-
 TEST(ClusterView, PrefersLeaderWithHighestTerm) {
   NodeGroupStat former = group(0, "leader", {1});
   NodeGroupStat present = group(0, "leader", {1, 2, 3});
@@ -248,6 +201,100 @@ TEST(ClusterView, LagIsRelativeToCommitIndex) {
                                        node(2, {group(0, "follower", {1, 2}, 40)})};
   EXPECT_EQ(entries_behind(nodes[0], nodes), 0U);
   EXPECT_EQ(entries_behind(nodes[1], nodes), 60U);
+}
+
+TEST(Problems, BrokenLinkIsListedOnceAndUsesUpTheTolerance) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  EXPECT_EQ(culprits(nodes), "");
+  nodes[1].stat->problems = {{.code = "link_broken", .peers = {NodeId(3)}}};
+  nodes[2].stat->problems = {{.code = "metadata_stale"},
+                             {.code = "link_broken", .peers = {NodeId(2)}}};
+  EXPECT_EQ(culprits(nodes), "link_broken! 2 3");
+  EXPECT_TRUE(find_problems(nodes)[0].message.starts_with("node 2 (n2) and node 3 (n3): "));
+  EXPECT_EQ(spare_nodes(groups_of(nodes)), 0);
+}
+
+TEST(Problems, NodeThatAllOthersMissIsTheOnlyCulprit) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[0].stat->problems =
+      nodes[2].stat->problems = {{.code = "link_broken", .peers = {NodeId(2)}}};
+  EXPECT_EQ(culprits(nodes), "node_cut_off! 2");
+  EXPECT_EQ(node_state(nodes[0], nodes, find_problems(nodes)), "ok");
+  EXPECT_EQ(node_state(nodes[1], nodes, find_problems(nodes)), "cut off");
+  // The others have not yet noticed that it is back.
+  nodes[1].stat->uptime = std::chrono::seconds(1);
+  EXPECT_EQ(culprits(nodes), "");
+}
+
+TEST(Problems, LastSurvivorIsNotBlamed) {
+  std::vector<NodeView> nodes = {
+      node(1, {group(0, "follower", {1, 2, 3}), group(1, "follower", {1, 2, 3})}), silent(2)};
+  nodes[0].stat->problems = {{.code = "node_cut_off", .peers = {NodeId(2), NodeId(3)}}};
+  EXPECT_EQ(culprits(nodes), "node_down! 2; no_quorum!");
+  EXPECT_TRUE(find_problems(nodes).back().message.starts_with(
+      "groups 0, 1: no quorum without node 2 (n2) and node 3 (removed)"));
+}
+
+TEST(Problems, FullDiskIsOneErrorWhetherOrNotTheNodeListsIt) {
+  auto nodes = healthy_nodes({1});
+  nodes[0].stat->disk_full = true;
+  nodes[0].stat->groups[0].error = "no space";
+  EXPECT_EQ(culprits(nodes), "disk_full! 1");
+  nodes[0].stat->problems = {{.code = "disk_full"}};
+  EXPECT_EQ(culprits(nodes), "disk_full! 1");
+}
+
+TEST(Problems, RecoveriesCordonsAndUnknownCodesOnlyWarn) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[0].stat->problems = {{.code = "new", .text = "a\nb"}, {.code = "node_recovering"}};
+  nodes[1].member.cordoned = true;
+  nodes[2].stat->insecure = nodes[2].forwarded = true;
+  EXPECT_EQ(culprits(nodes),
+            "no_direct_route 3; node_cordoned 2; node_recovering 1; insecure_node 3; new 1");
+  EXPECT_FALSE(find_problems(nodes).back().message.contains('\n'));
+}
+
+TEST(Problems, MoveNamesTheNodeThatItWaitsFor) {
+  NodeGroupStat moving = group(1, "leader", {1});
+  moving.learners = {NodeId(2)};
+  const NodeView target = node(2, {group(1, "follower", {1})});
+  EXPECT_EQ(culprits({node(1, {moving}), silent(2)}), "node_down! 2; replica_moving");
+  EXPECT_EQ(culprits({node(1, {moving}), target}), "");
+  moving.commit = Index(5000);
+  EXPECT_EQ(find_problems({node(1, {moving}), target}).at(0).message,
+            "group 1: copying the log to node 2 (n2)");
+}
+
+TEST(Problems, WrongClockIsKnownOnlyAmongThreeNodes) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[0].stat->clock_ahead = std::chrono::milliseconds(3);
+  nodes[1].stat->clock_ahead = std::chrono::milliseconds(-1500);
+  EXPECT_EQ(culprits(nodes), "clock_skew 2");
+  nodes = healthy_nodes({1, 2});
+  for (NodeView& each : nodes) each.stat->clock_ahead = std::chrono::hours(1);
+  EXPECT_EQ(culprits(nodes), "clock_skew 1 2");
+}
+
+TEST(Problems, FailingBackupIsListedOnceAndBecomesAnErrorWhenOverdue) {
+  auto nodes = healthy_nodes({1, 2});
+  NodeBackupStat backup{.every = std::chrono::hours(1), .error = "access denied"};
+  nodes[0].stat->backup = nodes[1].stat->backup = backup;
+  EXPECT_EQ(culprits(nodes), "backup_failing 1 2");
+  backup.age = std::chrono::hours(3);
+  nodes[0].stat->backup = backup;
+  EXPECT_EQ(culprits(nodes), "backup_overdue!; backup_failing 1 2");
+}
+
+TEST(Problems, DescribeEachStageOfAnUpgrade) {
+  auto nodes = healthy_nodes({1, 2});
+  nodes[0].stat->max_feature_level = FeatureLevel(2);
+  EXPECT_EQ(culprits(nodes), "upgrade_pending 2");
+  nodes[1].stat->max_feature_level = FeatureLevel(2);
+  EXPECT_EQ(culprits(nodes), "upgrade_pending");
+  nodes[0].stat->feature_level = FeatureLevel(2);
+  EXPECT_EQ(culprits(nodes), "feature_level_behind! 2");
+  nodes[1].stat->feature_level = FeatureLevel(2);
+  EXPECT_EQ(culprits(nodes), "");
 }
 
 }  // namespace

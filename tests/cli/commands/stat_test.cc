@@ -19,7 +19,7 @@ TEST_F(CommandTest, StatIsUnhealthyOnFullDiskOrCorruption) {
   client_.node.disk_full = true;
   const Run full = logctl({"stat"});
   EXPECT_EQ(full.outcome, ExitCode::kUnhealthy);
-  EXPECT_THAT(full.out, HasSubstr("DISK FULL"));
+  EXPECT_THAT(full.out, HasSubstr("ERROR disk_full"));
   client_.node.disk_full = false;
   client_.node.groups[0].corruption = "segment 3: bad frame at 4096";
   EXPECT_EQ(logctl({"stat", "-o", "json"}).outcome, ExitCode::kUnhealthy);

@@ -140,6 +140,18 @@ TEST_F(AccessLogTest, LogsUserActionAndOutcome) {
                                    "name=\"a\\nb\" outcome=refused detail=\"log in first\""));
 }
 
+TEST_F(AccessLogTest, RefusedWritesAreAProblemForTwoMinutes) {
+  log_.note_at(kBegin, ada(1), {.action = "read", .failure = "no", .refused = true});
+  EXPECT_TRUE(log_.problems(kBegin).empty());
+  for (const MonotonicTime at : {kBegin, kBegin + kMinute})
+    log_.note_at(at, ada(1), {.action = "append", .failure = "no", .refused = true});
+  const auto problems = log_.problems(kBegin + 2 * kMinute);
+  ASSERT_EQ(problems.size(), 1U);
+  EXPECT_EQ(problems[0].text, "it has refused 2 writes");
+  EXPECT_EQ(problems[0].detail, "the last from user ada at 10.0.0.7:1: no");
+  EXPECT_TRUE(log_.problems(kBegin + 3 * kMinute).empty());
+}
+
 TEST_F(AccessLogTest, EveryChangeIsLogged) {
   ASSERT_TRUE(logging_.set_level("error"));
   for (int i = 0; i < 30; ++i)

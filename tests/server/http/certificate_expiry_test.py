@@ -59,7 +59,7 @@ class Certificate(HttpCase):
         self.assertEqual(node["certificate"]["valid"], valid)
         if warning is None:
             return self.assertNotIn("certificate", status.stdout)
-        self.assertRegex(status.stdout, f"node 1: .*tls.public_cert_file .* {warning} 2")
+        self.assertRegex(status.stdout, f"node 1 .*tls.public_cert_file .* {warning} 2")
         return self.assertEqual((self.directory / "log").read_text().count(node["certificate"]["error"]), 1)
 
     def test_each_state_is_reported_and_renewal_clears_it(self):

@@ -337,7 +337,8 @@ class GrowingCluster(PageCase):
         page.act("stop-draining", fourth)
         page.expect_texts(f"{fourth} .badge", ["up"])
         nodes[-1].stop()
-        page.expect_texts(f"{fourth} .badge", ["not responding"])
+        page.expect_texts(f"{fourth} .badge", ["unreachable"])
+        page.expect_text("node_down")
         page.expect_text("3 of 4 up")
 
 

@@ -51,6 +51,15 @@ def wrong_runbooks(alerts):
             yield f"alerts.yml: there is no {link}"
 
 
+def undocumented_problems():
+    """Compares the codes and severities of `lignum_problem` with the troubleshooting guide."""
+    source = (ROOT / "net/client/admin/problems.cc").read_text()
+    kinds = set(re.findall(r'\{"(\w+)",\s+"(error|warning)"', source))
+    page = (OPERATING / "troubleshooting.md").read_text().lower()
+    sections = set(re.findall(r"^### (\w+)\n\n(\w+)", page, re.M))
+    return [f"troubleshooting.md and problems.cc disagree about {kind}" for kind in sorted(kinds ^ sections)]
+
+
 def main():
     metrics = metrics_of(sys.argv[1])
     page = (OPERATING / "metrics.md").read_text()
@@ -66,6 +75,7 @@ def main():
         findings += [f"{place}: there is no metric {name}"
                      for name in sorted(names_in(text) - metrics.keys())]
     findings += wrong_runbooks(alerts)
+    findings += undocumented_problems()
     print(*findings, f"{len(metrics)} metrics, {len(findings)} findings", sep="\n")
     return 1 if findings or not metrics else 0
 

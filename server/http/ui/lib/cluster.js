@@ -2,7 +2,7 @@
 
 import {errorMessageOf, get, poll} from './api.js';
 import {$, dot, updateChildren} from './dom.js';
-import {duration, formatCount, plural, second} from './format.js';
+import {plural, second} from './format.js';
 import {updateClockSkew} from './time.js';
 
 // The last reply of /v1/cluster, or null.
@@ -10,35 +10,26 @@ export let cluster = null;
 // Asks for the health at once.
 export let refreshCluster = () => {};
 
-// The tone and the text of a node's state.
-export function stateOf(node) {
-  if (!node.reachable) return ['bad', 'not responding'];
-  if (node.disk_full) return ['bad', 'disk full'];
-  if (node.percent_rebuilt !== undefined) return ['warn', `rebuilding ${node.percent_rebuilt} %`];
-  if (node.draining) return ['warn', 'draining'];
-  return ['good', `${formatCount(node.lag_entries)} behind`];
+// During an upgrade, a load balancer may have passed the request to a node of version 1.0.0.
+export function withProblems(status) {
+  const message = ['an older node has answered', ...status.warnings].join('; ');
+  const remedy = "'logctl status' has the full list.";
+  return {problems: [{code: 'upgrade_pending', nodes: [], hosts: [], message, remedy}], ...status};
 }
 
-export function clusterHealth({nodes, groups, failure_tolerance: spare}) {
-  const all = plural(nodes.length, 'node');
-  const unreachable = nodes.filter(node => !node.reachable).length;
-  const leaderless = groups.filter(group => !group.leader && !group.starting).length;
-  const wrongClock = nodes.find(node => Math.abs(node.clock_offset_ms) >= 1000);
-  const full = nodes.find(node => node.disk_full);
-  const renewal = nodes.find(node => node.certificate?.error);
-  const rebuilding = nodes.some(node => node.percent_rebuilt !== undefined);
-  const loses = spare > 0 ? `can lose ${spare}` : 'can lose none';
-  if (spare < 0) return ['bad', `${unreachable} of ${all} unreachable: appends are refused`];
-  if (leaderless) return ['bad', `${plural(leaderless, 'group')} without a leader`];
-  if (full) return ['bad', `the disk of node ${full.node} is full`];
-  if (unreachable) return ['warn', `${unreachable} of ${all} unreachable · ${loses}`];
-  if (wrongClock) {
-    const off = duration(Math.round(Math.abs(wrongClock.clock_offset_ms) / second) * second);
-    return ['warn', `the clock of node ${wrongClock.node} is off by ${off}`];
-  }
-  if (renewal) return ['warn', `node ${renewal.node} needs a new TLS certificate`];
-  if (rebuilding || (nodes.length > 2 && spare === 0)) return ['warn', `${all} · ${loses} yet`];
-  return ['good', nodes.length === 1 ? all : `${all} · ${loses}`];
+// The tone for a list of problems, which the server sorts by severity.
+export const toneOf = ([worst]) => (!worst ? 'good' : worst.severity === 'error' ? 'bad' : 'warn');
+export const nodeTone = ({node}, problems) =>
+  toneOf(problems.filter(problem => problem.nodes.includes(node)));
+
+// Returns the tone and a short text.
+export function clusterHealth({nodes, problems, failure_tolerance: spare}) {
+  const [worst, ...others] = problems;
+  const parts = worst
+    ? [worst.code.replaceAll('_', ' '), others.length && `${others.length} more`]
+    : [plural(nodes.length, 'node'), nodes.length > 1 && `can lose ${spare || 'none'}`];
+  if (worst?.hosts.length === 1) parts[0] += `: ${worst.hosts[0]}`;
+  return [toneOf(problems), parts.filter(Boolean).join(' · ')];
 }
 
 function showHealth([tone, text], tones) {
@@ -53,10 +44,10 @@ export function watchCluster(signal, changed) {
     try {
       const response = await get('v1/cluster', request);
       updateClockSkew(response);
-      cluster = await response.json();
+      cluster = withProblems(await response.json());
       showHealth(
         clusterHealth(cluster),
-        cluster.nodes.map(node => stateOf(node)[0]),
+        cluster.nodes.map(node => nodeTone(node, cluster.problems)),
       );
       changed();
     } catch (error) {

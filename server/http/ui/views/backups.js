@@ -1,6 +1,7 @@
 // The view of scheduled backups, as the nodes report them.
 
 import {getJson} from '../lib/api.js';
+import {toneOf} from '../lib/cluster.js';
 import {make} from '../lib/dom.js';
 import {duration, exactDuration} from '../lib/format.js';
 import {fullTime, now} from '../lib/time.js';
@@ -8,7 +9,6 @@ import {
   badge, card, copyable, emptyState, heading, notice, sentence, table, tiles, watch,
 } from './parts.js';
 
-const isOverdue = backup => backup.age_ms > 2 * backup.interval_ms;
 const newestText = backup => (backup.exists ? `${duration(backup.age_ms)} ago` : 'None yet');
 
 // Returns [text, tone].
@@ -17,7 +17,7 @@ function backupState({reachable, backup}) {
   if (!backup) return ['not configured', 'warn'];
   if (backup.progress) return ['running', 'good'];
   if (backup.error) return ['failed', 'bad'];
-  return isOverdue(backup) ? ['overdue', 'bad'] : ['idle', ''];
+  return ['idle', ''];
 }
 
 function backupDetail({reachable, backup}, url) {
@@ -32,7 +32,7 @@ export function mount(element, signal) {
     heading({title: 'Backups', text: 'The metadata leader backs up the cluster on a schedule.'}),
   );
   watch(element, signal, async request => {
-    const {backup, nodes} = await getJson('v1/cluster', request);
+    const {backup, nodes, problems = []} = await getJson('v1/cluster', request);
     if (!backup) {
       return card(
         null,
@@ -44,18 +44,17 @@ export function mount(element, signal) {
       );
     }
     const running = nodes.find(node => node.backup?.progress);
-    const hasProblem =
-      isOverdue(backup) || backup.missing || nodes.some(node => node.backup?.error);
+    const ofBackups = problems.filter(({code}) => code.startsWith('backup_'));
     const due = backup.exists ? backup.interval_ms - backup.age_ms : 0;
     return [
       tiles(
         [
           'Last complete backup',
           newestText(backup),
-          isOverdue(backup)
+          ofBackups.some(({code}) => code === 'backup_overdue')
             ? 'overdue'
             : backup.exists && `began ${fullTime(now() - backup.age_ms)}`,
-          hasProblem ? 'bad' : backup.exists ? 'good' : '',
+          ofBackups.length || backup.exists ? toneOf(ofBackups) : '',
         ],
         [
           'Next backup',
@@ -64,7 +63,7 @@ export function mount(element, signal) {
         ],
         ['Location', /^s3:/.test(backup.url) ? 'S3' : 'Directory', backup.url],
       ),
-      backup.missing && notice(`The newest backup is incomplete: ${backup.missing}`, 'bad'),
+      ofBackups.map(problem => notice(sentence(problem.message), toneOf([problem]))),
       card(
         'Nodes',
         table(

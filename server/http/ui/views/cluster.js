@@ -1,13 +1,13 @@
 // The view of the nodes and their resources.
 
 import {call, errorMessageOf, getJson, pathTo} from '../lib/api.js';
-import {clusterHealth, stateOf} from '../lib/cluster.js';
+import {nodeTone, toneOf, withProblems} from '../lib/cluster.js';
 import {dot, make, showToast} from '../lib/dom.js';
 import {bytes, duration, formatCompact, formatCount, plural, second, sum} from '../lib/format.js';
 import {refusal} from '../lib/session.js';
 import {ask} from './dialogs.js';
 import {
-  action, badge, card, code, facts, heading, meter, notice, perform, sentence, soft, tiles, watch,
+  action, badge, card, code, facts, heading, meter, perform, sentence, soft, tiles, watch,
 } from './parts.js';
 
 // The pools of docs/limits.md that a node card shows.
@@ -112,8 +112,18 @@ function cordonButton({node, cordoned}, refresh) {
   return action(cordoned ? 'Uncordon' : 'Cordon', toggle, {refused: refusal('admin')});
 }
 
-function nodeCard(node, {load, refresh, isAlone}) {
-  const [tone, state] = stateOf(node);
+function problemRow(problem) {
+  const {code: name, message, remedy, duration_ms: ms} = problem;
+  return make(
+    'li',
+    {},
+    make('div', {}, badge(name, toneOf([problem])), ms >= second && soft(` for ${duration(ms)}`)),
+    make('div', {}, make('div', {}, sentence(message)), soft(remedy)),
+  );
+}
+
+function nodeCard(node, {tone, load, refresh, isAlone}) {
+  const {state = 'unknown'} = node;
   const refused = refusal('admin');
   const undrain = () =>
     perform(
@@ -126,13 +136,7 @@ function nodeCard(node, {load, refresh, isAlone}) {
   const left = node.groups_left ? `draining, ${plural(node.groups_left, 'group')} left` : 'drained';
   const title = [
     `Node ${node.node}`,
-    badge(tone === 'good' ? 'up' : state === 'draining' ? left : state, tone),
-  ];
-  const problems = [
-    node.error,
-    node.certificate?.error,
-    node.disk_limit?.warning,
-    node.insecure && 'this node serves clients without a login (--insecure)',
+    badge(state === 'ok' ? 'up' : state === 'draining' ? left : state, tone),
   ];
   const element = card(
     title,
@@ -140,7 +144,6 @@ function nodeCard(node, {load, refresh, isAlone}) {
       'div',
       {class: 'card-body'},
       make('p', {class: 'address'}, code(node.address), node.zone && ` in zone ${node.zone}`),
-      problems.filter(Boolean).map(text => notice(sentence(text), node.reachable ? 'warn' : 'bad')),
       node.reachable &&
         facts(
           ['Version', node.version],
@@ -204,19 +207,19 @@ export function mount(element, signal) {
     element,
     signal,
     async request => {
-      const status = await getJson('v1/cluster?resources=true', request);
-      const {nodes, groups, warnings, failure_tolerance: spare} = status;
+      const status = withProblems(await getJson('v1/cluster?resources=true', request));
+      const {nodes, groups, problems, failure_tolerance: spare} = status;
       nodes.forEach(updateLoad);
       const up = nodes.filter(node => node.reachable);
       const loads = up.map(({node}) => reports.get(node).load).filter(Boolean);
-      const [tone, health] = clusterHealth(status);
+      const tone = toneOf(problems);
       const tolerance = spare > 0 ? `can lose ${plural(spare, 'node')}` : 'cannot lose a node';
       return [
         tiles(
           [
             'Health',
-            {good: 'Healthy', warn: 'Degraded', bad: 'Failing'}[tone],
-            tone === 'good' ? tolerance : health,
+            {good: 'Healthy', warn: 'Warnings', bad: spare < 0 ? 'Failing' : 'Degraded'}[tone],
+            spare < 0 ? 'a quorum is lost' : tolerance,
             tone,
           ],
           ['Nodes', `${up.length} of ${nodes.length} up`, `cluster ${status.cluster.slice(0, 8)}`],
@@ -227,15 +230,18 @@ export function mount(element, signal) {
           ],
           roomTile(up, groups),
         ),
-        // The card of a node that does not respond has the reason.
-        warnings
-          .filter(text => !/^node \d+ is not responding/.test(text))
-          .map(text => notice(sentence(text))),
+        problems.length > 0 &&
+          card(
+            'Problems',
+            make('ul', {class: 'problems'}, problems.map(problemRow)),
+            soft('See docs/operating/troubleshooting.md'),
+          ),
         make(
           'div',
           {class: 'cards', 'data-key': 'nodes'},
           nodes.map(node =>
             nodeCard(node, {
+              tone: nodeTone(node, problems),
               load: reports.get(node.node).load,
               refresh,
               isAlone: nodes.length === 1,
