@@ -276,6 +276,12 @@ class ProblemFinder {
     }
     const Error& error = node.stat.error();
     Problem& down = add("node_down", {member}, "not responding: " + error.message());
+    // This may be the console of a node that is cut off.
+    const auto responding =
+        std::ranges::count_if(nodes_, [](const NodeView& it) { return it.stat.has_value(); });
+    if (responding == 1 && nodes_.size() > 2 && error.code() == Errc::kTimeout)
+      down.remedy =
+          "Check that machine from elsewhere: the only node that responds may itself be cut off.";
     if (error.code() == Errc::kOtherHistory || error.code() == Errc::kNotFound)
       down.remedy = "Check where that address leads, and which data directory logd uses there.";
     if (drained)
@@ -287,6 +293,8 @@ class ProblemFinder {
       const std::string& code = reported.code;
       // Either add_links() has covered these, or the peers are down.
       if (code == "node_cut_off" || code == "link_broken") continue;
+      // Without a leader, group 0 confirms the metadata of no node.
+      if (code == "metadata_stale" && (groups_.empty() || !groups_.front().leader)) continue;
       const bool is_symptom =
           code == "metadata_stale" || code == "node_slow" || code == "node_recovering";
       if (has(code, node) || (is_symptom && has_network_fault(node))) continue;

@@ -229,7 +229,8 @@ TEST(Problems, NodeThatAllOthersMissIsTheOnlyCulprit) {
 TEST(Problems, LastSurvivorIsNotBlamed) {
   std::vector<NodeView> nodes = {
       node(1, {group(0, "follower", {1, 2, 3}), group(1, "follower", {1, 2, 3})}), silent(2)};
-  nodes[0].stat->problems = {{.code = "node_cut_off", .peers = {NodeId(2), NodeId(3)}}};
+  nodes[0].stat->problems = {{.code = "metadata_stale"},
+                             {.code = "node_cut_off", .peers = {NodeId(2), NodeId(3)}}};
   EXPECT_EQ(culprits(nodes), "node_down! 2; no_quorum!");
   EXPECT_TRUE(find_problems(nodes).back().message.starts_with(
       "groups 0, 1: no quorum without node 2 (n2) and node 3 (removed)"));
