@@ -30,8 +30,10 @@ export const warningsText = ([first, ...others]) =>
 // Lets the page offer a partial result if a request has failed for a lack of shards.
 export function noteOutage(error) {
   const [shards] = error.message.match(/^shards? .+? unavailable|^timed out waiting for shard \S+/) || [];
-  if (shards) setOutage(`the search has failed: ${shards}`);
-  return error;
+  if (!shards) return error;
+  setOutage(`the search has failed: ${shards}`);
+  // The banner's button replaces the advice for users of the API.
+  return new HttpError(error.status, error.message.split('; for a result without')[0], error.code);
 }
 
 // Returns true if this line of a reply marks it as partial, which the page then shows.
