@@ -1,6 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Partial results in logctl, both HTTP APIs and the console, while two of five nodes are frozen."""
 
+import collections
 import concurrent.futures
 import itertools
 import json
@@ -9,6 +10,7 @@ import pathlib
 import re
 import signal
 import tempfile
+import time
 import unittest
 import urllib.parse
 
@@ -50,10 +52,10 @@ class Partial(HttpCase):
             return node
         nodes = list(cls.pool.map(start, peers))
         cls.node = nodes[0]
-        voters = wait_until(cls.settled_voters, "the replicas")
+        voters = wait_until(lambda: cls.settled_voters(nodes), "the replicas")
         cls.logctl("streams", "create", "app", "--shards", str(SHARDS))
         for shard in range(SHARDS):
-            cls.logctl("append", f"app/{shard}", input=f"line n={shard}\n")
+            cls.logctl("append", f"app/{shard}", "--expect-offset", "0", input=f"line n={shard}\n")
         cls.logctl("alerts", "add", "many", "app", "line", "--above", "100", "--every", "1s")
         cls.whole = cls.logctl("count", "app", "--partial")
         shards = json.loads(cls.logctl("streams", "describe", "app", "-o", "json").stdout)["shards"]
@@ -76,13 +78,17 @@ class Partial(HttpCase):
             ("partial=true", "/v1/streams/app/records"), ("X-Lignum-Partial", "/loki/api/v1/labels"))}
 
     @classmethod
-    def settled_voters(cls):
+    def settled_voters(cls, nodes):
         """Returns the addresses of each group's voters, once no replica is moving."""
         status = json.loads(cls.logctl("cluster", "status", "-o", "json", check=False).stdout or "{}")
-        address = {node["node"]: node["address"] for node in status.get("nodes", [])}
-        voters = {group["group"]: {address[node] for node in group["voters"]} for group in status.get("groups", [])}
-        shares = [sum(each in group for group in voters.values()) for each in address.values()]
-        return shares == [4] * 5 and len(voters[0]) == 5 and voters
+        counts = [group["voter_count"] for group in status.get("groups", [])]
+        voters = collections.defaultdict(set)
+        for node in nodes:
+            for group in re.findall(r'has_leader\{group="(\d+)"', node.request("/metrics")):
+                voters[int(group)].add(node.endpoint)
+        if any(sum(node.endpoint in group for group in voters.values()) != 4 for node in nodes):
+            return None
+        return counts == [len(voters[group]) for group in range(6)] == [5, 3, 3, 3, 3, 3] and voters
 
     def partial(self, what, **parameters):
         reply = self.call(f"/v1/streams/app/{what}?partial=true&{urllib.parse.urlencode(parameters)}")
@@ -130,6 +136,14 @@ class Partial(HttpCase):
 
     def test_rule_that_lacks_a_shard_is_failing(self):
         wait_until(lambda: re.search("many.*failing", self.logctl("alerts", "ls", check=False).stdout), "the rule")
+        # The second code applies if the stream of the rules' states has lost its quorum too.
+        wait_until(lambda: re.search("rule_failing|alerts_stopped", self.node.request("/v1/cluster")), "the problem")
+
+    def test_node_does_not_wait_for_groups_that_it_knows_to_be_dead(self):
+        def is_quick():
+            began = time.monotonic()
+            return self.partial("counts") and time.monotonic() - began < 3
+        wait_until(is_quick, "a quick reply")
 
     @unittest.skipUnless(CHROMIUM, "Chromium is not installed")
     def test_console_offers_and_marks_a_partial_result(self):
