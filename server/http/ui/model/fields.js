@@ -6,9 +6,9 @@ import {loadList, localSetting} from '../lib/storage.js';
 import {isoTime, now} from '../lib/time.js';
 import {chart, increase, mostFrequentFirst} from './counts.js';
 import {measureKind, percentilesIn} from './measures.js';
-import {canCountBy, canFilterBy} from './query.js';
+import {canCountBy, canFilterBy, kBinary} from './query.js';
 import {
-  getSearch, kBinary, kPathFields, kPosition, noteMissingShards, partsOf, timeOf, valuesOf,
+  getSearch, kPathFields, kPosition, noteMissingShards, partsOf, timeOf, valuesOf,
 } from './records.js';
 import {isStale, kPage, loadedRecords, reach, rows} from './rows.js';
 import {

@@ -1,6 +1,7 @@
 // Splits queries into terms and stages (docs/query.md, docs/pipelines.md), and writes terms.
 
-import {kBinary} from './records.js';
+// Precedes a value that is shown in Base64, which a query cannot match.
+export const kBinary = '(binary) ';
 
 const isBare = text => /^[\w@%+/][\w.@%+/-]*$/.test(text) && !text.includes('..');
 const inQuotes = text => '"' + text.replace(/[\\"]/g, '\\$&') + '"';

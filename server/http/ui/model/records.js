@@ -2,6 +2,7 @@
 
 import {get, HttpError, pathOf} from '../lib/api.js';
 import {plural, second, stripAnsi} from '../lib/format.js';
+import {kBinary} from './query.js';
 import {isPartial, setOutage} from './state.js';
 
 export function parse(line) {
@@ -80,7 +81,6 @@ export const positionOf = record => `${record.stream}/${record.shard}/${record.o
 export const timeOf = ({event_time: time}) =>
   /^\d+$/.test(time) ? Number(time) : Date.parse(time);
 
-export const kBinary = '(binary) ';
 // The file position that the agent records for its own use.
 export const kPosition = 'file_position';
 // The path of the log file, as the agent, Promtail and Filebeat call it.
