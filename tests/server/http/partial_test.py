@@ -58,11 +58,15 @@ class Partial(HttpCase):
             cls.logctl("append", f"app/{shard}", "--expect-offset", "0", input=f"line n={shard}\n")
         cls.logctl("alerts", "add", "many", "app", "line", "--above", "100", "--every", "1s")
         cls.whole = cls.logctl("count", "app", "--partial")
-        shards = json.loads(cls.logctl("streams", "describe", "app", "-o", "json").stdout)["shards"]
+        wait_until(lambda: re.search("many +ok", cls.logctl("alerts", "ls").stdout), "an evaluation")
+        shards = {name: json.loads(cls.logctl("streams", "describe", name, "-o", "json").stdout)["shards"]
+                  for name in ("app", "__alerts")}
 
-        def lost(pair):
-            return [n for n in range(SHARDS) if {node.endpoint for node in pair} <= voters[shards[n]["group"]]]
-        frozen = next(pair for pair in itertools.combinations(nodes[1:], 2) if 1 < len(lost(pair)) < SHARDS)
+        def lost(pair, name="app"):
+            return [n for n, shard in enumerate(shards[name]) if {node.endpoint for node in pair} <= voters[shard["group"]]]
+        frozen = next(pair for pair in itertools.combinations(nodes, 2)
+                      if 1 < len(lost(pair)) < SHARDS and not lost(pair, "__alerts"))
+        cls.node = next(node for node in nodes if node not in frozen)
         for node in frozen:
             node.process.send_signal(signal.SIGSTOP)
         cls.missing = [f"app/{n}" for n in lost(frozen)]
@@ -136,8 +140,7 @@ class Partial(HttpCase):
 
     def test_rule_that_lacks_a_shard_is_failing(self):
         wait_until(lambda: re.search("many.*failing", self.logctl("alerts", "ls", check=False).stdout), "the rule")
-        # The second code applies if the stream of the rules' states has lost its quorum too.
-        wait_until(lambda: re.search("rule_failing|alerts_stopped", self.node.request("/v1/cluster")), "the problem")
+        wait_until(lambda: "rule_failing" in self.node.request("/v1/cluster"), "the problem")
 
     def test_node_does_not_wait_for_groups_that_it_knows_to_be_dead(self):
         def is_quick():
