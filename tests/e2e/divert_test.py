@@ -116,8 +116,11 @@ class Outage(NodeCase):
         return hosts
 
     def is_placed(self):
-        return (sorted(map(len, self.replicas().values())) == [3] * 5 + [5]
-                and json.loads(self.ask(self.hosts[0], "/v1/cluster") or "{}").get("state") == "ok")
+        groups = json.loads(self.ask(self.hosts[0], "/v1/cluster") or "{}").get("groups", [])
+        if [group["voter_count"] for group in groups] != [5] + [3] * 5:
+            return False
+        shares = collections.Counter(itertools.chain(*self.replicas().values()))
+        return list(shares.values()) == [4] * 5
 
     def test_writes_continue_while_two_of_five_nodes_are_dead(self):
         def pushes(phase):
@@ -131,15 +134,21 @@ class Outage(NodeCase):
         self.ship(self.hosts[:1], [("/v1/streams/app", '{"shard_count":5,"divert":"pushes"}', "PUT"),
                                    *((f"/v1/streams/{name}", '{"shard_count":5}', "PUT") for name in plain)])
         replicas = self.replicas()
-        first, second = max(itertools.combinations(self.hosts, 2),
-                            key=lambda pair: sum(set(pair) <= hosts for hosts in replicas.values()))
+        layouts = [json.loads(self.ask(self.hosts[0], f"/v1/streams/{name}"))["shards"] for name in ("app", *plain)]
+
+        def suits(pair):
+            """True if the first two streams lose a shard with these nodes, and no stream loses all."""
+            lost = [sum(set(pair) <= replicas[shard["group"]] for shard in shards) for shards in layouts]
+            return all(lost[:2]) and max(lost) < 5
+
+        first, second = next(filter(suits, itertools.combinations(self.hosts, 2)))
         alive = [host for host in self.hosts if host not in (first, second)]
 
         self.ship([first], pushes("one"))
         processes[first].kill()
         self.ship(alive[:1], pushes("one"))
         processes[second].kill()
-        # This push is not checked for duplicates, because the nodes notice the outage at different times.
+        # These are not checked for duplicates, because the nodes notice the outage at different times.
         self.ship(alive, [loki("app", f"w{n}", "warm-up") for n in range(40)])
 
         # Each node sees them twice, and so looks up the lines that it remembers.
