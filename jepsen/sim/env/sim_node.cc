@@ -47,6 +47,7 @@
 #include "server/group/host/group_host.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/tier_cache.h"
+#include "server/replica/node_fitness.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/service/dispatch.h"
