@@ -228,7 +228,7 @@ TEST(ProducerTest, RecordsPendingOnADeadShardEndWithoutBeingResent) {
   bench.append("queued");
   bench.dead = {0};
   bench.pass(kSecond);
-  EXPECT_EQ(bench.code("sent"), "unknown_outcome");
+  EXPECT_EQ(bench.code("sent"), "unknown-outcome");
   EXPECT_EQ(bench.code("queued"), "unavailable");
   EXPECT_TRUE(bench.sends.empty());
   EXPECT_EQ(bench.shard_of("later"), 1U);
