@@ -125,8 +125,14 @@ void NodeFitness::inject(std::optional<FitnessView> view) {
 
 void NodeFitness::store(FitnessView view) {
   const Rank own = view.own.rank();
-  const auto better = std::ranges::count_if(
-      view.peers, [own](const auto& peer) { return peer.second.rank() < own; });
+  // The other end of a broken link is silent only here.
+  const auto link =
+      std::ranges::find(view.own.reasons, net::Unfit::kBrokenLink, &net::UnfitReason::cause);
+  const auto better = std::ranges::count_if(view.peers, [&](const auto& peer) {
+    if (peer.second.silent && link != view.own.reasons.end())
+      return std::ranges::count(link->peers, peer.first) > 0;
+    return peer.second.rank() < own;
+  });
   // If most disks are full, clients must still get in to read and to delete.
   const bool dispensable = view.comparable && std::cmp_greater(2 * better, view.peers.size() + 1);
   rank_ = own;
