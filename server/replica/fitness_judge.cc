@@ -41,6 +41,7 @@ constexpr int kSlowFactor = 5;
 // A median takes another five rounds to follow a change.
 constexpr int kSlowRounds = 5;
 
+constexpr int kFlapRounds = 10;
 constexpr int kHoldRounds = 30;
 constexpr int kHoldRoundsMax = 15 * 60;
 constexpr int kQuietRounds = 60 * 60;
@@ -232,6 +233,10 @@ std::optional<net::UnfitReason> FitnessJudge::hold(const std::vector<net::UnfitR
 
 std::vector<net::UnfitReason> FitnessJudge::reasons() {
   std::vector<net::UnfitReason> found = network_reasons();
+  if (started() && !found.empty() && found.front().rank >= kRankFailing) {
+    if (round_ - outage_round_ > 1) flaps_ = round_ - outage_round_ <= kHoldRounds;
+    outage_round_ = round_;
+  }
   if (facts_.causes.contains(Unfit::kDiskFull)) full_round_ = round_;
   if (round_ - full_round_ < kLingerRounds) facts_.causes.insert(Unfit::kDiskFull);
   for (const Unfit cause : facts_.causes)
@@ -250,6 +255,9 @@ std::vector<net::UnfitReason> FitnessJudge::reasons() {
   std::ranges::sort(found, {},
                     [](const auto& each) { return std::pair(kRankOut - each.rank, each.cause); });
   if (const auto recovering = hold(found)) found.push_back(*recovering);
+  // Load balancers would otherwise return to a flapping node just in time for its next outage.
+  if (flaps_ && round_ - outage_round_ < kFlapRounds && !found.empty())
+    found.front().rank = std::max(found.front().rank, kRankFailing);
   return found;
 }
 
@@ -308,7 +316,9 @@ std::vector<net::FitnessReport> FitnessJudge::reports(MonotonicTime now) const {
   std::vector<net::GroupLeader> heard;
   for (const auto& [node, peer] : peers_) {
     if (!peer.report || round_ - peer.heard >= kSilentRounds) continue;
-    if (round_ >= peer.steady_from) common.reached.push_back(node);
+    // A node that loses packets to all its peers must not get them blamed one after another.
+    const bool lossy = NodeVerdict{.reasons = peer.report->reasons}.has(Unfit::kSlowLink);
+    if (round_ >= peer.steady_from && !lossy) common.reached.push_back(node);
     std::ranges::copy_if(peer.report->leaders, std::back_inserter(heard),
                          [&](const net::GroupLeader& claim) { return claim.node == node; });
   }

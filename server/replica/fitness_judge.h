@@ -117,6 +117,9 @@ class FitnessJudge {
   Round slow_round_ = kNever;
   Round fault_round_ = kNever;
   net::Unfit last_fault_ = net::Unfit::kRecovering;
+  // The last round with a serious fault of the network, and whether that was a relapse.
+  Round outage_round_ = kNever;
+  bool flaps_ = false;
   // The length of the hold, and when it was set.
   Round hold_ = 0;
   Round hold_round_ = kNever;

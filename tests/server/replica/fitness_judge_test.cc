@@ -126,6 +126,25 @@ TEST_F(Judges, AnIsolatedNodeIsCutOff) {
   EXPECT_EQ(worst(2).cause, Unfit::kCutOff);
 }
 
+TEST_F(Judges, AFlappingNodeAvoidsTrafficBetweenItsOutages) {
+  form();
+  for (const char* const between : {"010", "020", "020"}) {
+    nodes[2].confirmed = false;
+    EXPECT_EQ(run(5), "030");
+    nodes[2].confirmed = true;
+    EXPECT_EQ(run(5), between);
+  }
+  EXPECT_EQ(run(10), "010");
+}
+
+TEST_F(Judges, ANodeWithSlowLinksIsAloneToBlameForATimeout) {
+  form();
+  nodes[2].latency = 200 * kMillisecond;
+  run(15);
+  nodes[1].judge->on_timeout(NodeId(2));
+  EXPECT_EQ(run(5), "010");
+}
+
 TEST_F(Judges, UnconfirmedMetadataCountsOnlyIfAPeerIsConfirmed) {
   form();
   for (auto& [id, node] : nodes) node.confirmed = false;
