@@ -69,10 +69,10 @@ TEST_F(Redirect, FollowerThatReceivesNoMetadataLeavesTimeForAnotherNode) {
            !std::holds_alternative<raft::AppendEntries>(inner->body);
   });
   ASSERT_EQ(testing::code_of(cluster.call(leads, testing::create_request("new"))), Errc{});
-  wire::Request list;
-  list.mutable_list_streams();
+  wire::Request resolve;
+  resolve.mutable_resolve()->add_names("new");
   const MonotonicTime asked = cluster.now();
-  EXPECT_EQ(testing::code_of(cluster.call(follows, list)), Errc::kTimeout);
+  EXPECT_EQ(testing::code_of(cluster.call(follows, resolve)), Errc::kTimeout);
   EXPECT_LT(cluster.now() - asked, 4 * kSecond);
 }
 
