@@ -45,6 +45,7 @@ const Names kPureNet = {"net/routing/",
                         "net/wire/client_credentials.",
                         "net/wire/cluster_lineage.",
                         "net/wire/resource_budget.",
+                        "net/peer/fitness_report",
                         "net/peer/peer_message",
                         "net/peer/snapshot_messages",
                         "net/peer/repair_messages"};
