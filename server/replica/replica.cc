@@ -542,10 +542,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                .env = env_,
                .save_hard_state = std::move(deps.save_hard_state)},
               *this),
-      catch_up_(env_, *log_, recent_,
-                [this](const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
-                  supply(fetch, std::move(entries));
-                }),
+      catch_up_(env_, *log_, recent_, std::bind_front(&Replica::supply, this)),
       housekeeper_({.group = group_,
                     .env = env_,
                     .log = *log_,
