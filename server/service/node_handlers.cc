@@ -38,6 +38,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "storage/log/log.h"
+#include "storage/log/space_ledger.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server {
@@ -242,6 +243,12 @@ std::vector<NodeProblem> own_problems(const ServiceContext& context) {
          .duration = std::chrono::floor<std::chrono::milliseconds>(now.wall - reason.since),
          .peers = reason.peers});
   }
+  // Segments are preallocated, so a quiet node can go on for hours before an append lacks space.
+  const std::uint64_t free_min = storage::SpaceOptions().free_bytes_min;
+  if (context.info.disk_free_bytes() < free_min && !fitness->own.has(net::Unfit::kDiskFull))
+    problems.push_back(
+        {.code = "disk_almost_full",
+         .text = "its disk has less than " + std::to_string(free_min >> 20U) + " MiB free"});
   const auto tier =
       router.tier_cache() == nullptr ? TierCache::Stats() : router.tier_cache()->stats();
   if (!tier.error.empty() && now.monotonic < tier.last_download + kTierFailureShownFor)

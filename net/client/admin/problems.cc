@@ -96,6 +96,8 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "Check the sender's log, and its permissions and quota with 'logctl users ls'."},
     {"logins_refused", "warning", "",
      "If the client is yours, give it a valid key; 'logctl users ls' lists the users."},
+    {"disk_almost_full", "warning", "",
+     "Extend the disk, or remove files outside the data directory."},
     {"disk_limit_exceeded", "warning", "",
      "Extend the disk and raise limits.disk, or let more records be evicted."},
     {"certificate_expiring", "warning", "", "Replace the certificate. No restart is needed."},
