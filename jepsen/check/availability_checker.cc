@@ -31,7 +31,7 @@ struct ProbeOutcome {
 };
 
 ProbeOutcome judge_probe(const SteadyFault& fault, const ProbeHistory& probe) {
-  const Moment settled = fault.from + (fault.planned ? 0 : kPauseMax);
+  const Moment settled = fault.flaps ? fault.to : fault.from + (fault.planned ? 0 : kPauseMax);
   ProbeOutcome outcome;
   Moment waits_since = kNever;
   Moment last_seen = fault.from;

@@ -35,6 +35,8 @@ struct SteadyFault {
   std::set<std::uint32_t> disabled{};
   // An operator restarts the nodes, which moves leaderships as often as necessary.
   bool planned = false;
+  // The fault begins again every few seconds, so the rule `steady` does not apply.
+  bool flaps = false;
 };
 
 // What a probe has seen. A probe is a client that repeats each operation until it succeeds.

@@ -179,7 +179,8 @@ AvailabilityReport AvailabilityProbes::judge(const FaultKind& kind, const Nodes&
                           .from = moment(from),
                           .to = recorder_.now(),
                           .disabled = kind.steady == FaultKind::Steady::kDegrades ? Nodes() : nodes,
-                          .planned = kind.steady == FaultKind::Steady::kPlanned};
+                          .planned = kind.steady == FaultKind::Steady::kPlanned,
+                          .flaps = kind.flaps};
   LeaderMoves moves;
   for (const LeaderSpan& span : leaders) moves[span.group].push_back(moment(span.from));
   const Result<void> named = fault.planned ? Result<void>() : check_status(nodes);

@@ -62,6 +62,17 @@ TEST_F(AvailabilityChecker, ExcusesALateFailureOnlyOnADisabledNode) {
   expect_clean();
 }
 
+TEST_F(AvailabilityChecker, LimitsOnlyThePauseWhileAFaultFlaps) {
+  fault_.flaps = true;
+  attempt_until(980);
+  attempt_until(985, "refused");
+  attempt_until(989);
+  attempt_until(998, "refused");
+  expect_clean();
+  attempt_until(1000, "refused");
+  expect_violation("has waited for 11.0 s");
+}
+
 TEST_F(AvailabilityChecker, DetectsAnAttemptThatHasNotReturned) {
   attempt_until(994);
   probe_.attempts.push_back({.invoked = second(994)});
