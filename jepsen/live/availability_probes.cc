@@ -7,7 +7,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <memory>
 #include <optional>
 #include <string>
@@ -50,9 +52,18 @@ std::string url_of(std::uint32_t node, std::string_view path) {
   return fmt::format("https://{}:7402{}", Network::address(node), path);
 }
 
-Result<void> append_probe(Client& client, std::uint32_t number) {
-  TRY(client.append_wait(
-      "probed", {.value = to_bytes("probe"), .shard = ShardNumber(number % kProbedShards)}));
+// Small records would fit into the preallocated segments for as long as a disk is full.
+std::size_t probe_bytes(const LiveCluster& live_cluster) {
+  for (std::uint32_t node = 1; node <= live_cluster.size(); ++node) {
+    if (std::filesystem::space(live_cluster.node(node).data()).available < 64 << 20)
+      return 512 << 10;
+  }
+  return 1;
+}
+
+Result<void> append_probe(Client& client, std::uint32_t number, std::size_t bytes = 1) {
+  TRY(client.append_wait("probed", {.value = to_bytes(std::string(bytes, 'x')),
+                                    .shard = ShardNumber(number % kProbedShards)}));
   return {};
 }
 
@@ -69,8 +80,8 @@ AvailabilityProbes::AvailabilityProbes(const LiveCluster& live_cluster, const Op
   cluster::write_file(http_.ca_file, admin.set_up({"cluster", "certificate"}) + "\n");
   static_cast<void>(admin.create_stream("probed", kProbedShards));
   add_probe({.name = "producer"},
-            [client = std::shared_ptr(admin.connect(login_))](std::uint32_t number) {
-              return append_probe(*client, number);
+            [&live_cluster, client = std::shared_ptr(admin.connect(login_))](std::uint32_t number) {
+              return append_probe(*client, number, probe_bytes(live_cluster));
             });
   // It must also find a node, log in, and get a producer ID from group 0.
   add_probe({.name = "new producer"},
