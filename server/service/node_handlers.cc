@@ -237,9 +237,12 @@ std::vector<NodeProblem> own_problems(const ServiceContext& context) {
   for (const net::UnfitReason& reason : fitness->own.reasons) {
     const std::string_view code = problem_code(reason.cause);
     if (code.empty()) continue;
+    const std::string after = reason.cause == net::Unfit::kRecovering
+                                  ? " (" + std::string(problem_code(reason.after)) + ")"
+                                  : "";
     problems.push_back(
         {.code = std::string(code),
-         .text = describe(reason),
+         .text = describe(reason) + after,
          .duration = std::chrono::floor<std::chrono::milliseconds>(now.wall - reason.since),
          .peers = reason.peers});
   }

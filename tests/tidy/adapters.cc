@@ -21,6 +21,7 @@ struct Restriction {
 // The files that own sockets, threads and clocks.
 const Names kClientAdapters = {"net/client/asio_client.",
                                "net/backup/runner.",
+                               "net/client/admin/cluster_view.cc",
                                "net/client/client.cc",
                                "net/client/client_socket.",
                                "net/ingest/record_parser.",

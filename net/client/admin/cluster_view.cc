@@ -312,6 +312,8 @@ class StatusAttempt {
     }
     ClientOptions options = options_for({via}, access);
     options.only_endpoints = options.connect_later = true;
+    // The request expires first, so silence is always reported as kTimeout.
+    options.connect_timeout = 2 * kReplyTimeout;
     options.forward_to = std::move(forward_to);
     auto client = std::make_unique<net::AsioClient>(std::move(options));
     if (const auto started = client->start(); !started) {

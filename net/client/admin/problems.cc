@@ -156,9 +156,9 @@ bool blames(const Problem& problem, NodeId node) {
   return std::ranges::count(problem.nodes, node, &ClusterMember::node) > 0;
 }
 
-class ProblemFinder {
+class ProblemList {
  public:
-  explicit ProblemFinder(const std::vector<NodeView>& nodes) : nodes_(nodes) {}
+  explicit ProblemList(const std::vector<NodeView>& nodes) : nodes_(nodes) {}
 
   // Causes are added before their possible consequences, which check what is listed already.
   void add_all() {
@@ -277,7 +277,9 @@ class ProblemFinder {
       return;
     }
     const Error& error = node.stat.error();
-    Problem& down = add("node_down", {member}, "not responding: " + error.message());
+    std::string why = error.message();
+    if (why.starts_with(member.address + ": ")) why.erase(0, member.address.size() + 2);
+    Problem& down = add("node_down", {member}, "not responding: " + why);
     // This may be the console of a node that is cut off.
     const auto responding =
         std::ranges::count_if(nodes_, [](const NodeView& it) { return it.stat.has_value(); });
@@ -453,16 +455,16 @@ std::string Problem::text() const {
 }
 
 std::vector<Problem> find_problems(const std::vector<NodeView>& nodes) {
-  ProblemFinder finder(nodes);
-  finder.add_all();
-  return std::move(finder).finish();
+  ProblemList list(nodes);
+  list.add_all();
+  return std::move(list).finish();
 }
 
 std::vector<Problem> find_storage_problems(const NodeView& node) {
   const std::vector<NodeView> no_others;
-  ProblemFinder finder(no_others);
-  finder.add_storage(node);
-  return std::move(finder).finish();
+  ProblemList list(no_others);
+  list.add_storage(node);
+  return std::move(list).finish();
 }
 
 std::string tolerance_summary(const std::vector<NodeView>& nodes) {

@@ -19,8 +19,8 @@ export function withProblems(status) {
 
 // The tone for a list of problems, which the server sorts by severity.
 export const toneOf = ([worst]) => (!worst ? 'good' : worst.severity === 'error' ? 'bad' : 'warn');
-export const nodeTone = ({node}, problems) =>
-  toneOf(problems.filter(problem => problem.nodes.includes(node)));
+export const nodeTone = ({node, state}, problems) =>
+  state === 'ok' ? 'good' : toneOf(problems.filter(problem => problem.nodes.includes(node)));
 
 // Returns the tone and a short text.
 export function clusterHealth({nodes, problems, failure_tolerance: spare}) {
