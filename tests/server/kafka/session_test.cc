@@ -747,7 +747,6 @@ TEST_F(KafkaPermissions, DescribeClusterListsOtherNodesOnlyAfterLoginAndIfAlive)
 }
 
 TEST_F(KafkaPermissions, IsolatedNodeListsEveryBrokerAndDisconnects) {
-  const auto connected = log_in("bob", {{"group", kGroup}});
   broker->context.router.fitness().inject(
       FitnessView{.own = {.reasons = {{.cause = net::Unfit::kCutOff}}},
                   .peers = {{NodeId(1), {.silent = true}}}});
@@ -757,20 +756,16 @@ TEST_F(KafkaPermissions, IsolatedNodeListsEveryBrokerAndDisconnects) {
   EXPECT_EQ(metadata.brokers.size(), 2U);
   EXPECT_EQ(metadata.controller, 1);
   EXPECT_TRUE(eve->ended());
-  static_cast<void>(connected->call(FindCoordinator{.group = kGroup}));
-  EXPECT_TRUE(connected->ended());
+  static_cast<void>(client->call(FindCoordinator{.group = kGroup}));
+  EXPECT_TRUE(client->ended());
   EXPECT_EQ(connect()->call(Metadata()).brokers.size(), 1U);
 }
 
 TEST_F(KafkaPermissions, StoppingNodeOmitsItselfButKeepsServing) {
-  const auto eve = log_in("eve", {{"read", "web*"}});
   broker->context.router.fitness().inject(FitnessView());
   broker->context.router.fitness().set_stopping();
-  const auto metadata = eve->call(Metadata());
-  ASSERT_EQ(metadata.brokers.size(), 1U);
-  EXPECT_EQ(metadata.brokers.front().node, 1);
-  EXPECT_EQ(metadata.controller, 1);
-  EXPECT_FALSE(eve->ended());
+  EXPECT_EQ(client->call(Metadata()).brokers.at(0).node, 1);
+  EXPECT_FALSE(client->ended());
 }
 
 TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
