@@ -24,6 +24,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/options.h"
 #include "server/group/host/cluster_bootstrap.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
@@ -54,6 +55,9 @@ BootstrapScenario::BootstrapScenario(World& world, NodePlan plan)
   plan.disk = {.capacity_bytes = std::uint64_t{1} << 40, .keeps_calls = false};
   plan.pace = {};
   plan.replace_after = kHour;
+  // request_stream() and MembershipReconciler each read once a second. With capacity for only one
+  // read, the same one could always be refused, because simulated timers hardly drift.
+  plan.raft.reads_max = raft::Options().reads_max;
   std::vector<SimNode*> nodes;
   for (HostNumber number = 0; number < hosts_.size(); ++number) {
     if (number < slots_) peers_.push_back(node_address(number));

@@ -11,6 +11,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/kafka/kafka_plan.h"
+#include "jepsen/sim/nemesis/bootstrap_scenario.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "raft/base/buggify.h"
@@ -56,6 +57,19 @@ TEST(Simulator, FaultFreeClusterServesAllClients) {
     EXPECT_GT(report.counts.acked, 20U);
     EXPECT_EQ(report.counts.unknown, 0U);
   }
+}
+
+TEST(Simulator, BootstrapIsNotStarvedByLowReadLimit) {
+  const auto trace_with = [](std::size_t reads_max) {
+    RunPlan plan = draw_plan(10'000'000'011'226);
+    plan.node.raft.reads_max = reads_max;
+    World world(plan.seed, nullptr);
+    BootstrapScenario(world, plan.node).play();
+    EXPECT_FALSE(world.violation());
+    return world.trace.hash();
+  };
+  // Starvation needs rare timing, but any refused read changes the trace.
+  EXPECT_EQ(trace_with(1), trace_with(4096));
 }
 
 TEST(Simulator, KafkaClientsAreDeterministicAndMakeProgress) {
