@@ -112,6 +112,7 @@ lignum_library(lignum_client
     client/tail/tail_shard.cc
     client/tail/tail_start.cc
     client/tail/missing_shards.cc
+    client/name_lookup.cc
   PUBLIC lignum_base
   PRIVATE lignum_wire lignum_formats lignum_routing Boost::headers fmt::fmt Threads::Threads)
 add_library(lignum::client ALIAS lignum_client)

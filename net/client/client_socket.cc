@@ -19,12 +19,12 @@
 #include <vector>
 
 #include "net/client/connection_string.h"
+#include "net/client/name_lookup.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/parse_proto.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "storage/io/thread_name.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::net {
@@ -92,16 +92,15 @@ void ClientSocket::open(const std::string& address) {
     });
     return;
   }
-  // The first lookup starts the resolver thread of Asio.
-  const ScopedThreadName name("lignum-resolver");
-  resolver_.async_resolve(
-      parts.host, parts.port, [self = shared_from_this()](error_code error, const auto& endpoints) {
-        if (error) {
-          self->lose(Errc::kUnavailable, "cannot resolve the host name: " + error.message());
-        } else if (!self->closed_) {
-          self->connect(endpoints);
-        }
-      });
+  look_up_name(socket_.get_executor(), parts.host, parts.port,
+               [self = shared_from_this()](error_code error, const auto& endpoints) {
+                 if (error) {
+                   self->lose(Errc::kUnavailable,
+                              "cannot resolve the host name: " + error.message());
+                 } else if (!self->closed_) {
+                   self->connect(endpoints);
+                 }
+               });
 }
 
 void ClientSocket::connect(const asio::ip::tcp::resolver::results_type& found) {
@@ -314,7 +313,6 @@ void ClientSocket::close() {
   }
   closed_ = true;
   queued_.clear();
-  resolver_.cancel();
   error_code ignored;
   socket_.close(ignored);
 }

@@ -25,6 +25,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/name_lookup.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/rpc/connection.h"
@@ -36,7 +37,6 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/peer/outbound_session.h"
-#include "storage/io/thread_name.h"
 
 namespace lignum::server {
 
@@ -179,16 +179,12 @@ asio::awaitable<std::optional<tcp::socket>> PeerLink::dial(std::shared_ptr<PeerL
   const std::size_t colon = address.rfind(':');
   std::string host = address.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  tcp::resolver resolver(self->deps_.reactor);
   const auto resolve = [&](auto handler) {
-    // The first lookup starts the resolver thread of Asio. The scope must not include the co_await,
-    // during which the reactor runs other tasks.
-    const ScopedThreadName name("resolver");
-    resolver.async_resolve(host, address.substr(colon + 1), std::move(handler));
+    net::look_up_name(self->deps_.reactor.get_executor(), host, address.substr(colon + 1),
+                      std::move(handler));
   };
-  using Resolved = void(boost::system::error_code, tcp::resolver::results_type);
   auto [error, endpoints] =
-      co_await asio::async_initiate<decltype(kAwait), Resolved>(resolve, kAwait);
+      co_await asio::async_initiate<decltype(kAwait), net::NameLookupDone>(resolve, kAwait);
   tcp::socket socket(self->deps_.reactor);
   if (!error) {
     // A dead machine does not respond at all, and the kernel would keep trying for minutes.

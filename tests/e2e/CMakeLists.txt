@@ -123,7 +123,7 @@ if(TARGET logd AND TARGET logctl)
   if(PYTHON3)
     foreach(test backup_security busy_shards disk_limit divert erase follow_namespaces growth large_search
         list_permissions mask peers pipelines ready search_progress server_logs sharing tenants topic_config units
-        planned_restart
+        planned_restart slow_names
         core_dumps crashes fields threads external_clients follow_archives follow_config follow_split_lines
         tier_readers tier_settings)
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py

@@ -41,7 +41,7 @@ class ThreadNames(NodeCase):
         self.node.request("/v1/streams")
         self.expect_names(self.node.process, "reactor-0 flush-0 flush-7 read-0 search-0 background prepare idle "
                           "leveldb signals stall-watch cpu-limiter reclaimer backup http",
-                          others="resolver http-worker")
+                          others="http-worker")
 
     def test_logctl_names_its_threads(self):
         self.logctl("append", "app", "--create", stdin="line")
@@ -49,7 +49,7 @@ class ThreadNames(NodeCase):
             [self.programs / "logctl", "--endpoints", f"localhost:{self.node.endpoint.split(':')[1]}",
              "tail", "-f", "app"], stdout=subprocess.DEVNULL))
         self.addCleanup(tail.kill)
-        self.expect_names(tail, "lignum-client lignum-resolver")
+        self.expect_names(tail, "lignum-client")
 
 
 if __name__ == "__main__":
