@@ -117,7 +117,7 @@ class Restart(NodeCase):
         self.start_alone()
         self.assertEqual(int(self.client("count", "app")), sent + 4)
 
-    def start_haproxy(self):
+    def start_haproxy(self, **options):
         """Changes only the addresses and the directory of the documented text."""
         (self.directory / "lignum-ca.pem").write_text(self.client("cluster", "certificate"))
         (self.directory / "logs.pem").write_bytes(subprocess.check_output(
@@ -126,7 +126,7 @@ class Restart(NodeCase):
         text, = code_blocks("operating/load-balancer.md", "haproxy")
         text = text.replace("/etc/haproxy", str(self.directory)).replace(":443", f"{self.host}:7443")
         (self.directory / "haproxy.cfg").write_text(text.replace("10.0.0.", self.host[:-1]))
-        self.spawn(HAPROXY, "-db", "-n", "100", "-f", self.directory / "haproxy.cfg")
+        self.spawn(HAPROXY, "-db", "-n", "100", "-f", self.directory / "haproxy.cfg", **options)
 
         def listens():
             with socket.socket() as attempt:
@@ -148,7 +148,7 @@ class Restart(NodeCase):
 
     @unittest.skipUnless(HAPROXY, "HAProxy is not installed")
     def test_rolling_restart_behind_the_documented_haproxy_fails_no_request(self):
-        flags = "--peers", ",".join(f"{host}:7400" for host in self.hosts), "--shutdown-delay", "3s"
+        flags = "--peers", ",".join(f"{host}:7400" for host in self.hosts), "--shutdown-delay", "5s"
         nodes = {host: self.start(host, *flags) for host in self.hosts}
         self.wait_until(lambda: all(self.probe("/readyz", host) == 200 for host in nodes), "the cluster has formed")
         key = key_in(self.client("users", "add", "ada", "--admin"))
@@ -167,6 +167,17 @@ class Restart(NodeCase):
         outcomes = [caller.result() for caller in callers]
         self.assertEqual([list(each) for each in outcomes], [["ok"]] * 3)
         self.assertEqual(int(self.client("count", "app")), outcomes[0]["ok"] + outcomes[1]["ok"])
+
+    @unittest.skipUnless(HAPROXY, "HAProxy is not installed")
+    def test_documented_haproxy_forwards_although_every_check_fails(self):
+        self.start_alone("--shutdown-delay", "1m").terminate()
+        self.start_haproxy(stderr=self.enterContext(open(self.directory / "log", "wb")))
+        self.wait_until(lambda: "0 active" in (self.directory / "log").read_text(), "no server is left")
+        context = ssl.create_default_context(cafile=self.directory / "logs.pem")
+        connection = http.client.HTTPSConnection(self.host, 7443, timeout=60, context=context)
+        self.addCleanup(connection.close)
+        connection.request("GET", "/livez")
+        self.assertEqual(connection.getresponse().status, 200)
 
 
 if __name__ == "__main__":
