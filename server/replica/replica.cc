@@ -16,6 +16,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/peer/fitness_report.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
@@ -42,6 +43,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/leadership.h"
 #include "server/replica/log_writer.h"
+#include "server/replica/node_fitness.h"  // IWYU pragma: keep
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "storage/format/checksums.h"
@@ -685,6 +687,9 @@ void Replica::tick(MonotonicTime now) {
   core_.tick();
   leadership_.watch_fitness();
   if (leadership_.abandons_proposals()) waiters_.fail_all();
+  // A read waits for its entries to be applied, and those wait for the disk.
+  if (reads_.size() > 0 && other_leader() && fitness().view()->own.has(net::Unfit::kDiskStuck))
+    reads_.fail_all(Error(Errc::kNotLeader, "this node's disk does not respond; ask the leader"));
   sender_.tick(core_);
   receiver_.tick(core_.commit());
   catch_up_.retry();

@@ -105,6 +105,19 @@ TEST_F(UnfitLeader, ASlowDiskEndsLeadership) {
   EXPECT_TRUE(fitness(first).view()->own.has(Unfit::kSlowDisk));
 }
 
+TEST_F(UnfitLeader, AStuckDiskDoesNotKeepTheReadsThatWaitForIt) {
+  cluster.node(first).world.hold_flushes(true);
+  (void)send_to_first();
+  cluster.advance(100 * kMillisecond);
+  auto read = testing::read_request(stream, 0, 0);
+  read.mutable_read()->set_linearizable(true);
+  read.set_deadline_ms(10'000);
+  const testing::Pending pending = cluster.node(first).send(read);
+  cluster.advance(4 * kSecond);
+  EXPECT_EQ(testing::code_of(*pending), Errc::kNotLeader);
+  cluster.node(first).world.hold_flushes(false);
+}
+
 TEST_F(UnfitLeader, AStoppingNodeYieldsAtOnce) {
   fitness(first).set_stopping();
   cluster.advance(100 * kMillisecond);
