@@ -88,6 +88,13 @@ std::set<NodeId> unreached_peers(const NodeStat& stat, const std::vector<GroupVi
   return peers;
 }
 
+// All replicas share the disk, but an idle one does not notice that it has failed.
+bool can_store(const NodeStat& stat) {
+  return !stat.disk_full && std::ranges::all_of(stat.groups, [](const NodeGroupStat& group) {
+    return group.error.empty();
+  });
+}
+
 void count_impaired(const std::vector<NodeView>& nodes, std::vector<GroupView>& groups) {
   auto lost = broken_links(nodes, groups);
   for (GroupView& group : groups) {
@@ -97,7 +104,7 @@ void count_impaired(const std::vector<NodeView>& nodes, std::vector<GroupView>& 
       // A majority can include either end of a broken link, so only the second one counts.
       const bool is_second_end =
           std::ranges::any_of(lost[voter], [&](NodeId peer) { return sound.contains(peer); });
-      if (!is_second_end && !find_node(nodes, voter)->stat->disk_full) sound.insert(voter);
+      if (!is_second_end && can_store(*find_node(nodes, voter)->stat)) sound.insert(voter);
     }
     group.impaired = group.responding - static_cast<std::uint32_t>(sound.size());
   }

@@ -245,6 +245,13 @@ TEST(Problems, FullDiskIsOneErrorWhetherOrNotTheNodeListsIt) {
   EXPECT_EQ(culprits(nodes), "disk_full! 1");
 }
 
+TEST(Problems, FailingDiskUsesUpTheTolerance) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[1].stat->groups[0].error = "the disk has not responded for 5000 ms";
+  EXPECT_EQ(culprits(nodes), "disk_failing! 2");
+  EXPECT_EQ(spare_nodes(groups_of(nodes)), 0);
+}
+
 TEST(Problems, RecoveriesCordonsAndUnknownCodesOnlyWarn) {
   auto nodes = healthy_nodes({1, 2, 3});
   nodes[0].stat->problems = {{.code = "new", .text = "a\nb"}, {.code = "node_recovering"}};
