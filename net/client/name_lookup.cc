@@ -1,20 +1,18 @@
 #include "net/client/name_lookup.h"
 
 #include <algorithm>
+#include <atomic>
 #include <boost/asio/any_io_executor.hpp>
-#include <boost/asio/error.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/system/error_code.hpp>
+#include <boost/system/system_error.hpp>
 #include <functional>
-#include <future>
 #include <map>
 #include <memory>
 #include <string>
-#include <system_error>
-#include <thread>
 #include <utility>
 
 #include "raft/base/mutex.h"
@@ -27,52 +25,60 @@ namespace {
 
 using NameResolver = boost::asio::ip::tcp::resolver;
 
-struct ResolvedName {
+// One lookup. Asio gives each context a resolver thread, so lookups do not wait for one another.
+struct PendingName {
+  boost::asio::io_context context;
+  NameResolver resolver{context};
+  // These no longer change once `is_resolved` is set.
   boost::system::error_code error;
-  NameResolver::results_type addresses{};
+  NameResolver::results_type addresses;
+  std::atomic<bool> is_resolved = false;
 };
-using PendingName = std::shared_future<ResolvedName>;
-
-ResolvedName resolve_blocking(const std::string& host, const std::string& port,
-                              NameResolver::flags flags) {
-  boost::asio::io_context own;
-  ResolvedName found;
-  found.addresses = NameResolver(own).resolve(host, port, flags, found.error);
-  return found;
-}
-
-bool is_resolved(const PendingName& name) {
-  return name.wait_for(Duration::zero()) == std::future_status::ready;
-}
 
 // Callers that retry join the running lookup, so that a silent DNS server does not pile up threads.
 class NameLookups {
  public:
-  // Throws std::system_error if there is no thread to spare.
-  PendingName join(const std::string& host, const std::string& port) {
+  // Never destroyed, because that would wait for the running lookups.
+  static NameLookups& instance() {
+    static NameLookups& lookups = *std::make_unique<NameLookups>().release();
+    return lookups;
+  }
+
+  // Throws boost::system::system_error if there is no thread to spare.
+  std::shared_ptr<PendingName> join(const std::string& host, const std::string& port) {
+    collect();
     const MutexLock lock(mutex_);
-    std::erase_if(running_, [](const auto& each) { return is_resolved(each.second); });
     if (running_.contains({host, port})) return running_.at({host, port});
-    std::packaged_task<ResolvedName()> task([host, port] {
-      set_thread_name("lignum-resolver");
-      return resolve_blocking(host, port, {});
+    const auto name = std::make_shared<PendingName>();
+    const ScopedThreadName thread_name("lignum-resolver");
+    name->resolver.async_resolve(host, port, [&it = *name](const auto& error, const auto& found) {
+      it.error = error;
+      it.addresses = found;
+      it.is_resolved = true;
     });
-    const PendingName name = task.get_future();
-    std::thread(std::move(task)).detach();
     return running_[{host, port}] = name;
+  }
+
+  // Takes the results of the lookups that have ended.
+  void collect() {
+    const MutexLock lock(mutex_);
+    std::erase_if(running_, [](const auto& each) { return each.second->context.poll() > 0; });
   }
 
  private:
   Mutex mutex_;
-  std::map<std::pair<std::string, std::string>, PendingName> running_ GUARDED_BY(mutex_);
+  std::map<std::pair<std::string, std::string>, std::shared_ptr<PendingName>> running_
+      GUARDED_BY(mutex_);
 };
 
 // The lookup's thread does not post the result, because it may outlive the caller's context.
-void poll_name(const boost::asio::any_io_executor& executor, const PendingName& name,
-               Duration pause, std::move_only_function<NameLookupDone> done) {
+void poll_name(const boost::asio::any_io_executor& executor,
+               const std::shared_ptr<PendingName>& name, Duration pause,
+               std::move_only_function<NameLookupDone> done) {
   const auto timer = std::make_shared<boost::asio::steady_timer>(executor, pause);
   timer->async_wait([timer, name, pause, done = std::move(done)](const auto& /*error*/) mutable {
-    if (is_resolved(name)) return done(name.get().error, name.get().addresses);
+    NameLookups::instance().collect();
+    if (name->is_resolved) return done(name->error, name->addresses);
     poll_name(timer->get_executor(), name, std::min<Duration>(2 * pause, 50 * kMillisecond),
               std::move(done));
   });
@@ -82,17 +88,17 @@ void poll_name(const boost::asio::any_io_executor& executor, const PendingName& 
 
 void look_up_name(const boost::asio::any_io_executor& executor, const std::string& host,
                   const std::string& port, std::move_only_function<NameLookupDone> done) {
-  // Never destroyed, because a static client may still connect while the process exits.
-  static NameLookups& lookups = *std::make_unique<NameLookups>().release();
-  ResolvedName found = resolve_blocking(host, port, NameResolver::numeric_host);
-  PendingName name;
+  boost::system::error_code error;
+  const auto numeric =
+      NameResolver(executor).resolve(host, port, NameResolver::numeric_host, error);
+  std::shared_ptr<PendingName> name;
   try {
-    if (found.error) name = lookups.join(host, port);
-  } catch (const std::system_error&) {
-    found.error = boost::asio::error::try_again;
+    if (error) name = NameLookups::instance().join(host, port);
+  } catch (const boost::system::system_error& failure) {
+    error = failure.code();
   }
-  if (name.valid()) return poll_name(executor, name, kMillisecond, std::move(done));
-  boost::asio::post(executor, std::bind_front(std::move(done), found.error, found.addresses));
+  if (name) return poll_name(executor, name, kMillisecond, std::move(done));
+  boost::asio::post(executor, std::bind_front(std::move(done), error, numeric));
 }
 
 }  // namespace lignum::net
