@@ -78,7 +78,6 @@ ClientSocket::ClientSocket(asio::io_context& io, Events& events, SocketId name,
     : events_(events),
       name_(name),
       protection_(protection),
-      resolver_(io),
       socket_(io),
       reader_(MessageLimits{}) {}
 

@@ -92,7 +92,6 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
   const SocketId name_;
   const TransportSecurity protection_;
   std::string address_;
-  boost::asio::ip::tcp::resolver resolver_;
   boost::asio::ip::tcp::socket socket_;
   bool closed_ = false;
   std::vector<Outgoing> queued_;
