@@ -121,7 +121,10 @@ class Cluster(contextlib.ExitStack):
 
         def is_replicated():
             done = self.run("cluster", "status", "-o", "json")
-            return done.returncode == 0 and json.loads(done.stdout)["failure_tolerance"] > 0
+            status = json.loads(done.stdout or "{}")
+            # The receivers of these tests do not exist.
+            errors = {each["code"] for each in status.get("problems", []) if each["severity"] == "error"}
+            return (done.returncode == 0 or errors == {"receiver_failing"}) and status["failure_tolerance"] > 0
 
         try:
             for node in self.nodes:
