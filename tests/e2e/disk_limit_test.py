@@ -87,10 +87,13 @@ class Limit(NodeCase):
         self.assertNotIn("warning", stat["disk_limit"])
         self.assertTrue(4 << 20 < stat["disk_accounts"]["live_bytes"] <= 24 << 20, stat["disk_accounts"])
         self.assertRegex(self.logctl("stat"), r" MiB live, 0 B waiting for compression, .*B reclaimable, .*B temporary")
-        # This is what the console shows.
-        accounts = json.loads(self.node.request("/v1/cluster?resources=true"))["nodes"][0]["disk_accounts"]
-        self.assertEqual(accounts.keys(), stat["disk_accounts"].keys())
-        self.assertTrue(4 << 20 < accounts["live_bytes"] <= 24 << 20, accounts)
+
+        def console_accounts():
+            return json.loads(self.node.request("/v1/cluster?resources=true"))["nodes"][0]["disk_accounts"]
+
+        self.assertEqual(console_accounts().keys(), stat["disk_accounts"].keys())
+        # The reply may be a second old, because it shares a cache with the metrics.
+        self.wait_until(lambda: 4 << 20 < console_accounts()["live_bytes"] <= 24 << 20, "the console shows the eviction")
         self.assertGreater(stat["evicted_records"], 0)
 
     def test_invalid_limits_are_refused(self):
