@@ -185,6 +185,20 @@ FileSet::Progress FileSet::read(std::span<char> buffer, Clock::time_point now,
   return progress;
 }
 
+bool FileSet::note_beginning(PathFiles& at, std::size_t index, const Sighting& last) {
+  FollowedFile& file = *at.files[index];
+  tell_if_foreign(file);
+  const Missed missed = add_missed_around(at, index, last);
+  return missed.before + missed.after > 0 || file.tracked().trace.end > 0;
+}
+
+void FileSet::pass_unfinished(FollowedFile* previous, FollowedFile& next,
+                              std::deque<FollowedRecord>& records) const {
+  // While descriptors are scarce, a file between the two may be closed.
+  if (previous != nullptr && (crowded_ || !next.take_over(*previous, records)))
+    previous->end_record({}, records);
+}
+
 FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Clock::time_point now,
                                      std::deque<FollowedRecord>& records) {
   Progress progress;
@@ -192,20 +206,11 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
   for (std::size_t i = 0; i < at.files.size(); ++i) {
     FollowedFile& file = *at.files[i];
     const Sighting last = sighting_of(file.tracked());
-    if (file.begins()) {
-      tell_if_foreign(file);
-      const Missed missed = add_missed_around(at, i, last);
-      if (missed.before + missed.after > 0 || file.tracked().trace.end > 0) {
-        return {.busy = true, .added = true};
-      }
-    }
+    if (file.begins() && note_beginning(at, i, last)) return {.busy = true, .added = true};
     // The content was there before the previous file was found at its end, so its writer has moved
-    // on. While descriptors are scarce, a file between the two may be closed.
-    if (!last.was_empty && !buffer.empty()) {
-      if (previous != nullptr && (crowded_ || !file.take_over(*previous, records)))
-        previous->end_record({}, records);
-      previous = &file;
-    }
+    // on.
+    if (!last.was_empty && !buffer.empty())
+      pass_unfinished(std::exchange(previous, &file), file, records);
     // Only a listed file is closed before its end, so any other would rest forever.
     const bool rests = crowded_ && file.is_listed && !file.is_linked() && file.age(now) > kTurn;
     const auto got = file.read(rests ? std::span<char>() : buffer, now, records);
@@ -220,7 +225,7 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
       add_missed_around(at, i, last);
       return {.busy = true, .added = true};
     }
-    progress.busy = progress.busy || got == FollowedFile::Progress::kRead;
+    progress.busy |= got == FollowedFile::Progress::kRead;
     // A file is read only after its predecessor is at its end.
     if (!file.at_end()) buffer = {};
   }

@@ -212,6 +212,11 @@ class FileSet {
   // Calls add_missed() for the file at `index`, which was empty at `last`, and adds missed archives
   // too.
   Missed add_missed_around(PathFiles& at, std::size_t index, const Sighting& last);
+  // Examines a file that has its first content. Returns true if read_path() must start again.
+  bool note_beginning(PathFiles& at, std::size_t index, const Sighting& last);
+  // Lets `next` continue the unfinished lines of `previous`, which may be null, or else ends them.
+  void pass_unfinished(FollowedFile* previous, FollowedFile& next,
+                       std::deque<FollowedRecord>& records) const;
   // Returns true if `other`, found at `path`, is a copy of a file that was or is about to be
   // truncated; restart() then finds it. A short file named like app.1.log may also be another
   // service's log with the same lines, so it counts as a copy only while a truncation is still

@@ -63,6 +63,7 @@ struct NodeSubcommand {
   const char* help;
 };
 
+// NOLINTBEGIN(modernize-use-designated-initializers): a table
 constexpr std::array<NodeSubcommand, 5> kNodeSubcommands = {{
     {"cordon", NodeChange::kCordon, "Let other nodes lead the groups of a node"},
     {"uncordon", NodeChange::kUncordon, "Let a cordoned node lead groups again"},
@@ -70,6 +71,7 @@ constexpr std::array<NodeSubcommand, 5> kNodeSubcommands = {{
     {"undrain", NodeChange::kUndrain, "Allow replicas on a drained node again"},
     {"rm", NodeChange::kRemove, "Remove a stopped node from the cluster"},
 }};
+// NOLINTEND(modernize-use-designated-initializers)
 
 struct NodeChangeOptions {
   NodeChange change = NodeChange::kDrain;
@@ -131,6 +133,14 @@ void tell_drained(Terminal& terminal, std::vector<ClusterMember> members, NodeId
       fmt::format("node {0} is drained: stop it, then run 'logctl nodes rm {0}'", node.value()));
 }
 
+std::vector<Problem> obstacles_to_drain(const std::vector<NodeView>& nodes) {
+  std::vector<Problem> problems = find_problems(nodes);
+  std::erase_if(problems, [](const Problem& each) {
+    return !each.is_error() && each.code != "replica_moving";
+  });
+  return problems;
+}
+
 Outcome wait_until_drained(Session& session, NodeId node) {
   std::optional<std::size_t> before;
   std::set<std::string> told;
@@ -152,8 +162,7 @@ Outcome wait_until_drained(Session& session, NodeId node) {
                                           left == 1 ? "" : "s"));
       progress_at = now;
     } else if (now - progress_at >= kExplainAfter) {
-      for (const Problem& problem : find_problems(nodes)) {
-        if (!problem.is_error() && problem.code != "replica_moving") continue;
+      for (const Problem& problem : obstacles_to_drain(nodes)) {
         if (told.insert(problem.message).second) session.terminal.status(problem.message);
       }
     }
