@@ -331,27 +331,36 @@ std::size_t read_envoy_fields(LineCursor in, FormattedLine& line) {
   return last.rest().size();
 }
 
+// `rest` follows the first kAccessMarker of a line.
+bool has_second_request(std::string_view rest) {
+  const std::string_view more = rest.substr(0, rest.rfind(" HTTP/") + 1);
+  for (std::size_t at = 0; (at = more.find(kAccessMarker, at)) != kNowhere;) {
+    at += kAccessMarker.size();
+    if (more[at] != ' ') return true;
+  }
+  return false;
+}
+
+std::optional<FormattedLine> with_client_only(std::string_view head, FormattedLine line) {
+  const std::size_t dash = head.find(" - ");
+  if (dash == kNowhere || !read_access_client(head.substr(0, dash + 3), line)) return std::nullopt;
+  return line;
+}
+
 // 10.0.0.1 - ada [19/Dec/2026:10:00:00 +0000] "GET /cart HTTP/1.1" 200 12 "-" "curl/8.0"
 // Envoy and Django begin with the time. `text` is the end of a line of `line_bytes`.
 std::optional<FormattedLine> parse_access_line(std::string_view text, std::size_t line_bytes) {
   const std::size_t marker = text.find(kAccessMarker);
   if (marker == kNowhere) return std::nullopt;
   const std::size_t bracket = std::min(text.rfind('[', marker), marker);
-  const std::string_view head = text.substr(0, bracket == 0 ? 0 : bracket - 1);
+  const std::string_view head = text.substr(0, std::max<std::size_t>(bracket, 1) - 1);
   const std::string_view rest = text.substr(marker + kAccessMarker.size());
   FormattedLine line;
   line.opaque_end = line_bytes;
   // Some servers do not escape the user name, which can then contain a whole request. Only the
   // client is certain in that case.
-  const std::string_view more = rest.substr(0, rest.rfind(" HTTP/") + 1);
-  for (std::size_t at = 0; bracket != 0 && (at = more.find(kAccessMarker, at)) != kNowhere;) {
-    at += kAccessMarker.size();
-    if (more[at] == ' ') continue;
-    const std::size_t dash = text.substr(0, marker).find(" - ");
-    if (dash == kNowhere || !read_access_client(text.substr(0, dash + 3), line))
-      return std::nullopt;
-    return line;
-  }
+  if (bracket != 0 && has_second_request(rest))
+    return with_client_only(text.substr(0, marker), line);
   const std::string_view time = strip_left(text.substr(bracket, marker - bracket), "[");
   if (!has_decimal(time)) return std::nullopt;
   if (bracket != 0 && (text[bracket - 1] != ' ' || !read_access_client(head, line)))

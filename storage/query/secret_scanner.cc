@@ -43,6 +43,20 @@ void shift_secrets(std::span<Secret> secrets, std::size_t bytes) {
 
 enum class TextEncoding : std::uint8_t { kColors, kEscapes };
 
+// The size of a plain byte, an escape or a color code, before and after decoding.
+struct UnitBytes {
+  std::size_t written = 1;
+  std::size_t decoded = 1;
+};
+
+UnitBytes first_unit(std::string_view text, TextEncoding encoding, std::string& buffer) {
+  const bool has_colors = encoding == TextEncoding::kColors;
+  const std::size_t code = has_colors ? storage::color_bytes(text) : escape_bytes(text);
+  if (code == 0) return {};
+  return {.written = code,
+          .decoded = has_colors ? 0 : unescaped(text.substr(0, code), buffer).size()};
+}
+
 // Converts positions in the decoded form of `text` to positions in `text`, so that all bytes
 // outside of a secret stay as they were written.
 void locate_in_written(std::span<Secret> secrets, std::string_view text, TextEncoding encoding) {
@@ -62,14 +76,10 @@ void locate_in_written(std::span<Secret> secrets, std::string_view text, TextEnc
   std::string buffer;
   for (const auto& [wanted, begins, result] : positions) {
     while (written < text.size()) {
-      const std::string_view rest = text.substr(written);
-      const bool has_colors = encoding == TextEncoding::kColors;
-      const std::size_t code = has_colors ? storage::color_bytes(rest) : escape_bytes(rest);
-      std::size_t meaning = 1;
-      if (code > 0) meaning = has_colors ? 0 : unescaped(rest.substr(0, code), buffer).size();
+      const auto [code, meaning] = first_unit(text.substr(written), encoding, buffer);
       // A secret includes each escape that it touches, and none of the colors around it.
       if (begins ? decoded + meaning > wanted : decoded >= wanted) break;
-      written += std::max<std::size_t>(code, 1);
+      written += code;
       decoded += meaning;
     }
     *result = written;
