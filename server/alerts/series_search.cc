@@ -164,6 +164,10 @@ Labels with_missing_labels(const logql::MetricExpression& expression, Labels lab
   return labels;
 }
 
+std::string level_label_condition(const std::string& value) {
+  return label_condition("level", value == logql::kUnknownLevel ? "" : value);
+}
+
 // The console does not run LogQL, so this has only the conditions that the native language can
 // express without losing a record.
 SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
@@ -181,9 +185,8 @@ SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
   for (const auto& [name, value] : search.labels) {
     const bool is_field = name == "stream" && logql::is_container_output(value);
     if (name == "stream" && !value.empty() && !is_field) search.stream = value;
-    if (are_stored && logql::is_level_label(name)) {
-      conditions.push_back(label_condition("level", value == logql::kUnknownLevel ? "" : value));
-    }
+    if (are_stored && logql::is_level_label(name))
+      conditions.push_back(level_label_condition(value));
     const std::optional<std::string> field =
         logql::field_of_label(is_field ? "stream_extracted" : name);
     if (!field) continue;

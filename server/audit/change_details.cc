@@ -240,6 +240,10 @@ std::string object_of(const wire::ShardsRequest& shards) {
   return shards.balance().on() ? "on" : "off";
 }
 
+std::string object_of(const wire::AlertsRequest& alerts) {
+  return alerts.action() == wire::AlertsRequest::ERASE ? std::string(kAlertsStream) : alerts.name();
+}
+
 std::string object_of(const wire::Request& request, const net::RoutingTable& table) {
   if (request.has_create_stream()) return request.create_stream().name();
   if (request.has_change_stream()) return request.change_stream().name();
@@ -256,8 +260,7 @@ std::string object_of(const wire::Request& request, const net::RoutingTable& tab
   if (request.has_users()) return std::string(net::subject_of(request.users()));
   if (request.has_consumers()) return request.consumers().name();
   if (request.has_shards()) return object_of(request.shards());
-  if (request.alerts().action() == wire::AlertsRequest::ERASE) return std::string(kAlertsStream);
-  if (request.has_alerts()) return request.alerts().name();
+  if (request.has_alerts()) return object_of(request.alerts());
   if (request.has_documents()) return request.documents().id();
   const ShardKey shard = net::shard_named_by(request);
   const net::StreamRoute* const stream = table.find(shard.stream);

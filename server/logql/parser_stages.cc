@@ -332,14 +332,18 @@ std::string_view word_in_names(std::string_view text, std::string_view label) {
   return label.substr(label.rfind('_') + 1);
 }
 
+// Returns true if the pairs of the line became fields when it was stored, and adds those.
+bool add_stored_pairs(const Wanted& wanted, LokiRow& row) {
+  const RecordOrigin origin = row.labels.origin();
+  if (origin.format != RecordOrigin::kLogfmt || origin.message.empty()) return false;
+  if (wanted.empty()) row.labels.restore_members(row.line);
+  for (const auto& [label, name] : wanted)
+    row.labels.set_wanted(label, row.labels.stored_member(name, row.line));
+  return true;
+}
+
 void add_pairs(const Wanted& wanted, LogfmtRules rules, LokiRow& row) {
-  if (const RecordOrigin origin = row.labels.origin();
-      origin.format == RecordOrigin::kLogfmt && !origin.message.empty()) {
-    if (wanted.empty()) row.labels.restore_members(row.line);
-    for (const auto& [label, name] : wanted)
-      row.labels.set_wanted(label, row.labels.stored_member(name, row.line));
-    return;
-  }
+  if (add_stored_pairs(wanted, row)) return;
   for (const auto& [label, name] : wanted) row.labels.set_wanted(label, std::nullopt);
   std::string_view rest = row.line;
   for (std::string buffer; seek_pair(rest);) {

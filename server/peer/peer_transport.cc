@@ -20,6 +20,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/base/env.h"
 #include "server/group/host/group_host.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"

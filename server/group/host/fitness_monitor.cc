@@ -8,7 +8,6 @@
 
 #include "net/peer/fitness_report.h"
 #include "net/routing/routing_table.h"
-#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"

@@ -598,11 +598,9 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
     if (updated && may_use_reserve(settings, *current, *updated)) use = EntryUse::kFreesSpace;
     if (updated && !was_tiered) settings.local_retention_ms = updated->local_retention_ms;
   }
-  const auto allowed =
-      settings.local_retention_ms && !was_tiered ? check_can_tier() : Result<void>();
+  auto allowed = check_divert_level(router_, settings);
+  if (allowed && settings.local_retention_ms && !was_tiered) allowed = check_can_tier();
   if (!allowed) return reply(refuse(allowed.error()));
-  const auto supported = check_divert_level(router_, settings);
-  if (!supported) return reply(refuse(supported.error()));
   execute(
       encode_change_stream(name, settings), deadline,
       [this, deadline,
