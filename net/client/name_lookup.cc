@@ -14,6 +14,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

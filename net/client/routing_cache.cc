@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/proto/client.pb.h"
 #include "net/wire/cluster_lineage.h"

@@ -374,6 +374,7 @@ class ProblemList {
       const std::uint32_t id = group.group.value();
       if (!group.has_quorum()) {
         std::vector<std::string> names;
+        names.reserve(group.missing_voters.size());
         for (const NodeId voter : group.missing_voters) names.push_back(voter_name(voter));
         by_cause[{"no_quorum",
                   fmt::format("no quorum without {}, so requests fail", fmt::join(names, " and "))}]
