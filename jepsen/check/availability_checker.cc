@@ -30,8 +30,14 @@ struct ProbeOutcome {
   std::string violation;
 };
 
+// Returns the moment from which the rule `steady` applies.
+Moment steady_from(const SteadyFault& fault) {
+  if (fault.flaps) return fault.to;
+  return fault.planned ? fault.from : fault.from + kPauseMax;
+}
+
 ProbeOutcome judge_probe(const SteadyFault& fault, const ProbeHistory& probe) {
-  const Moment settled = fault.flaps ? fault.to : fault.from + (fault.planned ? 0 : kPauseMax);
+  const Moment settled = steady_from(fault);
   ProbeOutcome outcome;
   Moment waits_since = kNever;
   Moment last_seen = fault.from;

@@ -27,7 +27,6 @@
 #include "net/peer/peer_message.h"
 #include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
-#include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
