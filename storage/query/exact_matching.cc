@@ -48,12 +48,21 @@ ReadRecord without_appended_object(ReadRecord record) {
   return record;
 }
 
+// Returns nothing if `part` has no value with this name or label.
+std::optional<bool> decision_of(const ReadRecord& part, const Node& comparison) {
+  const Node named{.kind = Node::Kind::kField,
+                   .name = name_in_record(comparison.name, part),
+                   .condition = comparison.condition};
+  if (!value_of(named.name, part)) return std::nullopt;
+  return matches(named, part);
+}
+
 bool field_matches(const std::string& name, const Condition& condition, const ReadRecord& record) {
   const Node comparison{.kind = Node::Kind::kField, .name = name, .condition = condition};
   if (name == "msg" || name == "message" || name == kLineName) return matches(comparison, record);
   ReadRecord stored = record;
   stored.value = {};
-  if (value_of(name, stored)) return matches(comparison, stored);
+  if (const auto holds = decision_of(stored, comparison)) return *holds;
   if (matches(comparison, without_appended_object(record))) return true;
   if (const auto derived = derived_label(name, record)) return condition.holds(*derived);
   const std::optional<std::string> other = name_with_label(name, record);

@@ -145,6 +145,12 @@ class Properties(InputCase):
             self.expect_objects(objects, *queries)
             self.expect_lines([self.json(each) for each in objects], *queries)
 
+    def test_senders_field_hides_its_label_in_the_line(self):
+        objects = [{"service.name": "gateway", "message": f"ERROR {self.word()} is down service_name=probe"},
+                   {"service.name": "gateway", "message": self.json({"service_name": "probe", "a": self.word()})},
+                   {"service.name": "probe", "message": self.word("secret")}]
+        self.expect_objects(objects, '{service_name="probe"}')
+
     def parsable_line(self):
         names = self.random.choices(["msg", "message", "level", "key", "app", "pod", "host", "time", self.word()], k=4)
         values = [self.word(), f"{self.word()} {self.word()}", {self.word(): []}, [{self.word(): {}}, self.word()], None]
