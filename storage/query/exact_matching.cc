@@ -5,9 +5,11 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
+#include "storage/format/record_origin.h"
 #include "storage/parse/json_members.h"
 #include "storage/query/condition.h"
 #include "storage/query/loki_field_names.h"
@@ -16,6 +18,10 @@
 namespace lignum::query {
 
 namespace {
+
+std::string_view written_line(const ReadRecord& record) {
+  return {reinterpret_cast<const char*>(record.value.data()), record.value.size()};
+}
 
 // Stored fields come before the members of the message.
 std::optional<std::string> name_with_label(std::string_view label, const ReadRecord& record) {
@@ -39,13 +45,23 @@ std::optional<std::string_view> derived_label(std::string_view label, const Read
 // Many loggers append an object to a text. Its strings may come from a visitor, and logfmt would
 // find a pair in: served {"agent":"a path=/healthz b"}.
 ReadRecord without_appended_object(ReadRecord record) {
-  const std::string_view line(reinterpret_cast<const char*>(record.value.data()),
-                              record.value.size());
+  const std::string_view line = written_line(record);
   const std::size_t begin = line.find("{\"");
   if (begin != std::string_view::npos && begin > 0 && line[begin - 1] != '=' &&
       line.substr(begin).contains('=') && storage::check_object(line.substr(begin), {}))
     record.value = record.value.first(begin);
   return record;
+}
+
+// Returns the members of a parsed line that have become the message and the level. Without them,
+// severity!=ERROR would select every record of a JSON input, including the errors.
+std::vector<FieldView> consumed_members(const ReadRecord& record) {
+  const RecordOrigin origin = RecordOrigin::decode(record.origin);
+  std::vector<FieldView> members;
+  if (!origin.message.empty())
+    members.push_back({.name = origin.message, .value = written_line(record)});
+  if (!origin.level.empty()) members.push_back({.name = origin.level, .value = origin.level_text});
+  return members;
 }
 
 // Returns nothing if `part` has no value with this name or label.
@@ -62,6 +78,9 @@ bool field_matches(const std::string& name, const Condition& condition, const Re
   if (name == "msg" || name == "message" || name == kLineName) return matches(comparison, record);
   ReadRecord stored = record;
   stored.value = {};
+  if (const auto holds = decision_of(stored, comparison)) return *holds;
+  const std::vector<FieldView> members = consumed_members(record);
+  stored.fields = members;
   if (const auto holds = decision_of(stored, comparison)) return *holds;
   if (matches(comparison, without_appended_object(record))) return true;
   if (const auto derived = derived_label(name, record)) return condition.holds(*derived);

@@ -15,12 +15,13 @@ namespace lignum::query {
 // A parser in a rule appends this to a name that the record already uses, as LogQL's parsers do.
 inline constexpr std::string_view kExtractedSuffix = "_extracted";
 
-// Like matches() of matching.h, with three differences:
+// Like matches() of matching.h, with four differences:
 //
 // - A comparison such as path=/healthz never falls back to the text "/admin?path=/healthz".
 // - A stored field hides the member of the same name in a JSON message. A line that mentions
 //   another namespace is thus not taken for one from that namespace.
 // - A name may be spelled as the label that Grafana shows: k8s_pod_name for k8s.pod.name.
+// - A member that an input has made the message or the level, such as `severity`, keeps its name.
 [[nodiscard]] bool matches_exactly(const Node& node, const ReadRecord& record);
 
 // Returns `name`, unless the record lacks it and has a field or member whose label it is. The

@@ -151,6 +151,14 @@ class Properties(InputCase):
                    {"service.name": "probe", "message": self.word("secret")}]
         self.expect_objects(objects, '{service_name="probe"}')
 
+    def test_filter_finds_the_members_that_became_the_level_and_the_message(self):
+        for name, query in (("severity", "severity!=ERROR"), ("levelname", "levelname=DEBUG"),
+                            ("log.level", '{log_level!="ERROR"}')):
+            self.expect_objects([{name: "ERROR", "a": self.word()}, {name: "DEBUG", "a": self.word("secret")}], query)
+        objects = [{"body": "paid", "pin": self.word()}, {"body": "login", "pin": self.word("secret")}]
+        for query in "body!=paid", "body=login | fields -pin":
+            self.expect_objects(objects, query)
+
     def parsable_line(self):
         names = self.random.choices(["msg", "message", "level", "key", "app", "pod", "host", "time", self.word()], k=4)
         values = [self.word(), f"{self.word()} {self.word()}", {self.word(): []}, [{self.word(): {}}, self.word()], None]
