@@ -35,11 +35,22 @@ std::optional<std::string> name_with_label(std::string_view label, const ReadRec
   return found;
 }
 
-// Returns the value of a label that LogQL derives from the record if no field has its name.
-std::optional<std::string_view> derived_label(std::string_view label, const ReadRecord& record) {
-  if (label == "stream") return record.stream;
-  if (label == "detected_level") return record.level ? level_name(*record.level) : "unknown";
-  return std::nullopt;
+// Returns the spellings of a label that LogQL derives from the record if no field has its name. See
+// server/logql/labels.h and derived_labels.h.
+std::vector<std::string> derived_values(const std::string& label, const ReadRecord& record) {
+  if (label == "stream") return {std::string(record.stream)};
+  if (label == "scope_name" || label == "scope_version") {
+    const auto scope = value_of(std::string(kLabelPrefix) + "otel_" + label, record);
+    return scope ? std::vector{*scope} : std::vector<std::string>();
+  }
+  const std::string level(record.level ? level_name(*record.level) : "unknown");
+  if (label == "detected_level") return {level};
+  const std::optional<Level> first = level_from_name(level);
+  if (first && label == "severity_number") return {std::to_string(static_cast<int>(*first))};
+  if (!first || label != "severity_text") return {};
+  std::string capitals = level;
+  for (char& c : capitals) c = static_cast<char>(c - 'a' + 'A');
+  return {capitals, level};
 }
 
 // Many loggers append an object to a text. Its strings may come from a visitor, and logfmt would
@@ -83,7 +94,9 @@ bool field_matches(const std::string& name, const Condition& condition, const Re
   stored.fields = members;
   if (const auto holds = decision_of(stored, comparison)) return *holds;
   if (matches(comparison, without_appended_object(record))) return true;
-  if (const auto derived = derived_label(name, record)) return condition.holds(*derived);
+  for (const std::string& derived : derived_values(name, record)) {
+    if (condition.holds(derived)) return true;
+  }
   const std::optional<std::string> other = name_with_label(name, record);
   return other && *other != name && field_matches(*other, condition, record);
 }

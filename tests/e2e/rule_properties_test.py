@@ -159,6 +159,19 @@ class Properties(InputCase):
         for query in "body!=paid", "body=login | fields -pin":
             self.expect_objects(objects, query)
 
+    def test_filter_knows_the_labels_that_logql_derives(self):
+        def scope(name, number, text, body):
+            return {"scope": {"name": name},
+                    "logRecords": [{"severityNumber": number, "severityText": text, "body": {"stringValue": body}}]}
+
+        for query in ('{severity_text!="ERROR"}', '{severity_text="debug"}', "severity_number<9",
+                      '{scope_name!="audit"}', '{scope_name="pool"}'):
+            stream = self.add_rules(query)
+            resource = {"attributes": [{"key": "service.name", "value": {"stringValue": stream}}]}
+            scopes = [scope("audit", 17, "ERROR", self.word()), scope("pool", 5, "DEBUG", self.word("secret"))]
+            self.post("/v1/logs", json.dumps({"resourceLogs": [{"resource": resource, "scopeLogs": scopes}]}), JSON)
+            self.expect_words(scopes, [("otlp", self.records(stream))], query)
+
     def parsable_line(self):
         names = self.random.choices(["msg", "message", "level", "key", "app", "pod", "host", "time", self.word()], k=4)
         values = [self.word(), f"{self.word()} {self.word()}", {self.word(): []}, [{self.word(): {}}, self.word()], None]
