@@ -73,8 +73,9 @@ bool is_logged_with(std::string_view message, std::string_view trace) {
   const std::optional<Level> level = storage::parse_level_and_time(message, {}).level;
   if (level >= Level::kError) return true;
   if (kind == TraceKind::kUncaught) return false;
-  // Java marks every uncaught exception, but Koa only indents it.
-  if (!plain.contains("Traceback (")) return !plain.starts_with(' ');
+  // Java marks every uncaught exception, but Koa only indents it. So does console.log() if the
+  // error is a property of an object.
+  if (!plain.contains("Traceback (")) return !plain.starts_with(' ') || message.ends_with('{');
   // Python's servers print the traceback of a failed handler without any message.
   return !level || level >= Level::kWarn || has_match(message, kFailure);
 }
@@ -222,6 +223,10 @@ LineRelation StackTrace::judge_unknown(std::string_view line) {
   // A layout that begins with %5p pads the shorter levels, which is no indentation.
   const bool is_indented =
       begins_with_any(line, {" ", "\t"}) && !begins_with_any(line, {" INFO ", " WARN "});
+  // An error of Koa can have any name, so only its frames tell it from an indented property.
+  static const re2::RE2 kIndentedName(R"(^  \w+( \[\w+\])?: )", re2::RE2::Latin1);
+  if (is_indented && state_ == kMessage && !indented_ && has_match(line, kIndentedName))
+    return kFollows;
   // A bracket ends an indented block, such as the properties of an error of Node.js.
   const bool is_block = is_indented || (indented_ && begins_with_any(line, {"}", "]", ")"}));
   const bool is_open = in_doubt_ ? state_ == kMessage && !indented_ : state_ != kClosed;

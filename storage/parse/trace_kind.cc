@@ -19,6 +19,8 @@ TraceKind trace_kind(std::string_view text) {
   static const RE2 kCaught(
       R"((?m)Traceback \(most recent call last\):\r?$|^goroutine \d+ .*\]:\r?$)"
       R"(|http2?: panic serving |^\S+\.go:\d+ \(0x)"
+      // An error of Node.js can have any name, such as NoSuchKey.
+      R"(|\A *\w+( \[\w+\])?: (?s:.*)\n +at .*[^\d\s]:\d+:\d+)"
       // Thread dumps and the warnings of Node.js also have frames, but they name no exception.
       R"(|((Error|Exception)\b|^(\w+[.$])+[A-Z]\w*(:|\r?$))(?s:.*))"
       R"(\n[ \t]+at (\S+\(.*\)|.*[^\d\s]:\d+:\d+))",

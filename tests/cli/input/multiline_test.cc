@@ -195,6 +195,18 @@ TEST(Join, JoinsTracebackToDebugLineOnlyIfThatReportsACaughtFailure) {
   EXPECT_EQ(records("DEBUG cache miss" + start + "f\nOSError").size(), 2U);
 }
 
+TEST(Join, KeepsErrorOfKoaApartFromDebugLineWhateverItsName) {
+  for (const char* name : {"TypeError", "error", "NoSuchKey", "ThrottlingException"}) {
+    const std::string error = fmt::format("  {}: no\n      at f (/app/shop.js:2:28)", name);
+    EXPECT_THAT(records("DEBUG a\n\n" + error), ElementsAre("DEBUG a", "", error));
+    // journald discards the blank line.
+    EXPECT_THAT(records("DEBUG a\n" + error), ElementsAre("DEBUG a", error));
+  }
+  const std::string logged = "DEBUG a {\n  err: Error: no\n      at f (/app/shop.js:2:28)\n}";
+  const std::string settings = "DEBUG settings:\n  port: 80\n  host: a";
+  EXPECT_THAT(records(logged + "\n" + settings), ElementsAre(logged, settings));
+}
+
 TEST(Join, ReleasesRecordWhenTooManyLinesAreInDoubt) {
   LineJoiner joiner({.kind = JoinRule::Kind::kAuto});
   joiner.add({.text = "Error: no"});

@@ -273,6 +273,14 @@ TEST_F(LineParserTest, LevelFollowsJavaThread) {
   });
 }
 
+TEST_F(LineParserTest, TraceOfNodeIsAnErrorWhateverItsName) {
+  check({
+      {"NoSuchKey: no cart\n    at f (/app/shop.js:2:28)", "error", ""},
+      {"  error: too many clients\n      at /app/shop.js:2:28", "error", ""},
+      {"(node:7) Warning: old\n    at f (/app/shop.js:2:28)", "", ""},
+  });
+}
+
 TEST_F(LineParserTest, ProseHasNoLevel) {
   check({
       {"", "", ""},
