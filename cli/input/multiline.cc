@@ -144,7 +144,7 @@ std::vector<StackTrace::Transition> StackTrace::beginnings() {
       {kAny, kTraceback, kPython, kFollows},
       {kAny, kGroupTraceback, kPythonText, kFollows},
       {kAny, R"(  File ".*", line \d+$)", kPython, kStarts},
-      {kAny, R"(Exception in thread "|Unhandled [eE]xception[.:] )", kText, kStarts},
+      {kAny, R"(Exception in thread "|Unhandled [eE]xception[.:] )", kText | kAnnounced, kStarts},
       {kAny, R"(Exception (in thread|ignored) |Process \S+:$)", kPythonIntro, kStarts},
       {kAny, R"([\w.]+RemoteTraceback:)", kPythonIntro, kStarts},
       {kAny, kJavaException, kText, kStarts},

@@ -207,6 +207,14 @@ TEST(Join, KeepsErrorOfKoaApartFromDebugLineWhateverItsName) {
   EXPECT_THAT(records(logged + "\n" + settings), ElementsAre(logged, settings));
 }
 
+TEST(Join, KeepsJavaCrashWholeIfItsTextBeginsALineWithALevel) {
+  const std::string crash =
+      "Exception in thread \"main\" java.io.IOException: mvn failed:\n"
+      "[INFO] Scanning for projects...\n"
+      "\tat shop.Build.main(Build.java:8)";
+  EXPECT_THAT(records(crash + "\nINFO next"), ElementsAre(crash, "INFO next"));
+}
+
 TEST(Join, ReleasesRecordWhenTooManyLinesAreInDoubt) {
   LineJoiner joiner({.kind = JoinRule::Kind::kAuto});
   joiner.add({.text = "Error: no"});
