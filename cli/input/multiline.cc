@@ -102,6 +102,7 @@ struct StackTrace::Transition {
 std::vector<StackTrace::Transition> StackTrace::continuations() {
   using enum LineRelation;
   return {
+      {kBanner, "#", kBanner},
       // Java, .NET, Node.js and Rust write the text of an error before its frames.
       {kBeforeText, ".", kText | kAnnounced},
       {kMessage | kName | kText, R"(\s+(at .*(\)|:\d)|\.\.\. \d+ ))", kFrames},
@@ -151,7 +152,8 @@ std::vector<StackTrace::Transition> StackTrace::beginnings() {
       {kAny, kNodeError, kText, kStarts},
       {kAny, R"(  \w*Error( \[\w+\])?: )", kText, kFollows},
       {kAny, R"(((/|file://|node:)\S+|[\[<]\w+[\]>]):\d+$)", kSource, kStarts},
-      {kAny, "thread '.*panicked at .*:$", kBeforeText, kStarts},
+      {kAny, "thread '.*(panicked at .*:|has overflowed its stack)$", kBeforeText, kStarts},
+      {kAny, "#$", kBanner, kStarts},
       {kAny, "panic: |fatal error: |SIG[A-Z]+: |unexpected fault address", kDumpText, kStarts},
       {kAny, "runtime: (goroutine stack|out of memory)|Fatal Python error: ", kDumpText, kStarts},
       {kAny, R"([\d/]+ [\d:]+ \[Recovery\] |<--- Last few GCs)", kDumpText, kStarts},

@@ -64,6 +64,7 @@ class StackTrace {
   static constexpr States kDumpText = 1U << 10U;    // the reason for a dump
   static constexpr States kDump = 1U << 11U;        // a dump of goroutines or threads
   static constexpr States kAnnounced = 1U << 12U;   // with kText: it is certain to be a crash
+  static constexpr States kBanner = 1U << 13U;      // a JVM's fatal error, whose lines have '#'
   struct Transition;
   struct Grammar;
   [[nodiscard]] static std::vector<Transition> continuations();

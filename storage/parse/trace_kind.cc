@@ -10,7 +10,8 @@ namespace lignum::storage {
 TraceKind trace_kind(std::string_view text) {
   static const RE2 kUncaught(
       R"((?m)^(Exception in thread (".*" \S|.*:\r?$)|Unhandled [eE]xception[.:] \w+[.:])"
-      R"(|Fatal Python error: |thread '.*panicked at |<--- Last few GCs)"
+      R"(|Fatal Python error: |thread '.*(panicked at |has overflowed its stack)|<--- Last few GCs)"
+      R"(|# (A fatal error has been detected by|There is insufficient memory for) the Java )"
       R"(|(panic:|fatal error:|.*: panic serving) (?s:.*)\ngoroutine \d|\s*\^(?s:.*)\nNode\.js v\d)"
       // A traceback begins at the frame that caught the exception, or else at the main module.
       R"(|(  \+ Exception Group )?Traceback .*\n[ |]+File .*, in (<module>|_run_module_as_main))"
@@ -28,7 +29,8 @@ TraceKind trace_kind(std::string_view text) {
   // Nearly all records are single lines, which should not pay for the patterns.
   const bool may_match = text.contains('\n') || text.starts_with("Traceback") ||
                          text.starts_with("Exception") || text.starts_with("Unhandled") ||
-                         text.starts_with("Fatal") || text.contains("panic");
+                         text.starts_with("Fatal") || text.starts_with("thread '") ||
+                         text.starts_with("# ") || text.contains("panic");
   if (!may_match) return TraceKind::kNone;
   const re2::StringPiece whole(text.data(), text.size());
   if (RE2::PartialMatch(whole, kUncaught)) return TraceKind::kUncaught;

@@ -215,6 +215,16 @@ TEST(Join, KeepsJavaCrashWholeIfItsTextBeginsALineWithALevel) {
   EXPECT_THAT(records(crash + "\nINFO next"), ElementsAre(crash, "INFO next"));
 }
 
+TEST(Join, JoinsFatalErrorsOfTheJvmAndOfRust) {
+  const std::string jvm =
+      "#\n# A fatal error has been detected by the Java Runtime Environment:\n#\n"
+      "#  SIGSEGV (0xb) at pc=0x00007fa9446d2f94, pid=7, tid=8\n#";
+  const std::string rust =
+      "thread 'main' (7) has overflowed its stack\nfatal runtime error: stack overflow, aborting";
+  for (const std::string& crash : {jvm, rust})
+    EXPECT_THAT(records("DEBUG a\n" + crash + "\nnext"), ElementsAre("DEBUG a", crash, "next"));
+}
+
 TEST(Join, ReleasesRecordWhenTooManyLinesAreInDoubt) {
   LineJoiner joiner({.kind = JoinRule::Kind::kAuto});
   joiner.add({.text = "Error: no"});

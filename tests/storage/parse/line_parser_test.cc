@@ -281,6 +281,15 @@ TEST_F(LineParserTest, TraceOfNodeIsAnErrorWhateverItsName) {
   });
 }
 
+TEST_F(LineParserTest, FatalErrorOfARuntimeIsAnError) {
+  check({
+      {"#\n# A fatal error has been detected by the Java Runtime Environment:\n#", "error", ""},
+      {"# There is insufficient memory for the Java Runtime Environment to continue.", "error", ""},
+      {"thread 'main' (7) has overflowed its stack", "error", ""},
+      {"#\n# Settings\n#", "", ""},
+  });
+}
+
 TEST_F(LineParserTest, ProseHasNoLevel) {
   check({
       {"", "", ""},
