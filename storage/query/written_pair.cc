@@ -107,7 +107,7 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
 
 std::string_view WrittenPair::value_in(std::string_view rest) const {
   std::size_t begin = 0;
-  if (is_any_quote(rest.front()) || rest.front() == '{' || rest.front() == '[') {
+  if (is_any_quote(rest.front()) || std::string_view("{[(").contains(rest.front())) {
     begin = enclosed_value(rest).size();
     // Otherwise the value continues, as in {noop}secret or 'it''s'.
     if (begin == rest.size() || kAfterValue.contains(rest[begin]) || rest[begin] == '\\' ||
@@ -121,6 +121,9 @@ std::string_view WrittenPair::value_in(std::string_view rest) const {
 }
 
 std::string_view enclosed_value(std::string_view text) {
+  // Parentheses count only in a tuple, because the text inside other brackets may not pair them.
+  const std::string_view opening = text.starts_with('(') ? "(" : "{[";
+  const std::string_view closing = text.starts_with('(') ? ")" : "}]";
   std::size_t depth = 0;
   char quote = 0;
   for (std::size_t at = 0; at < text.size(); ++at) {
@@ -131,9 +134,9 @@ std::string_view enclosed_value(std::string_view text) {
       if (c == quote) quote = 0;
     } else if (is_any_quote(c)) {
       quote = c;
-    } else if (c == '{' || c == '[') {
+    } else if (opening.contains(c)) {
       ++depth;
-    } else if (c == '}' || c == ']') {
+    } else if (closing.contains(c)) {
       --depth;
     }
     if (depth == 0 && quote == 0) return text.substr(0, at + 1);

@@ -111,6 +111,14 @@ TEST(Mask, PatternAndNameHideAValueInEveryNotation) {
   }
 }
 
+TEST(Mask, NameHidesAWholeTuple) {
+  for (const auto& [before, after] :
+       MaskExamples{{"get(auth=('ann', 'x) y'), retries=1)", "get(auth=***, retries=1)"},
+                    {"auth=(ann, f(x), y) ok", "auth=*** ok"},
+                    {"get(options=(auth='x', a=1))", "get(options=(auth='***', a=1))"}})
+    EXPECT_EQ(Mask::of_names({Condition::equals("auth")})->json(before), after);
+}
+
 TEST(Mask, NameDoesNotCountTowardAPatternForValues) {
   const std::string line = R"({"@timestamp":"now","a":{"long_name":"short","to":"ann@x"}})";
   EXPECT_EQ(mask_of({R"(\S{12,})", R"(\S+@\S+)"}).json(line),
