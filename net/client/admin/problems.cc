@@ -85,7 +85,8 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
     {"receiver_failing", "error", "",
      "Check the receiver and its URL, then run 'logctl receivers test NAME'."},
     {"backup_overdue", "error", "",
-     "Check the backup location. If a backup is always running, raise backup.interval."},
+     "Repair any problem above, then check the backup location. If a backup is always running, "
+     "raise backup.interval."},
     {"backup_failing", "warning", "",
      "Check that every node has the same backup settings, and can write to that location."},
     {"backup_incomplete", "warning", "",

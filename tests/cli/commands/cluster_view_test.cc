@@ -291,6 +291,7 @@ TEST(Problems, FailingBackupIsListedOnceAndBecomesAnErrorWhenOverdue) {
   backup.age = std::chrono::hours(3);
   nodes[0].stat->backup = backup;
   EXPECT_EQ(culprits(nodes), "backup_overdue!; backup_failing 1 2");
+  EXPECT_TRUE(find_problems(nodes).front().remedy.starts_with("Repair any problem above"));
 }
 
 TEST(Problems, DescribeEachStageOfAnUpgrade) {
