@@ -294,6 +294,60 @@ TEST(Problems, FailingBackupIsListedOnceAndBecomesAnErrorWhenOverdue) {
   EXPECT_TRUE(find_problems(nodes).front().remedy.starts_with("Repair any problem above"));
 }
 
+TEST(Problems, IncompleteBackupOnlyWarns) {
+  auto nodes = healthy_nodes({1});
+  nodes[0].stat->backup = NodeBackupStat{.every = std::chrono::hours(1)};
+  EXPECT_EQ(culprits(nodes), "");
+  nodes[0].stat->backup->missing = "group 3";
+  EXPECT_EQ(culprits(nodes), "backup_incomplete");
+}
+
+TEST(Problems, CorruptReplicaIsListedBesideAFullDisk) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[2].stat->groups[0].corruption = "a file is missing";
+  EXPECT_EQ(culprits(nodes), "replica_corrupt! 3");
+  nodes[2].stat->disk_full = true;
+  EXPECT_EQ(culprits(nodes), "disk_full! 3; replica_corrupt! 3");
+}
+
+TEST(Problems, MajorityWithoutALeaderBlamesNoNode) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[0].stat->groups[0].role = "follower";
+  nodes[1].stat->problems = {{.code = "metadata_stale"}};
+  EXPECT_EQ(culprits(nodes), "no_leader!");
+}
+
+TEST(Problems, CertificateWarnsBeforeItExpires) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[0].stat->certificate = NodeCertificateStat{.valid = true, .error = ""};
+  nodes[1].stat->certificate = NodeCertificateStat{.valid = true, .error = "it expires tomorrow"};
+  nodes[2].stat->certificate = NodeCertificateStat{.valid = false, .error = "it has expired"};
+  EXPECT_EQ(culprits(nodes), "certificate_invalid! 3; certificate_expiring 2");
+}
+
+TEST(Problems, SlownessIsNotListedAsAConsequenceOfABrokenLink) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[1].stat->problems = {{.code = "node_slow"}};
+  EXPECT_EQ(culprits(nodes), "node_slow! 2");
+  nodes[2].stat->problems = {{.code = "link_broken", .peers = {NodeId(2)}}};
+  EXPECT_EQ(culprits(nodes), "link_broken! 2 3");
+}
+
+TEST(Problems, NodeIsNotBlamedForTheRulesThatItEvaluates) {
+  auto nodes = healthy_nodes({1});
+  nodes[0].stat->problems = {
+      {.code = "rule_failing"}, {.code = "alerts_stopped"}, {.code = "tier_unreadable"}};
+  EXPECT_EQ(culprits(nodes), "tier_unreadable! 1; alerts_stopped!; rule_failing");
+}
+
+TEST(Problems, NodeIsDrainedOnlyOnceNoGroupNeedsIt) {
+  auto nodes = healthy_nodes({1, 2, 3});
+  nodes[2].member.draining = true;
+  EXPECT_EQ(culprits(nodes), "replica_moving");
+  for (NodeView& each : nodes) each.stat->groups[0].voters.pop_back();
+  EXPECT_EQ(culprits(nodes), "node_drained 3");
+}
+
 TEST(Problems, DescribeEachStageOfAnUpgrade) {
   auto nodes = healthy_nodes({1, 2});
   nodes[0].stat->max_feature_level = FeatureLevel(2);
