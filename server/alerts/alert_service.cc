@@ -574,7 +574,7 @@ void AlertService::Impl::update_problems() {
   problems_.clear();
   if (!known.store_error.empty())
     problems_.push_back({.code = "alerts_stopped",
-                         .text = "no alert rule is evaluated",
+                         .text = "alerting has stopped",
                          .detail = known.store_error});
   add_failures("receiver", receiver_errors_,
                {.code = "receiver_failing", .text = "it cannot deliver alerts to"}, problems_);
