@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <boost/asio/buffer.hpp>
-#include <boost/asio/connect.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/write.hpp>
 #include <boost/system/error_code.hpp>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -79,6 +79,7 @@ ClientSocket::ClientSocket(asio::io_context& io, Events& events, SocketId name,
       name_(name),
       protection_(protection),
       socket_(io),
+      dial_timer_(io),
       reader_(MessageLimits{}) {}
 
 void ClientSocket::open(const std::string& address) {
@@ -103,27 +104,51 @@ void ClientSocket::open(const std::string& address) {
 }
 
 void ClientSocket::connect(const asio::ip::tcp::resolver::results_type& found) {
-  std::vector<asio::ip::tcp::endpoint> endpoints;
   for (const auto& entry : found) {
     const bool allowed =
         protection_.tls || protection_.insecure || is_this_machine(entry.endpoint().address());
-    if (allowed) endpoints.push_back(entry.endpoint());
+    if (allowed) candidates_.push_back(entry.endpoint());
   }
-  if (endpoints.empty()) {
+  if (candidates_.empty()) {
     lose({Errc::kPermissionDenied,
           address_ + " is a remote host, and no credentials are configured: run 'logctl login', or "
                      "add --insecure if you trust the network"});
     return;
   }
-  asio::async_connect(
-      socket_, endpoints,
-      [self = shared_from_this()](error_code error, const asio::ip::tcp::endpoint&) {
-        if (error) {
-          self->lose(Errc::kUnavailable, error.message());
-        } else if (!self->closed_) {
-          self->on_connected();
-        }
-      });
+  dial_next();
+}
+
+// A machine without power does not refuse the connection. If the addresses were tried one after the
+// other, every attempt would time out before it reached the second one.
+void ClientSocket::dial_next() {
+  constexpr std::chrono::milliseconds kNextAddressAfter{250};
+  const std::size_t index = attempts_.size();
+  if (index == candidates_.size()) return;
+  attempts_.emplace_back(socket_.get_executor());
+  attempts_.back().async_connect(
+      candidates_.at(index),
+      [self = shared_from_this(), index](error_code error) { self->on_dialed(index, error); });
+  dial_timer_.expires_after(kNextAddressAfter);
+  dial_timer_.async_wait([self = shared_from_this()](error_code cancelled) {
+    if (!cancelled) self->dial_next();
+  });
+}
+
+void ClientSocket::on_dialed(std::size_t index, const error_code& error) {
+  if (attempts_.empty()) return;
+  if (!error) {
+    socket_ = std::move(attempts_.at(index));
+    end_dialing();
+    return on_connected();
+  }
+  if (++failed_attempts_ == candidates_.size()) return lose(Errc::kUnavailable, error.message());
+  dial_next();
+}
+
+void ClientSocket::end_dialing() {
+  candidates_.clear();
+  attempts_.clear();
+  dial_timer_.cancel();
 }
 
 void ClientSocket::on_connected() {
@@ -312,6 +337,7 @@ void ClientSocket::close() {
   }
   closed_ = true;
   queued_.clear();
+  end_dialing();
   error_code ignored;
   socket_.close(ignored);
 }

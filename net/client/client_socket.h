@@ -4,8 +4,11 @@
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/system/error_code.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <string>
 #include <vector>
@@ -59,7 +62,8 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
                const TransportSecurity& protection);
 
   // Connects to host:port or [v6]:port. Ends with on_connected or on_lost, which are never called
-  // during open().
+  // during open(). If the host has several IP addresses, the next one is dialed after 250 ms or
+  // when one fails, as in RFC 8305, and the first connection is kept.
   void open(const std::string& address);
   // Queues a message. Never blocks. ConnectionCore limits the requests that can be in the queue.
   void send(const wire::Request& request, Payload payload);
@@ -74,6 +78,9 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
   };
 
   void connect(const boost::asio::ip::tcp::resolver::results_type& found);
+  void dial_next();
+  void on_dialed(std::size_t index, const boost::system::error_code& error);
+  void end_dialing();
   void on_connected();
   void handshake();
   void read();
@@ -93,6 +100,12 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
   const TransportSecurity protection_;
   std::string address_;
   boost::asio::ip::tcp::socket socket_;
+  // The IP addresses of the host, and a socket for each one that has been dialed. Both are empty
+  // once a connection is established or this object is closed.
+  std::vector<boost::asio::ip::tcp::endpoint> candidates_;
+  std::deque<boost::asio::ip::tcp::socket> attempts_;
+  std::size_t failed_attempts_ = 0;
+  boost::asio::steady_timer dial_timer_;
   bool closed_ = false;
   std::vector<Outgoing> queued_;
   // Being written. The buffers must not move.

@@ -1,4 +1,4 @@
-"""Tests a cluster in which looking up the name of a dead node hangs, as it can for a stopped container."""
+"""Tests host names of dead nodes: a lookup that hangs, as it can for a stopped container, and a silent address."""
 
 import pathlib
 import secrets
@@ -17,6 +17,14 @@ printf 'nameserver 127.0.0.1\\noptions timeout:30 attempts:5\\n' > resolv.conf
 echo 'hosts: files dns' > nsswitch.conf
 for file in hosts resolv.conf nsswitch.conf; do mount --bind $file /etc/$file; done
 exec "$0" -uc 'from socket import *; dns = socket(type=SOCK_DGRAM); dns.bind(("", 53)); print(); input()'
+"""
+# The kernel ignores further connection attempts once the backlog is full, like a machine without power.
+SILENT = """
+from socket import *
+listener = create_server(("127.0.0.2", 7400), backlog=0)
+queued = create_connection(("127.0.0.2", 7400))
+print()
+input()
 """
 
 
@@ -50,6 +58,17 @@ class SlowNames(NodeCase):
 
     def client(self, *words):
         return self.run_inside(self.programs / "logctl", "--endpoints", ENDPOINTS, *words)
+
+    def test_client_skips_a_silent_address_of_a_name(self):
+        (self.directory / "hosts").write_text("127.0.0.2 all\n127.0.0.11 all\n")
+        silent = self.spawn(*self.inside, sys.executable, "-uc", SILENT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        silent.stdout.readline()
+        self.spawn(*self.inside, self.programs / "logd", "--data", self.directory / "alone", "--groups", "1",
+                   "--listen", "127.0.0.11:7400")
+        append = self.programs / "logctl", "append", "app", "--create", "--endpoints"
+        self.wait_until(lambda: self.run_inside(*append, "127.0.0.11:7400").returncode == 0, "the node serves")
+        result = self.run_inside("env", "RESOLV_MULTI=on", *append, "all:7400")
+        self.assertEqual(result.returncode, 0, result.stderr)
 
     def test_nothing_waits_for_the_name_of_a_dead_node(self):
         nodes = [self.start(n) for n in (1, 2, 3)]
