@@ -75,12 +75,12 @@ std::vector<FieldView> consumed_members(const ReadRecord& record) {
   return members;
 }
 
-// Returns nothing if `part` has no value with this name or label.
+// Returns nothing if `part` has no value from the sender with this name or label.
 std::optional<bool> decision_of(const ReadRecord& part, const Node& comparison) {
   const Node named{.kind = Node::Kind::kField,
                    .name = name_in_record(comparison.name, part),
                    .condition = comparison.condition};
-  if (!value_of(named.name, part)) return std::nullopt;
+  if (named.name == kServiceNameAlias || !value_of(named.name, part)) return std::nullopt;
   return matches(named, part);
 }
 

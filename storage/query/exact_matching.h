@@ -15,6 +15,10 @@ namespace lignum::query {
 // A parser in a rule appends this to a name that the record already uses, as LogQL's parsers do.
 inline constexpr std::string_view kExtractedSuffix = "_extracted";
 
+// The field for a guessed service_name if the line has one of its own. LogQL spells it as the same
+// label. The sender has not set it, so it hides nothing.
+inline constexpr std::string_view kServiceNameAlias = "service-name";
+
 // Like matches() of matching.h, with four differences:
 //
 // - A comparison such as path=/healthz never falls back to the text "/admin?path=/healthz".

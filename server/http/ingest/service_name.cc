@@ -13,6 +13,7 @@
 #include "net/client/client.h"
 #include "net/ingest/record_builder.h"
 #include "storage/format/record_batch.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/mask.h"
@@ -24,9 +25,6 @@ namespace lignum::server::http {
 namespace {
 
 constexpr std::string_view kServiceNameLabel = "service_name";
-// For a line that has a service_name of its own. LogQL spells this name as the same label.
-constexpr std::string_view kServiceNameAlias = "service-name";
-
 constexpr std::string_view kUnknownService = "unknown_service";
 // Loki refuses longer labels. Every part of a long record repeats the copy.
 constexpr std::size_t kServiceNameBytesMax = 2048;
@@ -55,7 +53,7 @@ std::string_view guessed_field_name(const Record& record) {
   };
   const bool has_own =
       query::any_member_label(strip(line), is_member) || query::any_message_field(line, is_own);
-  return has_own ? kServiceNameAlias : kServiceNameLabel;
+  return has_own ? query::kServiceNameAlias : kServiceNameLabel;
 }
 
 }  // namespace
@@ -124,7 +122,7 @@ void ServiceGuess::remove_if_hidden(std::string_view guessed, Record& record) co
   if (!source.empty() && !is_masked(source)) return;
   // A rule may have removed the copy, or set a name of its own.
   const auto copy = std::ranges::find_if(fields, [&](const Field& field) {
-    return (field.name == kServiceNameLabel || field.name == kServiceNameAlias) &&
+    return (field.name == kServiceNameLabel || field.name == query::kServiceNameAlias) &&
            (field.value == guessed || is_masked(field.value));
   });
   if (copy == fields.end()) return;
