@@ -107,7 +107,9 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
 
 std::string_view WrittenPair::value_in(std::string_view rest) const {
   std::size_t begin = 0;
-  if (is_any_quote(rest.front()) || std::string_view("{[(").contains(rest.front())) {
+  // Other parentheses are usually prose, whose apostrophes would be taken for quotes.
+  const bool is_tuple = rest.starts_with("('") || rest.starts_with("(\"");
+  if (is_any_quote(rest.front()) || rest.front() == '{' || rest.front() == '[' || is_tuple) {
     begin = enclosed_value(rest).size();
     // Otherwise the value continues, as in {noop}secret or 'it''s'.
     if (begin == rest.size() || kAfterValue.contains(rest[begin]) || rest[begin] == '\\' ||
