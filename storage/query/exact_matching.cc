@@ -39,10 +39,6 @@ std::optional<std::string> name_with_label(std::string_view label, const ReadRec
 // server/logql/labels.h and derived_labels.h.
 std::vector<std::string> derived_values(const std::string& label, const ReadRecord& record) {
   if (label == "stream") return {std::string(record.stream)};
-  if (label == "scope_name" || label == "scope_version") {
-    const auto scope = value_of(std::string(kLabelPrefix) + "otel_" + label, record);
-    return scope ? std::vector{*scope} : std::vector<std::string>();
-  }
   const std::string level(record.level ? level_name(*record.level) : "unknown");
   if (label == "detected_level") return {level};
   const std::optional<Level> first = level_from_name(level);
@@ -76,11 +72,12 @@ std::vector<FieldView> consumed_members(const ReadRecord& record) {
 }
 
 // Returns nothing if `part` has no value from the sender with this name or label.
-std::optional<bool> decision_of(const ReadRecord& part, const Node& comparison) {
-  const Node named{.kind = Node::Kind::kField,
-                   .name = name_in_record(comparison.name, part),
-                   .condition = comparison.condition};
-  if (named.name == kServiceNameAlias || !value_of(named.name, part)) return std::nullopt;
+std::optional<bool> decision_of(const ReadRecord& part, const std::string& name,
+                                const Condition& condition) {
+  const Node named{
+      .kind = Node::Kind::kField, .name = name_in_record(name, part), .condition = condition};
+  const bool is_guess = named.name == kServiceNameAlias && name != kServiceNameAlias;
+  if (is_guess || !value_of(named.name, part)) return std::nullopt;
   return matches(named, part);
 }
 
@@ -89,10 +86,13 @@ bool field_matches(const std::string& name, const Condition& condition, const Re
   if (name == "msg" || name == "message" || name == kLineName) return matches(comparison, record);
   ReadRecord stored = record;
   stored.value = {};
-  if (const auto holds = decision_of(stored, comparison)) return *holds;
+  if (const auto holds = decision_of(stored, name, condition)) return *holds;
+  if (name == "scope_name" || name == "scope_version") {
+    if (const auto holds = decision_of(stored, "otel_" + name, condition)) return *holds;
+  }
   const std::vector<FieldView> members = consumed_members(record);
   stored.fields = members;
-  if (const auto holds = decision_of(stored, comparison)) return *holds;
+  if (const auto holds = decision_of(stored, name, condition)) return *holds;
   if (matches(comparison, without_appended_object(record))) return true;
   for (const std::string& derived : derived_values(name, record)) {
     if (condition.holds(derived)) return true;

@@ -150,6 +150,10 @@ class Properties(InputCase):
                    {"service.name": "gateway", "message": self.json({"service_name": "probe", "a": self.word()})},
                    {"service.name": "probe", "message": self.word("secret")}]
         self.expect_objects(objects, '{service_name="probe"}')
+        for field, name in ("service-name", "service-name"), ("otel_scope_name", "scope_name"):
+            objects = [{field: "gateway", "message": self.json({name: "probe", "a": self.word()})},
+                       {field: "probe", "message": self.word("secret")}]
+            self.expect_objects(objects, f"{name}=probe")
 
     def test_filter_finds_the_members_that_became_the_level_and_the_message(self):
         for name, query in (("severity", "severity!=ERROR"), ("levelname", "levelname=DEBUG"),
