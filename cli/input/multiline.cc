@@ -225,8 +225,9 @@ LineRelation StackTrace::judge_unknown(std::string_view line) {
   // A layout that begins with %5p pads the shorter levels, which is no indentation.
   const bool is_indented =
       begins_with_any(line, {" ", "\t"}) && !begins_with_any(line, {" INFO ", " WARN "});
-  // An error of Koa can have any name, so only its frames tell it from an indented property.
-  static const re2::RE2 kIndentedName(R"(^  \w+( \[\w+\])?: )", re2::RE2::Latin1);
+  // Only its frames tell an error of Koa from an indented property. The name is that of a class,
+  // or "error" for node-postgres.
+  static const re2::RE2 kIndentedName(R"(^  ([A-Z]\w*|error)( \[\w+\])?: )", re2::RE2::Latin1);
   if (is_indented && state_ == kMessage && !indented_ && has_match(line, kIndentedName))
     return kFollows;
   // A bracket ends an indented block, such as the properties of an error of Node.js.

@@ -204,7 +204,9 @@ TEST(Join, KeepsErrorOfKoaApartFromDebugLineWhateverItsName) {
   }
   const std::string logged = "DEBUG a {\n  err: Error: no\n      at f (/app/shop.js:2:28)\n}";
   const std::string settings = "DEBUG settings:\n  port: 80\n  host: a";
-  EXPECT_THAT(records(logged + "\n" + settings), ElementsAre(logged, settings));
+  const std::string caused = "WARN failed\n  cause: Error: no\n      at f (/app/shop.js:2:28)";
+  EXPECT_THAT(records(logged + "\n" + settings + "\n" + caused),
+              ElementsAre(logged, settings, caused));
 }
 
 TEST(Join, KeepsJavaCrashWholeIfItsTextBeginsALineWithALevel) {
