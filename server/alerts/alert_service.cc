@@ -573,9 +573,8 @@ void AlertService::Impl::update_problems() {
     failing.insert(known.delivery_errors.begin(), known.delivery_errors.end());
   problems_.clear();
   if (!known.store_error.empty())
-    problems_.push_back({.code = "alerts_stopped",
-                         .text = "alerting has stopped",
-                         .detail = known.store_error});
+    problems_.push_back(
+        {.code = "alerts_stopped", .text = "alerting has stopped", .detail = known.store_error});
   add_failures("receiver", receiver_errors_,
                {.code = "receiver_failing", .text = "it cannot deliver alerts to"}, problems_);
   add_failures("rule", failing, {.code = "rule_failing", .text = "cannot evaluate or deliver"},
