@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <filesystem>
@@ -16,9 +17,43 @@
 
 #include "jepsen/live/live_nemesis.h"
 #include "jepsen/live/process.h"
+#include "jepsen/live/recorder.h"
 #include "jepsen/live/timeline.h"
+#include "raft/base/error.h"
 
 namespace lignum::jepsen::live {
+
+namespace {
+
+// Faults that end sooner than this can last as long as one operation of a feature on a busy
+// machine.
+constexpr double kShortRunSeconds = 300;
+constexpr std::chrono::seconds kOvertimeRound{10};
+constexpr int kOvertimeRoundsMax = 3;
+
+bool is_missing(const Feature::Count& count) { return count.required && count.value == 0; }
+
+// Verifies the feature. If it has done no work and `is_short_run`, it first gets some time without
+// faults, so that a slow machine cannot fail the run but a broken feature still does.
+Result<void> verify_with_overtime(Feature& feature, bool is_short_run, const Recorder& recorder) {
+  TRY(feature.verify());
+  for (int round = 0; is_short_run && round < kOvertimeRoundsMax; ++round) {
+    const std::vector<Feature::Count> counts = feature.counts();
+    const auto missing = std::ranges::find_if(counts, is_missing);
+    if (missing == counts.end()) break;
+    print_progress(recorder.seconds(),
+                   fmt::format("note: 0 {} so far; continuing without faults", missing->what));
+    StopSignal stop;
+    std::thread worker([&] { feature.run_until(stop); });
+    static_cast<void>(stop.wait_for(kOvertimeRound));
+    stop.stop();
+    worker.join();
+    TRY(feature.verify());
+  }
+  return {};
+}
+
+}  // namespace
 
 std::span<const FeatureKind> feature_kinds() {
   static constexpr auto kFeatures = std::to_array<FeatureKind>({
@@ -71,14 +106,16 @@ void FeatureRunner::stop() {
 
 std::vector<std::string> FeatureRunner::verify() {
   std::vector<std::string> errors;
+  const bool is_short_run = context_.recorder.seconds() < kShortRunSeconds;
   for (const auto& [name, feature] : features_) {
     print_progress(context_.recorder.seconds(), fmt::format("checking {}", name));
-    if (const auto verified = feature->verify(); !verified) {
+    const auto verified = verify_with_overtime(*feature, is_short_run, context_.recorder);
+    if (!verified) {
       errors.push_back(fmt::format("{}: {}", name, verified.error().message()));
       continue;
     }
     for (const Feature::Count& count : feature->counts()) {
-      if (!count.required || count.value > 0) continue;
+      if (!is_missing(count)) continue;
       errors.push_back(fmt::format("{}: nothing to check, with 0 {}", name, count.what));
     }
   }

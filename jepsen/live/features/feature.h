@@ -50,7 +50,7 @@ class Feature {
   };
 
   virtual ~Feature() = default;
-  // Works during the faults.
+  // Works during the faults. Called again after verify() if a required count is still 0.
   virtual void run_until(StopSignal& stop) = 0;
   // Runs after the faults, when all clients have stopped. Fails if the feature has not recovered.
   [[nodiscard]] virtual Result<void> verify() = 0;
