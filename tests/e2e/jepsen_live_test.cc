@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <filesystem>
+#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -43,6 +44,22 @@ int count_processes(const std::string& variable) {
   return count;
 }
 
+// Returns the verdict of a run and the findings that precede it. A failure must begin with these,
+// because the summary of CI keeps only the start of its message.
+std::string conclusion(const std::string& output) {
+  std::istringstream lines(output);
+  std::string findings;
+  std::string verdict;
+  for (std::string line; std::getline(lines, line);) {
+    if (line.starts_with("seed ")) {
+      verdict = line.substr(0, line.find(';'));
+    } else if (!line.starts_with(' ')) {
+      findings += line + ' ';
+    }
+  }
+  return verdict + ": " + findings + '\n';
+}
+
 class Live : public testing::Test {
  protected:
   void SetUp() override {
@@ -57,7 +74,8 @@ TEST_F(Live, ClusterSurvivesEachKindOfFault) {
   run.exchange({}, kRunPatience);
   const auto ending = run.wait();
   ASSERT_TRUE(ending) << run.output();
-  EXPECT_EQ(ending->exit_code, 0) << run.output() << read_file(directory.path() / "errors");
+  if (ending->exit_code != 0)
+    FAIL() << conclusion(run.output()) << run.output() << read_file(directory.path() / "errors");
   EXPECT_TRUE(std::filesystem::exists(directory.path() / "report.html"));
 }
 
@@ -70,7 +88,8 @@ TEST_F(Live, FeaturesWorkDuringFaults) {
   run.exchange({}, kRunPatience);
   const auto ending = run.wait();
   ASSERT_TRUE(ending) << run.output();
-  EXPECT_EQ(ending->exit_code, 0) << run.output() << read_file(directory.path() / "errors");
+  if (ending->exit_code != 0)
+    FAIL() << conclusion(run.output()) << run.output() << read_file(directory.path() / "errors");
   for (const std::string feature :
        {"users", "compaction", "erasure", "disk-limit", "tier", "backups", "alerts"}) {
     EXPECT_THAT(run.output(), HasSubstr("\n" + feature + ": "));
@@ -87,7 +106,7 @@ TEST_F(Live, ClientsSucceedWhileALinkIsBroken) {
   const std::string errors = read_file(directory.path() / "errors");
   if (errors.contains("--steady needs")) GTEST_SKIP() << "needs namespaces";
   if (run.output().contains("this machine stalled")) GTEST_SKIP() << run.output();
-  EXPECT_EQ(ending->exit_code, 0) << run.output() << errors;
+  if (ending->exit_code != 0) FAIL() << conclusion(run.output()) << run.output() << errors;
   EXPECT_THAT(run.output(), HasSubstr("\nlink: longest pause "));
 }
 
