@@ -82,9 +82,10 @@ class AlertsFeature final : public Feature {
                         "reports that it fails:\n{}",
                         *lead / kSecond, describe()));
       }
+      clock_offset_ += *lead + kLeadMax;
       for (std::uint32_t node = 1; node <= context_.live_cluster.size(); ++node) {
         context_.live_cluster.page(node).clock_offset_ns =
-            std::chrono::nanoseconds(*lead + kLeadMax).count();
+            std::chrono::nanoseconds(clock_offset_).count();
       }
       static_cast<void>(eventually(cluster::kPatience, trigger_again));
     }
@@ -112,7 +113,7 @@ class AlertsFeature final : public Feature {
   // Failed deliveries are repeated at intervals of up to a minute.
   static constexpr std::chrono::seconds kDeliveryTimeout{90};
 
-  // Returns how far the record's append time is ahead of the true time.
+  // Returns how far the record's append time is ahead of the nodes' clocks without faults.
   Result<Duration> trigger() {
     const std::string number = std::to_string(++triggers_);
     const auto ack =
@@ -122,7 +123,9 @@ class AlertsFeature final : public Feature {
     if (ack || ack.error().outcome_unknown()) appended_.insert(number);
     TRY(ack);
     return std::chrono::duration_cast<Duration>(
-        ack->append_time.time_since_epoch() - std::chrono::system_clock::now().time_since_epoch());
+               ack->append_time.time_since_epoch() -
+               std::chrono::system_clock::now().time_since_epoch()) -
+           clock_offset_;
   }
 
   void receive() {
@@ -159,6 +162,8 @@ class AlertsFeature final : public Feature {
   WebhookReceiver receiver_;
   const AuditedStream stream_;
   const std::unique_ptr<Client> client_;
+  // How far verify() has set the clocks of all nodes forward.
+  Duration clock_offset_{};
   std::uint64_t triggers_ = 0;
   // The triggers that may be in the stream, and those that notifications have named.
   std::set<std::string> appended_;

@@ -53,6 +53,7 @@ class Feature {
   // Works during the faults. Called again after verify() if a required count is still 0.
   virtual void run_until(StopSignal& stop) = 0;
   // Runs after the faults, when all clients have stopped. Fails if the feature has not recovered.
+  // Repeated after each further call of run_until().
   [[nodiscard]] virtual Result<void> verify() = 0;
   // The work that was done during the faults.
   [[nodiscard]] virtual std::vector<Count> counts() const = 0;
