@@ -190,8 +190,11 @@ class SecretScanner {
     NamedValue named = current(content);
     if (content.size() == sample.size() && !is_nested) {
       const bool is_in_object = !open_.empty() && open_.back().is_object;
-      named.kind =
-          pair.is_prose && !is_in_object ? NamedValue::Kind::kProse : NamedValue::Kind::kToken;
+      if (pair.is_prose && !is_in_object) {
+        named.kind = NamedValue::Kind::kProse;
+      } else if (!sample.starts_with('(') || !sample.ends_with(')')) {
+        named.kind = NamedValue::Kind::kToken;
+      }
     }
     const std::size_t first = scan_.found.size();
     if (!content.empty()) scan_.selector.select_by_name(named, scan_.found);

@@ -71,6 +71,17 @@ char delimiter_after(char before) {
   return before == '&' || before == ',' || before == ';' ? before : ' ';
 }
 
+// True if `text` begins like a Python tuple, whose first item is a literal. Other parentheses are
+// usually prose, whose apostrophes would be taken for quotes.
+bool begins_tuple(std::string_view text) {
+  if (!text.starts_with('(')) return false;
+  const std::string_view item = strip_left(text, "( ");
+  if (item.empty()) return false;
+  const std::string_view string = item.substr(item.front() == 'b' || item.front() == 'u' ? 1 : 0);
+  return string.starts_with('\'') || string.starts_with('"') || item.starts_with("None,") ||
+         strip_left(item, "0123456789").starts_with(',');
+}
+
 }  // namespace
 
 std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator) {
@@ -107,9 +118,8 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
 
 std::string_view WrittenPair::value_in(std::string_view rest) const {
   std::size_t begin = 0;
-  // Other parentheses are usually prose, whose apostrophes would be taken for quotes.
-  const bool is_tuple = rest.starts_with("('") || rest.starts_with("(\"");
-  if (is_any_quote(rest.front()) || rest.front() == '{' || rest.front() == '[' || is_tuple) {
+  if (is_any_quote(rest.front()) || rest.front() == '{' || rest.front() == '[' ||
+      begins_tuple(rest)) {
     begin = enclosed_value(rest).size();
     // Otherwise the value continues, as in {noop}secret or 'it''s'.
     if (begin == rest.size() || kAfterValue.contains(rest[begin]) || rest[begin] == '\\' ||

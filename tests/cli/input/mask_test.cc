@@ -115,10 +115,14 @@ TEST(Mask, NameHidesAWholeTuple) {
   for (const auto& [before, after] :
        MaskExamples{{"get(auth=('ann', 'x) y'), retries=1)", "get(auth=***, retries=1)"},
                     {"auth=('ann', f(x), y) ok", "auth=*** ok"},
+                    {"auth=(b'ann', b'x') ok", "auth=*** ok"},
+                    {"auth=(None, 'x') ok", "auth=*** ok"},
+                    {"auth=( (7, 'x'), 'y') ok", "auth=*** ok"},
                     {"auth=(ab);x ok", "auth=*** ok"},
                     {"auth=(can't user=ann", "auth=*** user=ann"},
                     {"get(options=(auth='x', a=1))", "get(options=(auth='***', a=1))"}})
     EXPECT_EQ(Mask::of_names({Condition::equals("auth")})->json(before), after);
+  EXPECT_EQ(mask_of({R"(auth=(\S+))"}).json("auth=('ann', 'x') ok"), "auth=*** ok");
 }
 
 TEST(Mask, NameDoesNotCountTowardAPatternForValues) {
