@@ -12,6 +12,7 @@ class Node:
     """A logd with a new data directory, on free ports."""
 
     http_host = "127.0.0.1"
+    start_seconds = 20
 
     def __init__(self, programs, directory, flags=(), wrapper=()):
         self.wrapper = wrapper
@@ -31,7 +32,7 @@ class Node:
                 [*self.wrapper, self.programs / "logd", "--data", self.directory / "data",
                  "--listen", listen, "--http", f"{self.http_host}:{port}", *self.flags],
                 stdout=output, stderr=subprocess.STDOUT)
-        deadline = time.monotonic() + 20
+        deadline = time.monotonic() + self.start_seconds
         while not (ready := re.search(r"HTTP on [\d.]+:(\d+)", log.read_text())):
             if self.process.poll() is not None or time.monotonic() > deadline:
                 self.process.kill()
