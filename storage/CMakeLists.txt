@@ -99,6 +99,10 @@ lignum_library(lignum_log
     log/footer_set.cc
     log/segment.cc
     log/segment_builder.cc
+    log/segment_list.cc
+    log/segment_totals.cc
+    log/shard_parts.cc
+    log/shard_summaries.cc
     log/space_ledger.cc
     log/segment_preallocator.cc
     log/segment_remover.cc

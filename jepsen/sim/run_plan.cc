@@ -333,6 +333,7 @@ void draw_transfer_pace(std::uint64_t seed, NodePlan& node) {
 }
 
 void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
+  segments.audit_totals = true;
   Random idle(seed, "idle work");
   if (idle.chance(3, 4)) segments.search_keys = columns::key_extractor();
   segments.in_memory_index_bytes = pick(idle, std::array<std::size_t, 3>{1, 4096, 32'768});

@@ -218,6 +218,19 @@ bool is_untried(const Segment& segment, const SegmentedLogOptions& options) {
          !extras.compressed_bytes;
 }
 
+bool wants_search_index(const Segment& segment, const SegmentedLogOptions& options) {
+  return options.search_keys.extract && segment.record().sealed &&
+         !segment.extras().compressed_bytes && !segment.shards().empty() &&
+         !segment.has_search_index();
+}
+
+bool wants_compression(const Segment& segment, const SegmentedLogOptions& options) {
+  if (is_untried(segment, options)) return true;
+  const Segment::Extras& extras = segment.extras();
+  const bool outdated = options.search_keys.extract && !segment.has_search_index();
+  return options.compress && extras.compressed_bytes && outdated && !extras.incompressible;
+}
+
 // The manifest lists it as sealed, and no truncation can reach it.
 bool is_settled(const Segment& segment, Index applied) {
   return segment.record().sealed && segment.record().after.id.index <= applied &&
@@ -232,22 +245,13 @@ bool is_backlog(const Segment& segment, const SegmentedLogOptions& options) {
   return is_untried(segment, options) && segment.extras().search_index_bytes == 0;
 }
 
-bool IdleJobs::wants_search_index(const Segment& segment) const {
-  return files_.options.search_keys.extract && segment.record().sealed &&
-         !segment.extras().compressed_bytes && !segment.shards().empty() &&
-         !segment.has_search_index();
-}
-
-bool IdleJobs::wants_compression(const Segment& segment) const {
-  if (is_untried(segment, files_.options)) return true;
-  const Segment::Extras& extras = segment.extras();
-  const bool outdated = files_.options.search_keys.extract && !segment.has_search_index();
-  return files_.options.compress && extras.compressed_bytes && outdated && !extras.incompressible;
+bool awaits_conversion(const Segment& segment, const SegmentedLogOptions& options) {
+  return wants_compression(segment, options) || wants_search_index(segment, options);
 }
 
 std::uint64_t IdleJobs::compressible_bytes(Index applied) const {
   std::uint64_t bytes = 0;
-  for (const SegmentPtr& segment : contents_.segments) {
+  for (const Segment* const segment : cleaner_.totals().unconverted()) {
     // Appends must not wait for a job that fails. On a full disk they get an error instead.
     const JobFailures& failures = segment->extras().conversion;
     if (failures.shortages > 0 || failures.delay > Duration::zero()) continue;
@@ -264,7 +268,7 @@ std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied, MonotonicTime now) {
   // fill.
   const bool purge_yields = rewriting_ && !files_.options.ledger->admits_records() &&
                             now < rewrites_.until + kPacedPurgeInterval &&
-                            cleaner_.usage().wasteful_segments == 0;
+                            cleaner_.totals().sums().wasteful_segments == 0;
   for (const bool rewrite : {!rewriting_, rewriting_}) {
     if (now < (rewrite ? rewrites_ : conversions_).until || (rewrite && purge_yields)) continue;
     auto job = rewrite ? cleaner_.take_rewrite(now) : take_conversion(applied, now);
@@ -283,17 +287,18 @@ std::unique_ptr<IdleJob> IdleJobs::take_conversion(Index applied, MonotonicTime 
                       !is_backlog(segment, files_.options));
   };
   const Segment* best = nullptr;
-  for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
-    if (!wants_compression(*segment) && !wants_search_index(*segment)) continue;
+  for (const Segment* const segment : std::views::reverse(cleaner_.totals().unconverted())) {
     if (now < segment->extras().conversion.retry_at || !is_settled(*segment, applied)) continue;
-    if (best == nullptr || rank(*segment) < rank(*best)) best = segment.get();
+    if (best == nullptr || rank(*segment) < rank(*best)) best = segment;
+    // No older segment can precede one with the lowest rank.
+    if (rank(*best) == decltype(rank(*best))()) break;
   }
   if (best == nullptr) {
     if (now < contents_.active()->extras().conversion.retry_at) return nullptr;
     return take_in_memory_index_job(applied, now);
   }
   compresses_backlog_ = is_backlog(*best, files_.options);
-  if (wants_compression(*best)) return std::make_unique<CompressJob>(files_, *best);
+  if (wants_compression(*best, files_.options)) return std::make_unique<CompressJob>(files_, *best);
   return std::make_unique<SearchIndexJob>(files_, *best);
 }
 
@@ -330,15 +335,15 @@ std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied, Monot
 
 Segment* IdleJobs::complete_conversion(IdleJob& job, bool ok) {
   auto& finished_job = dynamic_cast<SegmentJob&>(job);
-  const auto found =
-      std::ranges::find(contents_.segments, finished_job.segment()->id(), &Segment::id);
-  if (found == contents_.segments.end()) {
+  const SegmentPtr found = contents_.segments.find(finished_job.segment()->record());
+  if (found == nullptr) {
     // The job may have recreated a file that was removed.
     files_.discard(finished_job.segment()->id());
     return nullptr;
   }
-  if (ok) finished_job.complete(**found);
-  return found->get();
+  if (ok) finished_job.complete(*found);
+  if (found->record().sealed) cleaner_.totals().on_converted(*found);
+  return found.get();
 }
 
 Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome, MonotonicTime now) {
@@ -352,9 +357,9 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome, 
   Pause& pause = rewriting_ ? rewrites_ : conversions_;
   if (ok) {
     failures = {};
-    pause = {.until = now};
+    if (std::exchange(pause, {.until = now}).failures == 0) return {};
     // The shortage may be over. A segment must not stay behind all others because of it.
-    for (const SegmentPtr& each : contents_.segments) {
+    for (const SegmentPtr& each : contents_.segments.all()) {
       (rewriting_ ? each->extras().rewrite : each->extras().conversion).shortages = 0;
     }
     return {};
@@ -363,14 +368,6 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome, 
   pause = {.until = now + kPauseAfterFailure, .failures = pause.failures + 1};
   return is_shortage(outcome.error()) && pause.failures < kLastingShortage ? Result<void>()
                                                                            : outcome;
-}
-
-void IdleJobs::add_to(Log::Usage& usage) const {
-  for (const SegmentPtr& segment : contents_.segments) {
-    usage.disk_bytes += segment->disk_bytes();
-    usage.search_index_bytes += segment->extras().search_index_bytes;
-    if (wants_search_index(*segment) || wants_compression(*segment)) ++usage.waiting_segments;
-  }
 }
 
 }  // namespace lignum::storage

@@ -35,6 +35,8 @@ namespace lignum::storage {
 // True if the segment is sealed and plain, should be compressed, and has not been found
 // incompressible. Its size then says nothing about the space that its records need.
 [[nodiscard]] bool is_backlog(const Segment& segment, const SegmentedLogOptions& options);
+// True if the segment is sealed, and needs compression or a search index.
+[[nodiscard]] bool awaits_conversion(const Segment& segment, const SegmentedLogOptions& options);
 
 // Schedules the idle jobs of a log and applies their results.
 //
@@ -54,12 +56,8 @@ class IdleJobs {
   [[nodiscard]] bool compresses_backlog() const { return compresses_backlog_; }
   // Enables the in-memory search indexes for the next ten minutes.
   void on_search() { searched_ = true; }
-  // Fills in the search index and compression fields of `usage`.
-  void add_to(Log::Usage& usage) const;
 
  private:
-  [[nodiscard]] bool wants_search_index(const Segment& segment) const;
-  [[nodiscard]] bool wants_compression(const Segment& segment) const;
   [[nodiscard]] std::unique_ptr<IdleJob> take_conversion(Index applied, MonotonicTime now);
   [[nodiscard]] std::unique_ptr<IdleJob> take_in_memory_index_job(Index applied, MonotonicTime now);
   // Returns the job's segment, or null if that has left the log.

@@ -17,6 +17,9 @@
 // segment) takes a FooterSet, and its result is valid only if that set stays complete.
 // docs/log_format.md describes the format, and segmented_log.h the files.
 //
+// A log can have 75,000 segments, so a method that is called for each tick, append or request
+// should not visit all of them. docs/design/0059-many-segments.md lists those that still do.
+//
 // Durability: append() and truncate_after() only stage changes, that is, buffer them in memory.
 // take_flush() returns everything staged as one job, which is run once on another thread.
 // complete_flush() is then called on the reactor thread and advances durable(). Changes staged
@@ -104,12 +107,11 @@ struct ShardReadOptions {
   std::uint32_t level_mask = kLevelMaskAll;
 };
 
-// The part of a shard that one sealed segment has.
-struct ShardSegment {
-  // The offset after its last batch, and the append time of that batch.
+// Where a sealed segment ends in a shard: the offset after its last batch of the shard, and the
+// append time of that batch.
+struct SegmentEnd {
   Offset end;
   WallTime last_append{};
-  std::uint64_t bytes = 0;
 };
 
 // The size of some batches of a shard.
@@ -257,6 +259,7 @@ struct SpaceAccounts {
     temporary += other.temporary;
     return *this;
   }
+  friend bool operator==(const SpaceAccounts&, const SpaceAccounts&) = default;
 };
 
 // An estimate of the disk space that a log can give back while it is above the limit.
@@ -374,8 +377,20 @@ class Log {
   // earlier ones of `shards` come first.
   [[nodiscard]] virtual SearchPlan search_shards(std::span<const SearchedShard> shards,
                                                  const SearchOptions& options) = 0;
-  // Returns the parts of the shard in sealed segments, oldest first. Reads no file.
-  [[nodiscard]] virtual std::vector<ShardSegment> segments_of(ShardKey shard) const = 0;
+  // Returns the median of the offsets in `range` at which sealed segments end in the shard, if
+  // there is one. Reads no file.
+  [[nodiscard]] virtual std::optional<Offset> middle_segment_end(ShardKey /*shard*/,
+                                                                 OffsetRange /*range*/) const {
+    return std::nullopt;
+  }
+  // Returns at most `count_max` ends of sealed segments strictly inside `range`, ascending, with
+  // at least `bytes_min` of the shard before each. Reads no file.
+  [[nodiscard]] virtual std::vector<SegmentEnd> split_shard(ShardKey /*shard*/,
+                                                            OffsetRange /*range*/,
+                                                            std::uint64_t /*bytes_min*/,
+                                                            std::uint64_t /*count_max*/) const {
+    return {};
+  }
   // Returns the first offset of the first entry of the shard whose append time is at or after
   // `time`, or nullopt if there is no such entry.
   [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, WallTime time,
@@ -408,6 +423,7 @@ class Log {
   // Returns a short job that deletes the sealed segments without live data, or that installs a
   // finished rewrite. Returns null if there is nothing to do. The job may run on any thread. The
   // segments that are less than half live or must be purged are noted for take_idle() to rewrite.
+  // One job may leave work for the next, so the caller must repeat the call after a success.
   //
   // `durable_snapshot_file` is the index of a snapshot file, a copy of the state machine on disk.
   // Only segments at or below that index are cleaned. Data is dead only if the state in that
@@ -436,7 +452,7 @@ class Log {
   // False while record batches must wait for compression, because the node is above its limit or
   // the disk is nearly full. `pending_bytes` were admitted, but are not appended yet.
   [[nodiscard]] virtual bool admits_records(std::size_t /*pending_bytes*/) const { return true; }
-  // Takes about as long as usage().
+  // Visits every shard of every segment.
   [[nodiscard]] virtual SpaceForecast forecast(const EvictableUntil& /*evictable_until*/) const {
     return {};
   }
@@ -567,7 +583,6 @@ class Log {
     return shard_bytes_below(shard, offset, none).bytes;
   }
   // Returns what read_shard() would read if those entries are in memory, and otherwise nullopt.
-  // Unlike the planning of a read from disk, it does not visit every segment.
   [[nodiscard]] virtual std::optional<std::vector<Entry>> read_cached(
       ShardKey shard, const ShardReadOptions& options) = 0;
   // True if a batch of the shard begins below the end of an earlier one, because the shard was

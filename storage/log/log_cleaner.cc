@@ -27,7 +27,6 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/log_contents.h"
 #include "storage/log/manifest.h"
@@ -35,13 +34,17 @@
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"
 #include "storage/log/segment_preallocator.h"
+#include "storage/log/segment_tally.h"
+#include "storage/log/segment_totals.h"
+#include "storage/log/shard_parts.h"
+#include "storage/log/shard_summaries.h"
 #include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
 // A copy that is to replace a segment.
 struct SegmentCopy {
-  SegmentId original;
+  SegmentRecord original;
   SegmentId id;
   // The offsets that were erased when the rewrite began. Later erasures need another one.
   std::map<ShardKey, OffsetSet> erased;
@@ -56,21 +59,9 @@ namespace {
 // Every batch ends at or below this offset, so a dropped shard is cleaned like a fully trimmed one.
 constexpr Offset kDroppedShardStart{std::numeric_limits<std::uint64_t>::max()};
 
-using ErasedOffsets = std::map<ShardKey, OffsetSet>;
-using ErasedCounts = std::map<ShardKey, std::uint64_t>;
-
-// Returns how many of the segment's offsets are erased, for each shard that has some.
-ErasedCounts count_erased(const Segment& segment, const ErasedOffsets& erased) {
-  ErasedCounts counts;
-  if (erased.empty()) return counts;
-  for (const auto& [shard, summary] : segment.shards()) {
-    const auto found = erased.find(shard);
-    if (found == erased.end()) continue;
-    const std::uint64_t count = found->second.count_in({.from = summary.first, .to = summary.end});
-    if (count > 0) counts.emplace(shard, count);
-  }
-  return counts;
-}
+// One cleaning job deletes at most this many segments, because taking each out of the index by
+// shard costs time on the reactor.
+constexpr std::size_t kDeletedSegmentsMax = 512;
 
 // Returns the batches that have an erased offset.
 std::vector<Location> erased_batches(const SegmentIndex& index, const ErasedOffsets& erased) {
@@ -135,7 +126,7 @@ class RewriteJob final : public IdleJob {
         was_compressed_(source.extras().compressed_bytes.has_value()),
         plan_(std::move(plan)),
         result_(std::make_shared<SegmentCopy>(SegmentCopy{
-            .original = source.id(), .id = plan_.copy, .erased = std::move(plan_.erased)})) {}
+            .original = source.record(), .id = plan_.copy, .erased = std::move(plan_.erased)})) {}
 
   Result<void> run() override {
     Result<void> outcome = check_cancelled();
@@ -244,26 +235,6 @@ class RewriteJob final : public IdleJob {
   std::shared_ptr<SegmentCopy> result_;
 };
 
-constexpr std::uint64_t kSparsePercent = 50;
-// Otherwise the records of protected streams would pin the evicted ones next to them.
-constexpr std::uint64_t kSparsePercentAboveLimit = 90;
-
-// True if a copy of the segment's `live` bytes would be less than `percent` of its size.
-bool is_sparse(const Segment& segment, std::uint64_t live, std::uint64_t percent) {
-  return live < segment.record().frames_end * percent / 100 && live < segment.entry_bytes();
-}
-
-// Returns the share of the segment's disk usage that `bytes` of its entries take.
-std::uint64_t disk_share(const Segment& segment, std::uint64_t bytes) {
-  return segment.disk_bytes() * bytes / std::max<std::uint64_t>(segment.record().frames_end, 1);
-}
-
-// Estimates the segment's disk usage after a cleaning above the disk limit.
-std::uint64_t disk_bytes_after_cleaning(const Segment& segment, std::uint64_t live) {
-  const bool cleaned = live == 0 || is_sparse(segment, live, kSparsePercentAboveLimit);
-  return cleaned ? disk_share(segment, live) : segment.disk_bytes();
-}
-
 // A restart may have to replay every entry after the snapshot file, so those must stay even if
 // their records are deleted (invariant D2). A segment whose footer is still being flushed must wait
 // too: the manifest does not list it as sealed yet, even if all its entries are durable.
@@ -304,16 +275,21 @@ class CleanJob final : public FlushJob {
 
  private:
   void change(Manifest& manifest) const {
-    for (const SegmentPtr& target : targets) {
-      const auto listed = std::ranges::find(manifest.segments, target->id(), &SegmentRecord::id);
+    if (replacement != nullptr) {
+      const auto listed =
+          std::ranges::find(manifest.segments, targets.front()->id(), &SegmentRecord::id);
       CHECK(listed != manifest.segments.end());
-      if (replacement == nullptr) {
-        manifest.segments.erase(listed);
-      } else {
-        *listed = replacement->record();
-        manifest.next_segment = std::max(manifest.next_segment, SegmentId(listed->id.value() + 1));
-      }
+      *listed = replacement->record();
+      manifest.next_segment = std::max(manifest.next_segment, SegmentId(listed->id.value() + 1));
+      return;
     }
+    // One pass suffices, which matters because a roll waits for this edit.
+    std::set<SegmentId> dead;
+    for (const SegmentPtr& target : targets) dead.insert(target->id());
+    const std::size_t removed =
+        std::erase_if(manifest.segments,
+                      [&dead](const SegmentRecord& record) { return dead.contains(record.id); });
+    CHECK(removed == targets.size());
   }
 
   Directory& directory_;
@@ -350,42 +326,41 @@ void LogCleaner::set_erased(ShardKey shard, const OffsetSet& erased) {
   OffsetSet& erased_offsets = erased_[shard];
   if (erased_offsets == erased) return;
   erased_offsets = erased;
-  note_truncated_segments();
+  totals_.purge_truncated();
 }
 
 void LogCleaner::purge_dead() {
   purge_starts_ = starts_;
   if (!start_updates_.empty()) purge_starts_at_ = start_updates_.back().at;
-  note_truncated_segments();
+  totals_.purge_truncated();
   forget_purged();
 }
 
-void LogCleaner::note_truncated_segments() {
-  for (const SegmentPtr& segment : contents_.segments) {
-    if (segment->record().cut) truncated_.insert(segment->id());
+SegmentTotals& LogCleaner::totals() const {
+  totals_.update({.starts = starts_,
+                  .cleanable_starts = cleanable_starts(),
+                  .purge_starts = purge_starts_,
+                  .temporary_from = temporary_,
+                  .erased = erased_,
+                  .sparse_percent = sparse_percent()});
+  return totals_;
+}
+
+const SegmentTotals& LogCleaner::audited_totals() const {
+  const SegmentTotals& current = totals();
+  if (files_.options.audit_totals) {
+    contents_.segments.audit();
+    current.audit();
   }
-}
-
-bool LogCleaner::has_unchecked_erasures(const Segment& segment) const {
-  const ErasedCounts counts = count_erased(segment, erased_);
-  const auto checked = checked_.find(segment.id());
-  return checked == checked_.end() ? !counts.empty()
-                                   : !std::ranges::includes(checked->second, counts);
-}
-
-bool LogCleaner::has_dead_to_purge(const Segment& segment) const {
-  if (purge_starts_.empty()) return false;
-  return std::ranges::any_of(segment.shards(), [&](const auto& each) {
-    const auto start = purge_starts_.find(each.first);
-    return start != purge_starts_.end() && segment.bytes_below(each.first, start->second).least > 0;
-  });
+  return current;
 }
 
 bool LogCleaner::needs_copy(const Segment& segment, Index durable_snapshot_file) const {
   // A copy would keep the records of an update that the pin holds back, and be due again at once.
   const bool held = !start_updates_.empty() && start_updates_.front().at <= purge_starts_at_;
-  return truncated_.contains(segment.id()) ||
-         (purge_starts_at_ <= durable_snapshot_file && !held && has_dead_to_purge(segment));
+  return totals_.has_truncated_frames(segment) ||
+         (purge_starts_at_ <= durable_snapshot_file && !held &&
+          segment.tally().measures.dead_to_purge > 0);
 }
 
 bool LogCleaner::active_needs_purge() const {
@@ -407,14 +382,12 @@ Log::PurgeBacklog LogCleaner::purge_backlog() const {
   Log::PurgeBacklog backlog{.segments = files_.remover->failed(),
                             .in_active = active_needs_purge()};
   if (backlog.in_active) ++backlog.segments;
-  for (const SegmentPtr& segment : contents_.segments) {
-    if (!segment->record().sealed) break;
-    const bool dead = has_dead_to_purge(*segment);
-    if (!dead && !truncated_.contains(segment->id()) && !has_unchecked_erasures(*segment)) continue;
-    ++backlog.segments;
-    backlog.snapshot_file = std::max({backlog.snapshot_file, segment->record().after.id.index,
-                                      dead ? purge_starts_at_ : Index()});
-  }
+  const SegmentTotals::Segments& unpurged = totals().unpurged();
+  if (unpurged.empty()) return backlog;
+  backlog.segments += unpurged.size();
+  backlog.snapshot_file =
+      std::max((*unpurged.rbegin())->record().after.id.index,
+               totals_.sums().segments_with_dead > 0 ? purge_starts_at_ : Index());
   return backlog;
 }
 
@@ -432,22 +405,14 @@ std::optional<Error> LogCleaner::retry_removals() {
 }
 
 void LogCleaner::forget_purged() {
-  std::set<SegmentId> listed;
-  bool dead = active_needs_purge();
-  for (const SegmentPtr& segment : contents_.segments) {
-    listed.insert(segment->id());
-    dead = dead || (segment->record().sealed && has_dead_to_purge(*segment));
-  }
-  if (!dead) purge_starts_.clear();
-  std::erase_if(checked_, [&listed](const auto& each) { return !listed.contains(each.first); });
-  std::erase_if(truncated_, [&listed](SegmentId id) { return !listed.contains(id); });
+  if (!active_needs_purge() && totals().sums().segments_with_dead == 0) purge_starts_.clear();
 }
 
-ShardBytes LogCleaner::bytes_below(const SegmentPtr& segment, ShardKey shard, Offset offset,
-                                   FooterSet& footers) const {
-  const ByteEstimate estimate = segment->bytes_below(shard, offset);
+ShardBytes LogCleaner::bytes_below(const ShardParts& parts, std::size_t number, ShardKey shard,
+                                   Offset offset, FooterSet& footers) const {
+  const ByteEstimate estimate = parts.bytes_below(number, offset);
   if (estimate.least == estimate.most) return {.bytes = estimate.likely};
-  const auto index = footers.find(segment, contents_.footers);
+  const auto index = footers.find(parts.segment(number).shared_from_this(), contents_.footers);
   const auto* const batches = index == nullptr ? nullptr : index->find(shard);
   if (batches == nullptr) return {.bytes = estimate.likely, .exact = false};
   std::uint64_t bytes = 0;
@@ -456,18 +421,6 @@ ShardBytes LogCleaner::bytes_below(const SegmentPtr& segment, ShardKey shard, Of
     bytes += batch.bytes;
   }
   return {.bytes = bytes};
-}
-
-// The exact figure would require the footer. Too high a figure could evict records that fit,
-// whereas too low a figure only brings a rewrite forward, after which it is exact.
-std::uint64_t LogCleaner::live_bytes(const Segment& segment, const Starts& starts) {
-  std::uint64_t bytes = 0;
-  for (const auto& [shard, summary] : segment.shards()) {
-    const auto start = starts.find(shard);
-    bytes += summary.bytes;
-    if (start != starts.end()) bytes -= segment.bytes_below(shard, start->second).most;
-  }
-  return bytes;
 }
 
 std::uint64_t LogCleaner::sparse_percent() const {
@@ -500,7 +453,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   auto job = std::make_unique<CleanJob>(files_);
   if (auto copy = std::exchange(copy_, nullptr)) {
     // Since the rewrite began, a snapshot may have replaced the segment or the snapshot files.
-    SegmentPtr original = find(copy->original);
+    SegmentPtr original = contents_.segments.find(copy->original);
     if (original != nullptr && is_cleanable(*original, std::min(durable_snapshot_file, pinned_))) {
       job->targets.push_back(std::move(original));
       job->copy = std::move(copy);
@@ -517,28 +470,26 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   return job;
 }
 
-SegmentPtr LogCleaner::find(SegmentId id) const {
-  const auto found = std::ranges::find(contents_.segments, id, &Segment::id);
-  return found == contents_.segments.end() ? nullptr : *found;
-}
-
 std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_file) {
   std::vector<SegmentPtr> dead;
   due_.clear();
-  for (const SegmentPtr& segment : contents_.segments) {
+  for (Segment* const segment : audited_totals().due()) {
     if (!is_cleanable(*segment, std::min(durable_snapshot_file, pinned_))) break;
-    const std::uint64_t live = live_bytes(*segment, cleanable_starts());
-    // The segment is deleted without being read. That is safe although `live` is an estimate,
-    // because the estimate is 0 only if no batch is live.
+    const std::uint64_t live = segment->tally().measures.uncleanable();
     if (live == 0) {
-      dead.push_back(segment);
+      // The segment is deleted without being read. That is safe although `live` is an estimate,
+      // because the estimate is 0 only if no batch is live. But a running total alone must not
+      // delete records (invariant D2).
+      CHECK(totals_.measure(*segment).uncleanable() == 0);
+      dead.push_back(segment->shared_from_this());
+      if (dead.size() == kDeletedSegmentsMax) break;
       continue;
     }
-    const bool has_erasures = has_unchecked_erasures(*segment);
+    const bool has_erasures = segment->tally().measures.has_unchecked_erasures;
     const bool has_waste =
         is_sparse(*segment, live, sparse_percent()) || needs_copy(*segment, durable_snapshot_file);
     if (!has_erasures && !has_waste) continue;
-    due_.push_back({.segment = segment,
+    due_.push_back({.segment = segment->shared_from_this(),
                     .has_erasures = has_erasures,
                     .only_erasures = !has_waste,
                     .live_percent = 100 * live / segment->record().frames_end});
@@ -559,18 +510,13 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
     if (clean.copy && !files_.directory.sync_error()) files_.discard(clean.copy->id);
     return;
   }
-  for (const SegmentPtr& target : clean.targets) {
-    const auto at = std::ranges::find(contents_.segments, target);
-    CHECK(at != contents_.segments.end());
-    if (clean.replacement == nullptr) {
-      contents_.segments.erase(at);
-    } else {
-      *at = clean.replacement;
-      if (!clean.copy->fully_purged) continue;
-      // Only the erasures that the rewrite knew of count as done. One that was applied while it ran
-      // makes the copy due again.
-      checked_[clean.copy->id] = count_erased(*clean.replacement, clean.copy->erased);
-    }
+  if (clean.replacement == nullptr) {
+    contents_.segments.remove(clean.targets);
+  } else {
+    contents_.segments.replace(clean.targets.front(), clean.replacement);
+    // Only the erasures that the rewrite knew of count as done. One that was applied while it ran
+    // makes the copy due again.
+    if (clean.copy->fully_purged) totals_.set_checked(*clean.replacement, clean.copy->erased);
   }
   // The files are deleted only now that no durable manifest lists them (invariant B3).
   files_.discard(std::move(clean.targets));
@@ -602,16 +548,17 @@ std::unique_ptr<IdleJob> LogCleaner::take_rewrite(MonotonicTime now) {
 
 Segment* LogCleaner::complete_rewrite(IdleJob& job, bool ok) {
   std::shared_ptr<SegmentCopy> copy = dynamic_cast<RewriteJob&>(job).take_result();
-  const SegmentPtr original = find(copy->original);
+  const SegmentPtr original = contents_.segments.find(copy->original);
   if (!ok || original == nullptr) {
     // The job has removed its files after a failure, but only the remover retries.
     if (copy->builder) files_.discard(copy->id);
   } else if (copy->builder) {
     copy_ = std::move(copy);
   } else {
-    checked_[original->id()] = count_erased(*original, copy->erased);
+    totals().set_checked(*original, copy->erased);
+    const bool is_due = original->tally().measures.has_unchecked_erasures;
     std::erase_if(due_, [&](const DueSegment& due) {
-      return due.only_erasures && due.segment == original && !has_unchecked_erasures(*original);
+      return due.only_erasures && due.segment == original && !is_due;
     });
   }
   return original.get();
@@ -623,25 +570,6 @@ void LogCleaner::set_temporary(ShardKey shard, std::optional<Offset> from) {
   } else {
     temporary_.erase(shard);
   }
-}
-
-SpaceAccounts LogCleaner::accounts_of(const Segment& segment, std::uint64_t live) const {
-  const std::uint64_t kept = disk_bytes_after_cleaning(segment, live);
-  SpaceAccounts accounts{.reclaimable = segment.disk_bytes() - kept};
-  if (is_backlog(segment, files_.options)) {
-    accounts.backlog = kept;
-    return accounts;
-  }
-  std::uint64_t copied = 0;
-  for (const auto& [shard, from] : temporary_) {
-    const auto summary = segment.shards().find(shard);
-    if (summary == segment.shards().end()) continue;
-    copied += summary->second.bytes - segment.bytes_below(shard, from).least;
-  }
-  // If the estimate were too low, the rest of the copy would count as live and cause an eviction.
-  accounts.temporary = std::min(kept, segment.disk_share_max(copied));
-  accounts.live = kept - accounts.temporary;
-  return accounts;
 }
 
 // A shard without a start offset counts as entirely live. If a dropped shard were forgotten while a
@@ -665,17 +593,16 @@ void LogCleaner::forget_dropped_shards() {
 }
 
 Log::Usage LogCleaner::usage() const {
-  Log::Usage usage{.bytes = 0, .live_bytes = 0, .segments = contents_.segments.size()};
-  for (const SegmentPtr& segment : contents_.segments) {
-    const SegmentRecord& record = segment->record();
-    // A segment that was sealed early has an unused end, which compression must not claim to save.
-    usage.bytes += record.sealed ? record.footer_at + record.footer_bytes : record.file_bytes;
-    if (!record.sealed) continue;
-    const std::uint64_t live = live_bytes(*segment, starts_);
-    usage.live_bytes += live;
-    usage.accounts += accounts_of(*segment, live);
-    if (live == 0 || is_sparse(*segment, live, sparse_percent())) ++usage.wasteful_segments;
-  }
+  const SegmentSums& sums = audited_totals().sums();
+  const Segment& active = *contents_.active();
+  Log::Usage usage{.bytes = sums.bytes + active.record().file_bytes,
+                   .live_bytes = sums.live_bytes,
+                   .segments = contents_.segments.size(),
+                   .wasteful_segments = sums.wasteful_segments,
+                   .disk_bytes = sums.disk_bytes + active.disk_bytes(),
+                   .search_index_bytes = sums.search_index_bytes,
+                   .waiting_segments = totals_.unconverted().size(),
+                   .accounts = sums.accounts};
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
     const auto known_start = starts_.find(shard);
     const Offset start = known_start == starts_.end() ? Offset(0) : known_start->second;
@@ -689,17 +616,17 @@ Log::Usage LogCleaner::usage() const {
 
 LogCleaner::LiveBytes LogCleaner::classify(const Segment& segment,
                                            const EvictableUntil& evictable_until) const {
-  const auto dead_below = [&segment](const Starts& starts, ShardKey shard) -> std::uint64_t {
-    const auto start = starts.find(shard);
-    return start == starts.end() ? 0 : segment.bytes_below(shard, start->second).most;
+  const auto dead_below = [](const Starts& starts, const ShardSummary& part) -> std::uint64_t {
+    const auto start = starts.find(part.shard);
+    return start == starts.end() ? 0 : part.bytes_below(start->second).most;
   };
   LiveBytes live;
-  for (const auto& [shard, summary] : segment.shards()) {
-    std::uint64_t dead = dead_below(starts_, shard);
-    if (future_starts_) dead = std::max(dead, dead_below(*future_starts_, shard));
+  for (const ShardSummary& summary : segment.shards().all()) {
+    std::uint64_t dead = dead_below(starts_, summary);
+    if (future_starts_) dead = std::max(dead, dead_below(*future_starts_, summary));
     const std::uint64_t bytes = summary.bytes - dead;
     if (bytes == 0) continue;
-    const auto until = evictable_until(shard);
+    const auto until = evictable_until(summary.shard);
     if (!until) {
       live.never += bytes;
     } else if (summary.last_time > *until) {
@@ -714,14 +641,14 @@ LogCleaner::LiveBytes LogCleaner::classify(const Segment& segment,
 
 SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until) const {
   SpaceForecast forecast;
-  for (const SegmentPtr& segment : contents_.segments) {
-    if (!segment->record().sealed) break;
+  const SegmentTotals& current = audited_totals();
+  for (const SegmentPtr& segment : contents_.segments.sealed()) {
     const LiveBytes live = classify(*segment, evictable_until);
     forecast.cost += segment->shards().size();
     forecast.protected_bytes += disk_share(*segment, live.never);
     forecast.young_bytes += disk_share(*segment, live.young);
     const std::uint64_t kept = live.never + live.young;
-    const SpaceAccounts accounts = accounts_of(*segment, kept + live.evictable);
+    const SpaceAccounts accounts = current.accounts_of(*segment, kept + live.evictable);
     forecast.accounts += accounts;
     const std::uint64_t cleaned = segment->disk_bytes() - accounts.reclaimable;
     if (accounts.reclaimable > 0) {
@@ -747,10 +674,16 @@ ShardBytes LogCleaner::shard_bytes_below(ShardKey shard, Offset offset, FooterSe
   const Offset from = start == starts_.end() ? Offset(0) : start->second;
   if (offset <= from) return {};
   ShardBytes total;
-  for (const SegmentPtr& segment : contents_.segments) {
-    if (!segment->record().sealed) continue;
-    const ShardBytes below = bytes_below(segment, shard, offset, footers);
-    const ShardBytes trimmed_bytes = bytes_below(segment, shard, from, footers);
+  const ShardParts& parts = contents_.segments.parts_of(shard);
+  const auto [first, after_last] = parts.overlapping({.from = from, .to = offset});
+  for (std::size_t at = first; at < after_last; ++at) {
+    if (parts.ascends() && at > first) {
+      // The parts between the first and the last one count in full.
+      total.bytes += parts.bytes({.from = at, .to = after_last - 1});
+      at = after_last - 1;
+    }
+    const ShardBytes below = bytes_below(parts, at, shard, offset, footers);
+    const ShardBytes trimmed_bytes = bytes_below(parts, at, shard, from, footers);
     total.bytes += below.bytes - std::min(below.bytes, trimmed_bytes.bytes);
     total.exact = total.exact && below.exact && trimmed_bytes.exact;
   }

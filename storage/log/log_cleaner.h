@@ -23,6 +23,8 @@
 #include "storage/log/log_contents.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
+#include "storage/log/segment_totals.h"
+#include "storage/log/shard_parts.h"
 
 namespace lignum::storage {
 
@@ -41,7 +43,10 @@ struct SegmentCopy;
 class LogCleaner {
  public:
   LogCleaner(const LogFiles& files, LogContents& contents, SpareSegments& spares)
-      : files_(files), contents_(contents), spares_(spares) {}
+      : files_(files),
+        contents_(contents),
+        spares_(spares),
+        totals_(contents.segments, files.options) {}
 
   // Records that the log entry `at` moved the start offset of `shard` to `start`.
   void set_shard_start(ShardKey shard, Offset start, Index at);
@@ -74,6 +79,8 @@ class LogCleaner {
     future_starts_at_ = at;
   }
   void set_temporary(ShardKey shard, std::optional<Offset> from);
+  // Returns the totals of the sealed segments, after bringing them up to date.
+  [[nodiscard]] SegmentTotals& totals() const;
   // The accounts in these two results cover only the sealed segments.
   [[nodiscard]] Log::Usage usage() const;
   [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const;
@@ -90,7 +97,7 @@ class LogCleaner {
   }
 
  private:
-  using Starts = std::map<ShardKey, Offset>;
+  using Starts = ShardOffsets;
   struct StartUpdate {
     Index at;
     ShardKey shard;
@@ -113,14 +120,10 @@ class LogCleaner {
 
   // Moves the updates that the cleaner may now act on into snapshot_starts_.
   void apply_start_updates(Index durable_snapshot_file);
-  // Fills due_, and returns the segments that have no live entries.
+  // Fills due_, and returns the oldest of the segments that have no live entries.
   [[nodiscard]] std::vector<SegmentPtr> find_due_segments(Index durable_snapshot_file);
-  // Returns null if the log has no such segment.
-  [[nodiscard]] SegmentPtr find(SegmentId id) const;
-  // `live` is the size of the live entries of the sealed segment.
-  [[nodiscard]] SpaceAccounts accounts_of(const Segment& segment, std::uint64_t live) const;
-  // Returns a lower bound, which is 0 only if the segment has no live batch.
-  [[nodiscard]] static std::uint64_t live_bytes(const Segment& segment, const Starts& starts);
+  // Like totals(), but also CHECKs them if SegmentedLogOptions::audit_totals is set.
+  [[nodiscard]] const SegmentTotals& audited_totals() const;
   // The live bytes of a sealed segment, by what the eviction policies allow.
   struct LiveBytes {
     std::uint64_t evictable = 0;
@@ -131,19 +134,13 @@ class LogCleaner {
   };
   [[nodiscard]] LiveBytes classify(const Segment& segment,
                                    const EvictableUntil& evictable_until) const;
-  // A segment is sparse, and is rewritten, if less than this percentage of it is live.
   [[nodiscard]] std::uint64_t sparse_percent() const;
-  [[nodiscard]] ShardBytes bytes_below(const SegmentPtr& segment, ShardKey shard, Offset offset,
-                                       FooterSet& footers) const;
-  // True if a sealed segment may have records that are erased but are not placeholders yet.
-  [[nodiscard]] bool has_unchecked_erasures(const Segment& segment) const;
-  // True if a sealed segment has entries that were dead at the last purge_dead().
-  [[nodiscard]] bool has_dead_to_purge(const Segment& segment) const;
+  [[nodiscard]] ShardBytes bytes_below(const ShardParts& parts, std::size_t number, ShardKey shard,
+                                       Offset offset, FooterSet& footers) const;
   // True if a sealed segment must be purged whether or not it has erased records.
   [[nodiscard]] bool needs_copy(const Segment& segment, Index durable_snapshot_file) const;
   [[nodiscard]] bool active_needs_purge() const;
-  void note_truncated_segments();
-  // Discards what is known about segments that have left the log, and a finished purge_dead().
+  // Discards a finished purge_dead().
   void forget_purged();
   // Discards the start offsets of dropped shards that have no entries left in the log.
   void forget_dropped_shards();
@@ -162,21 +159,15 @@ class LogCleaner {
   Index future_starts_at_;
   Index pinned_{UINT64_MAX};
   std::set<ShardKey> compacted_;
-  // The erased offsets of each shard that has some.
-  std::map<ShardKey, OffsetSet> erased_;
-  // For each shard of a sealed segment: how many of its offsets were erased when they were last
-  // found to be placeholders. The sets only grow, so an equal number means equal offsets. This is
-  // not stored, because a repair or a snapshot can bring the records back (invariant E3).
-  std::map<SegmentId, std::map<ShardKey, std::uint64_t>> checked_;
+  ErasedOffsets erased_;
   // starts_ at the last purge_dead(), and the index of its last update. Cleared once it is done.
   Starts purge_starts_;
   Index purge_starts_at_;
-  // Segments to purge because they end with frames that Raft has truncated. Those may hold an
-  // earlier attempt to append the same records.
-  std::set<SegmentId> truncated_;
   bool clean_in_flight_ = false;
   // See Log::set_temporary().
   Starts temporary_;
+  // A cache; see totals().
+  mutable SegmentTotals totals_;
   // In log order.
   std::vector<DueSegment> due_;
   // The result of a rewrite, until a cleaning job takes it.

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <deque>
 #include <expected>
-#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -29,7 +28,10 @@
 #include "storage/log/log.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_list.h"
 #include "storage/log/segment_transfer.h"
+#include "storage/log/shard_parts.h"
+#include "storage/log/shard_summaries.h"
 
 namespace lignum::storage {
 
@@ -116,21 +118,13 @@ std::optional<ReadError::Offsets> unfindable(const Segment& /*segment*/,
 
 std::optional<ReadError::Offsets> unfindable(const Segment& segment, const ShardRange& range) {
   const auto found = segment.shards().find(range.shard);
-  if (found == segment.shards().end()) return std::nullopt;
-  return ReadError::Offsets{.from = std::max(range.options.from, found->second.first),
-                            .to = found->second.end};
+  if (!found) return std::nullopt;
+  return ReadError::Offsets{.from = std::max(range.options.from, found->first), .to = found->end};
 }
 
-// True if the segment may contain matches.
-bool touches(const Segment& segment, const IndexRange& range) {
-  return range.from <= segment.record().after.id.index &&
-         range.to > segment.record().before.id.index;
-}
-
-bool touches(const Segment& segment, const ShardRange& range) {
-  const auto found = segment.shards().find(range.shard);
-  return found != segment.shards().end() && range.options.from < found->second.end &&
-         found->second.first < range.options.below;
+// True if the part may contain matches.
+bool touches(const ShardSummary& part, const ShardReadOptions& options) {
+  return options.from < part.end && part.first < options.below;
 }
 
 class CachedPlan final : public ReadPlan {
@@ -149,15 +143,18 @@ class CachedPlan final : public ReadPlan {
 // segment that were located when the plan was made.
 class DiskPlan final : public ReadPlan {
  public:
-  DiskPlan(const Query& query, std::size_t bytes_max, std::shared_ptr<FooterCache> footers)
-      : query_(query), bytes_left_(bytes_max), footers_(std::move(footers)) {
+  DiskPlan(const Query& query, std::size_t bytes_max, std::shared_ptr<FooterCache> footers,
+           std::vector<SegmentPtr> sealed)
+      : query_(query),
+        bytes_left_(bytes_max),
+        footers_(std::move(footers)),
+        sealed_(std::move(sealed)) {
     const auto* const range = std::get_if<ShardRange>(&query_);
     if (range != nullptr && range->options.level_mask != kLevelMaskAll) {
       unexamined_ = {.from = range->options.from, .to = range->options.below};
     }
   }
 
-  void add_sealed(SegmentPtr segment) { sealed_.push_back(std::move(segment)); }
   void set_active(SegmentPtr segment, Found found) {
     active_ = std::move(segment);
     found_ = std::move(found);
@@ -257,15 +254,15 @@ class DiskPlan final : public ReadPlan {
 
 template <class Range>
 std::unique_ptr<ReadPlan> plan_of(const Range& range, std::size_t bytes_max,
-                                  const std::vector<SegmentPtr>& segments,
-                                  const SegmentIndex& active,
-                                  const std::shared_ptr<FooterCache>& footers) {
-  auto plan = std::make_unique<DiskPlan>(range, bytes_max, footers);
-  for (const SegmentPtr& segment : segments) {
-    if (segment->record().sealed && touches(*segment, range)) plan->add_sealed(segment);
-  }
-  plan->set_active(segments.back(), locate(active, range, bytes_max));
+                                  std::vector<SegmentPtr> sealed, const LogContents& log) {
+  auto plan = std::make_unique<DiskPlan>(range, bytes_max, log.footers, std::move(sealed));
+  plan->set_active(log.active(), locate(log.active_index, range, bytes_max));
   return plan;
+}
+
+Offset sealed_end_of(const SegmentList& segments, ShardKey shard) {
+  const ShardParts& parts = segments.parts_of(shard);
+  return parts.empty() ? Offset() : parts.end(parts.size() - 1);
 }
 
 }  // namespace
@@ -280,10 +277,9 @@ ReadError ReadError::of_missing(Offsets offsets) {
 
 std::unique_ptr<ReadPlan> read_sealed_segment(SegmentPtr segment, ShardKey shard,
                                               const ShardReadOptions& options) {
-  auto plan = std::make_unique<DiskPlan>(ShardRange{.shard = shard, .options = options},
-                                         options.bytes_max, std::make_shared<FooterCache>());
-  plan->add_sealed(std::move(segment));
-  return plan;
+  return std::make_unique<DiskPlan>(ShardRange{.shard = shard, .options = options},
+                                    options.bytes_max, std::make_shared<FooterCache>(),
+                                    std::vector<SegmentPtr>{std::move(segment)});
 }
 
 void TailCache::add(const Entry& entry) {
@@ -337,29 +333,16 @@ std::optional<std::vector<Entry>> TailCache::read(ShardKey shard,
   return entries;
 }
 
-Index LogContents::first_index() const {
-  // The first index after the newest hole.
-  Index first = active()->record().before.id.index.next();
-  for (auto at = std::next(segments.rbegin()); at != segments.rend(); ++at) {
-    const SegmentRecord& record = (*at)->record();
-    if (record.after.id.index.next() != first || record.holes) break;
-    first = record.before.id.index.next();
-  }
-  return first;
-}
-
 std::optional<LogId> LogContents::id_at(Index index) const {
   if (index > position.id.index || index.next() < first_index()) return std::nullopt;
   // Find the last segment that begins at or before `index`.
-  const auto after = std::partition_point(
-      segments.begin(), segments.end(),
-      [index](const SegmentPtr& segment) { return segment->record().before.id.index < index; });
+  const std::size_t after = segments.count_before(index);
   // The next segment's record names this entry even if the entry itself was removed by the cleaner.
-  if (after != segments.end() && (*after)->record().before.id.index == index) {
-    return (*after)->record().before.id;
+  if (after < segments.size() && segments.all()[after]->record().before.id.index == index) {
+    return segments.all()[after]->record().before.id;
   }
-  CHECK(after != segments.begin());
-  const SegmentPtr& segment = *std::prev(after);
+  CHECK(after > 0);
+  const SegmentPtr& segment = segments.all()[after - 1];
   const auto term =
       term_in(segment->record().sealed ? segment->terms() : active_index.terms(), index);
   if (!term) return std::nullopt;
@@ -370,8 +353,12 @@ std::unique_ptr<ReadPlan> LogContents::read(Index from, Index to, std::size_t by
   CHECK(from >= first_index());
   if (buggify(Buggify::kStorageShortRead)) bytes_max = 1;
   // Staged entries are not in the file yet.
-  return plan_of(IndexRange{.from = from, .to = std::min(to, durable)}, bytes_max, segments,
-                 active_index, footers);
+  const auto reach = segments.reach(Index(from.value() - 1), std::min(to, durable), bytes_max);
+  std::vector<SegmentPtr> sealed(reach.sealed.begin(), reach.sealed.end());
+  std::erase_if(sealed, [&reach](const SegmentPtr& segment) {
+    return segment->record().before.id.index >= reach.to;
+  });
+  return plan_of(IndexRange{.from = from, .to = reach.to}, bytes_max, std::move(sealed), *this);
 }
 
 std::unique_ptr<ReadPlan> LogContents::read_shard(ShardKey shard,
@@ -379,8 +366,24 @@ std::unique_ptr<ReadPlan> LogContents::read_shard(ShardKey shard,
   if (auto cached = cache.read(shard, options)) {
     return std::make_unique<CachedPlan>(std::move(*cached));
   }
-  return plan_of(ShardRange{.shard = shard, .options = options}, options.bytes_max, segments,
-                 active_index, footers);
+  ShardRange range{.shard = shard, .options = options};
+  const ShardParts& parts = segments.parts_of(shard);
+  const auto [first, end] = parts.overlapping({.from = options.from, .to = options.below});
+  // With a level mask, the sizes do not tell how far the read gets.
+  const bool is_bounded = parts.ascends() && options.level_mask == kLevelMaskAll;
+  std::vector<SegmentPtr> sealed;
+  for (std::size_t at = first; at < end; ++at) {
+    const bool may_miss = !parts.ascends() || at + 1 == end;
+    if (may_miss && !touches(parts.summary(at), options)) continue;
+    sealed.push_back(parts.segment(at).shared_from_this());
+    // The read may begin at the very end of the first part, so that one does not count.
+    if (is_bounded && at > first &&
+        parts.bytes({.from = first + 1, .to = at + 1}) >= options.bytes_max) {
+      range.options.below = std::min(options.below, parts.end(at));
+      break;
+    }
+  }
+  return plan_of(range, options.bytes_max, std::move(sealed), *this);
 }
 
 std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time,
@@ -391,21 +394,15 @@ std::optional<Offset> LogContents::find_time(ShardKey shard, WallTime time,
                              [time](const ShardEntry& batch) { return batch.append_time < time; });
     return at == batches.end() ? std::nullopt : std::optional(at->base);
   };
-  const auto recent = std::ranges::partition_point(segments, [time](const SegmentPtr& segment) {
-    return segment->record().sealed && segment->record().after.append_time < time;
-  });
-  for (const SegmentPtr& segment : std::span(recent, segments.end())) {
-    const auto summary = segment->shards().find(shard);
-    if (!segment->record().sealed || summary == segment->shards().end() ||
-        summary->second.last_time < time) {
-      continue;
-    }
-    if (summary->second.first_time >= time) return summary->second.first;
-    const auto index = loaded.find(segment, footers);
+  const ShardParts& parts = segments.parts_of(shard);
+  if (const std::size_t number = parts.first_since(time); number < parts.size()) {
+    const ShardSummary summary = parts.summary(number);
+    if (summary.first_time >= time) return summary.first;
+    const auto index = loaded.find(parts.segment(number).shared_from_this(), footers);
     // If the footer is corrupt, start at the segment's first offset: too early rather than too
     // late. Reading the shard reports the corruption.
     const auto batches = index == nullptr ? nullptr : index->find(shard);
-    return batches == nullptr ? summary->second.first : first_since(*batches);
+    return batches == nullptr ? summary.first : first_since(*batches);
   }
   const auto newest = active_index.shards().find(shard);
   return newest == active_index.shards().end() ? std::nullopt : first_since(newest->second);
@@ -422,78 +419,56 @@ std::optional<WallTime> LogContents::append_time_at(ShardKey shard, Offset offse
     const ShardEntry& batch = *std::prev(after);
     return offset < batch.base + batch.count ? std::optional(batch.append_time) : std::nullopt;
   };
-  const SegmentPtr& segment = segments[segment_of(shard, offset)];
-  if (segment == active()) return time_in(active_index.find(shard));
-  const ShardSummary& summary = segment->shards().at(shard);
+  Segment& segment = segment_of(shard, offset);
+  const auto summary = segment.shards().find(shard);
+  if (!summary) return time_in(active_index.find(shard));
   // Searches often continue here, and then need no footer.
-  if (offset.next() == summary.end) return summary.last_time;
-  if (offset == summary.first) return summary.first_time;
-  const auto index = loaded.find(segment, footers);
+  if (offset.next() == summary->end) return summary->last_time;
+  if (offset == summary->first) return summary->first_time;
+  const auto index = loaded.find(segment.shared_from_this(), footers);
   return index == nullptr ? std::nullopt : time_in(index->find(shard));
 }
 
-std::size_t LogContents::segment_of(ShardKey shard, Offset offset) const {
-  const std::size_t sealed = segments.size() - 1;
+Segment& LogContents::segment_of(ShardKey shard, Offset offset) const {
   const std::vector<ShardEntry>* const newest = active_index.find(shard);
-  if (newest != nullptr && !newest->empty() && newest->front().base <= offset) return sealed;
-  // A shard may be absent from most segments, which rules out a binary search. But a request looks
-  // up all its shards at about the same append time, so the search spreads from the last result.
-  for (std::size_t step = 0; step < sealed; ++step) {
-    const std::size_t at =
-        (last_found_ + (step % 2 == 0 ? step / 2 : sealed - 1 - step / 2)) % sealed;
-    const auto& summaries = segments[at]->shards();
-    const auto found = summaries.find(shard);
-    if (found != summaries.end() && found->second.first <= offset && offset < found->second.end) {
-      return last_found_ = at;
-    }
+  if (newest != nullptr && !newest->empty() && newest->front().base <= offset) return *active();
+  const ShardParts& parts = segments.parts_of(shard);
+  const auto [first, end] = parts.overlapping({.from = offset, .to = offset});
+  for (std::size_t at = first; at < end; ++at) {
+    const ShardSummary summary = parts.summary(at);
+    if (summary.first <= offset && offset < summary.end) return parts.segment(at);
   }
-  return sealed;
-}
-
-std::vector<ShardSegment> LogContents::segments_of(ShardKey shard) const {
-  std::vector<ShardSegment> parts;
-  for (const SegmentPtr& segment : segments) {
-    const auto found = segment->shards().find(shard);
-    if (!segment->record().sealed || found == segment->shards().end()) continue;
-    const ShardSummary& summary = found->second;
-    parts.push_back({.end = summary.end, .last_append = summary.last_time, .bytes = summary.bytes});
-  }
-  return parts;
+  return *active();
 }
 
 Index LogContents::index_at(WallTime time, FooterSet& loaded) const {
-  for (const SegmentPtr& segment : segments) {
-    const SegmentRecord& record = segment->record();
-    if (record.sealed && record.after.append_time <= time) continue;
-    if (!record.sealed) return active_index.first_after(time).value_or(position.id.index.next());
+  const std::span<const SegmentPtr> sealed = segments.sealed();
+  const auto recent = std::ranges::partition_point(sealed, [time](const SegmentPtr& segment) {
+    return segment->record().after.append_time <= time;
+  });
+  for (const SegmentPtr& segment : std::span(recent, sealed.end())) {
     const auto index = loaded.find(segment, footers);
-    if (index == nullptr) return record.before.id.index.next();
+    if (index == nullptr) return segment->record().before.id.index.next();
     if (const auto first = index->first_after(time)) return *first;
   }
-  return position.id.index.next();
+  return active_index.first_after(time).value_or(position.id.index.next());
 }
 
 std::vector<ShardKey> LogContents::shards() const {
   std::set<ShardKey> found;
-  for (const SegmentPtr& segment : segments) {
-    if (!segment->record().sealed) continue;
-    for (const auto& [shard, summary] : segment->shards()) found.insert(shard);
-  }
+  for (const auto& [shard, parts] : segments.shards()) found.insert(shard);
   for (const auto& [shard, batches] : active_index.shards()) found.insert(shard);
   return {found.begin(), found.end()};
 }
 
 std::set<ShardKey> LogContents::shards_reusing_offsets() const {
   std::set<ShardKey> found;
-  std::map<ShardKey, Offset> ends;
-  for (const SegmentPtr& segment : segments) {
-    for (const auto& [shard, summary] : segment->shards()) {
-      const Offset before = std::exchange(ends[shard], summary.end);
-      if (summary.first < before || !summary.ascends) found.insert(shard);
-    }
+  for (const auto& [shard, parts] : segments.shards()) {
+    if (!parts.ascends()) found.insert(shard);
   }
   for (const auto& [shard, batches] : active_index.shards()) {
-    if (batches.front().base < ends[shard] || !offsets_ascend(batches)) found.insert(shard);
+    if (batches.front().base < sealed_end_of(segments, shard) || !offsets_ascend(batches))
+      found.insert(shard);
   }
   return found;
 }
@@ -501,24 +476,20 @@ std::set<ShardKey> LogContents::shards_reusing_offsets() const {
 Offset LogContents::end_of(ShardKey shard) const {
   if (const auto* const batches = active_index.find(shard))
     return batches->back().base + batches->back().count;
-  for (const SegmentPtr& segment : std::views::reverse(segments)) {
-    const auto found = segment->shards().find(shard);
-    if (found != segment->shards().end()) return found->second.end;
-  }
-  return {};
+  return sealed_end_of(segments, shard);
 }
 
 std::vector<LogPosition> LogContents::boundaries(std::size_t count_max) const {
   std::vector<LogPosition> positions;
-  for (auto at = segments.rbegin(); at != segments.rend() && positions.size() < count_max; ++at) {
-    const bool listed = (*at)->record().sealed && !(*at)->index_resident();
-    if (listed) positions.push_back((*at)->record().after);
+  for (const SegmentPtr& segment : std::views::reverse(segments.sealed())) {
+    if (positions.size() == count_max) break;
+    if (!segment->index_resident()) positions.push_back(segment->record().after);
   }
   return positions;
 }
 
 PositionSearch LogContents::find_position(std::vector<LogPosition> known) const {
-  RetainedSource source = retained_source();
+  RetainedSource source = retained_source(segments.sealed());
   for (const LogPosition& each : known) {
     const auto at =
         std::ranges::lower_bound(active_index.entries(), each.id.index, {}, &IndexEntry::index);
@@ -535,7 +506,9 @@ PositionSearch LogContents::find_position(std::vector<LogPosition> known) const 
 RetainedRead LogContents::read_retained(Index after, Index to, std::size_t bytes_max) const {
   CHECK(after < to);
   CHECK(to <= durable);
-  RetainedSource source = retained_source();
+  const auto reach = segments.reach(after, to, bytes_max);
+  to = reach.to;
+  RetainedSource source = retained_source(reach.sealed);
   std::size_t bytes = 0;
   const Index from = std::max(after, source.active_before.id.index).next();
   auto at = std::ranges::lower_bound(active_index.entries(), from, {}, &IndexEntry::index);
@@ -550,7 +523,8 @@ RetainedRead LogContents::read_retained(Index after, Index to, std::size_t bytes
 
 LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t bytes_max,
                                             const ColumnFileRequest& request) const {
-  const auto next = std::ranges::find_if(segments, [&](const SegmentPtr& segment) {
+  const std::span<const SegmentPtr> reached = segments.reach(after, to, bytes_max).sealed;
+  const auto next = std::ranges::find_if(reached, [&](const SegmentPtr& segment) {
     const SegmentRecord& record = segment->record();
     const auto& stored_bytes = segment->extras().compressed_bytes;
     const Index last = record.after.id.index;
@@ -559,10 +533,10 @@ LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t b
            record.frames_end * 9 / 5 <= request.work_space && *stored_bytes <= request.work_space;
   });
   SegmentPtr file;
-  if (next != segments.end() && (*next)->record().before.id.index == after) {
+  if (next != reached.end() && (*next)->record().before.id.index == after) {
     file = *next;
     to = file->record().after.id.index;
-  } else if (next != segments.end()) {
+  } else if (next != reached.end()) {
     to = (*next)->record().before.id.index;
   }
   return [file, request, bytes_max,
@@ -578,23 +552,21 @@ LogChunkRead LogContents::read_for_snapshot(Index after, Index to, std::size_t b
 }
 
 ScrubStep LogContents::scrub(Index after, Index to, std::size_t bytes_max) const {
-  const auto next = std::ranges::find_if(segments, [after](const SegmentPtr& segment) {
-    return !segment->record().sealed || segment->record().after.id.index > after;
-  });
-  const auto compressed = std::find_if(next, segments.end(), [](const SegmentPtr& segment) {
+  const std::span<const SegmentPtr> reached = segments.reach(after, to, bytes_max).sealed;
+  const auto compressed = std::ranges::find_if(reached, [](const SegmentPtr& segment) {
     return segment->extras().compressed_bytes.has_value();
   });
-  if (compressed == next) {
+  if (!reached.empty() && compressed == reached.begin()) {
     return [segment = *compressed]() -> Result<Scrubbed> {
       TRY_ASSIGN(bytes, segment->verify_compressed());
       return Scrubbed{.last = segment->record().after.id.index, .bytes = bytes};
     };
   }
   // The read stops before a compressed segment, which it could serve from the cache.
-  if (compressed != segments.end()) to = std::min(to, (*compressed)->record().before.id.index);
+  if (compressed != reached.end()) to = std::min(to, (*compressed)->record().before.id.index);
   // It may also take a footer from the cache, so the footers of completed segments are read again.
   std::vector<std::pair<Index, SegmentPtr>> sealed;
-  for (auto at = next; at != compressed && (*at)->record().sealed; ++at)
+  for (auto at = reached.begin(); at != compressed; ++at)
     sealed.emplace_back((*at)->record().after.id.index, *at);
   return [read = scrub_by_reading(read_retained(after, to, bytes_max), after),
           sealed = std::move(sealed)]() mutable -> Result<Scrubbed> {
@@ -607,15 +579,13 @@ ScrubStep LogContents::scrub(Index after, Index to, std::size_t bytes_max) const
   };
 }
 
-RetainedSource LogContents::retained_source() const {
-  RetainedSource source{.sealed = segments,
-                        .active = active(),
-                        .active_before = active()->record().before,
-                        .found = {},
-                        .candidates = {},
-                        .footers = footers};
-  source.sealed.pop_back();
-  return source;
+RetainedSource LogContents::retained_source(std::span<const SegmentPtr> sealed) const {
+  return {.sealed = {sealed.begin(), sealed.end()},
+          .active = active(),
+          .active_before = active()->record().before,
+          .found = {},
+          .candidates = {},
+          .footers = footers};
 }
 
 }  // namespace lignum::storage

@@ -22,6 +22,7 @@
 #include "storage/log/log.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_list.h"
 
 namespace lignum::columns {
 class ColumnCache;
@@ -69,10 +70,9 @@ inline constexpr std::size_t kCachedEntryBytes = 192;
 struct LogContents {
   explicit LogContents(std::size_t tail_cache_bytes) : cache(tail_cache_bytes) {}
 
-  [[nodiscard]] const SegmentPtr& active() const { return segments.back(); }
+  [[nodiscard]] const SegmentPtr& active() const { return segments.active(); }
 
-  // The first index after the newest segment from which the cleaner removed entries.
-  [[nodiscard]] Index first_index() const;
+  [[nodiscard]] Index first_index() const { return segments.first_index(); }
   // Reads by Raft index. id_at() returns nothing outside [first_index() - 1, last index].
   [[nodiscard]] std::optional<LogId> id_at(Index index) const;
   [[nodiscard]] std::unique_ptr<ReadPlan> read(Index from, Index to, std::size_t bytes_max) const;
@@ -89,7 +89,6 @@ struct LogContents {
                                                 FooterSet& loaded) const;
   [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey shard, Offset offset,
                                                        FooterSet& loaded) const;
-  [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const;
   [[nodiscard]] Index index_at(WallTime time, FooterSet& loaded) const;
   // Every shard that has entries in the log.
   [[nodiscard]] std::vector<ShardKey> shards() const;
@@ -106,8 +105,7 @@ struct LogContents {
                                                const ColumnFileRequest& request) const;
   [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) const;
 
-  // In log order; the last one is active.
-  std::vector<SegmentPtr> segments;
+  SegmentList segments;
   // The index of the active segment. Sealed segments store theirs in their footers.
   SegmentIndex active_index;
   std::shared_ptr<FooterCache> footers = std::make_shared<FooterCache>();
@@ -117,12 +115,9 @@ struct LogContents {
   Index durable;
 
  private:
-  [[nodiscard]] RetainedSource retained_source() const;
-  // Returns the index of the sealed segment that has the offset, or else that of the active one.
-  [[nodiscard]] std::size_t segment_of(ShardKey shard, Offset offset) const;
-
-  // Where segment_of() begins to look. Any value is valid.
-  mutable std::size_t last_found_ = 0;
+  [[nodiscard]] RetainedSource retained_source(std::span<const SegmentPtr> sealed) const;
+  // Returns the sealed segment that has the offset, or else the active one.
+  [[nodiscard]] Segment& segment_of(ShardKey shard, Offset offset) const;
 };
 
 }  // namespace lignum::storage

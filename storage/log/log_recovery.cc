@@ -9,10 +9,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <expected>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -54,7 +54,7 @@ class LogRecovery {
   // Checks that the file is the segment that its name indicates, and belongs to this group and
   // node.
   Result<void> check_header(const Segment& segment) const;
-  Result<void> open_sealed(const SegmentRecord& record);
+  Result<void> open_sealed(Segment& segment, const SegmentRecord& record) const;
   Result<void> open_active(const SegmentRecord& record);
   // Fails if the bytes after the last good frame are corruption rather than a torn tail.
   Result<void> check_tail(const TailScan& scan) const;
@@ -142,11 +142,12 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                               directory_.path(), name, size, record.file_bytes));
     }
     const auto columns = columns_of(**file);
-    log_->contents_.segments.push_back(
-        std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file)));
-    if (columns)
-      log_->contents_.active()->set_compressed(columns->stored_bytes(), options_.column_cache);
-    TRY(active ? open_active(record) : open_sealed(record));
+    const auto segment =
+        std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file));
+    if (columns) segment->set_compressed(columns->stored_bytes(), options_.column_cache);
+    if (!active) TRY(open_sealed(*segment, record));
+    log_->contents_.segments.append(segment);
+    if (active) TRY(open_active(record));
   }
   return {};
 }
@@ -181,18 +182,17 @@ Result<void> LogRecovery::check_header(const Segment& segment) const {
                           options_.node.value()));
 }
 
-Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
-  const SegmentPtr& segment = log_->contents_.active();
-  TRY(check_header(*segment));
+Result<void> LogRecovery::open_sealed(Segment& segment, const SegmentRecord& record) const {
+  TRY(check_header(segment));
   // Only the footer is read, so that a restart need not scan the whole log. The entries are
   // verified whenever they are read.
-  TRY_ASSIGN(index, segment->load_index());
-  segment->seal(record, index);
-  segment->release();
-  if (segment->extras().compressed_bytes) return {};
+  TRY_ASSIGN(index, segment.load_index());
+  segment.seal(record, index);
+  segment.release();
+  if (segment.extras().compressed_bytes) return {};
   // The first search detects whether the search index is intact.
-  const auto search_index = segment->open_search_index();
-  if (search_index) segment->set_search_index((*search_index)->size().value_or(0));
+  const auto search_index = segment.open_search_index();
+  if (search_index) segment.set_search_index((*search_index)->size().value_or(0));
   return {};
 }
 
@@ -324,10 +324,11 @@ Result<void> LogRecovery::sync_file_names(const Manifest& manifest) {
 
 Result<void> LogRecovery::remove_orphan_files(const Manifest& manifest) {
   TRY_ASSIGN(names, directory_.list());
+  const std::set<SegmentId> listed = listed_segments(manifest);
   for (const std::string& name : names) {
-    if (!is_orphan_file(name, manifest)) continue;
+    if (!is_orphan_file(name, listed)) continue;
     // Numbers of removed files are not used again.
-    log_->spares_.skip_to(SegmentId(std::strtoull(name.c_str(), nullptr, 16) + 1));
+    log_->spares_.skip_to(SegmentId(segment_of_file(name).value() + 1));
     // The previous instance of the log may be removing its last files concurrently.
     const auto removed = directory_.remove(name);
     if (!removed && removed.error().code() != Errc::kNotFound) return removed;

@@ -2,6 +2,7 @@
 // one manifest edit, and no frame is overwritten (invariant B3).
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <iterator>
 #include <memory>
@@ -153,17 +154,16 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   CHECK(!writer_->dirty());
   CHECK(last_kept.next() >= first_index());
   // This segment and all later ones are removed.
-  const auto first_removed = std::partition_point(
-      contents_.segments.begin(), contents_.segments.end(), [last_kept](const SegmentPtr& segment) {
-        return segment->record().before.id.index < last_kept;
-      });
-  const bool in_active = first_removed == contents_.segments.end();
-  const bool in_sealed = !in_active && (*first_removed)->record().before.id.index != last_kept;
+  const std::size_t first_removed = contents_.segments.count_before(last_kept);
+  const bool in_active = first_removed == contents_.segments.size();
+  const bool in_sealed =
+      !in_active && contents_.segments.all()[first_removed]->record().before.id.index != last_kept;
   Cut point;
   if (in_active || in_sealed) {
     const auto scope = ReadScope::exception(ReactorRead::kTruncation);
     TRY_ASSIGN(found, in_active ? cut_point(*contents_.active(), contents_.active_index, last_kept)
-                                : sealed_cut_point(*contents_.footers, *std::prev(first_removed),
+                                : sealed_cut_point(*contents_.footers,
+                                                   contents_.segments.all()[first_removed - 1],
                                                    last_kept));
     point = std::move(found);
   }
@@ -181,15 +181,13 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
     contents_.position = point.position;
     cut = seal_active(point.frames_end);
   } else {
-    const LogPosition end = (*first_removed)->record().before;
-    removed.assign(first_removed, contents_.segments.end());
+    removed = contents_.segments.remove_from(first_removed);
     for (const SegmentPtr& segment : removed) removed_ids.push_back(segment->id());
-    contents_.segments.erase(first_removed, contents_.segments.end());
     contents_.active_index = {};
-    contents_.position = in_sealed ? point.position : end;
+    contents_.position = in_sealed ? point.position : removed.front()->record().before;
     if (in_sealed) {
-      contents_.segments.back() =
-          shortened(*contents_.active(), std::move(point), files_.directory);
+      const SegmentPtr longer = contents_.segments.remove_from(first_removed - 1).front();
+      contents_.segments.append(shortened(*longer, std::move(point), files_.directory));
       staged_->sealed.push_back(contents_.active());
       cut = contents_.active()->record();
     }
@@ -213,7 +211,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
 
 Log::SegmentCounts SegmentedLog::count_segments(Index after, Index to) const {
   SegmentCounts counts;
-  for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
+  for (const SegmentPtr& segment : std::views::reverse(contents_.segments.all())) {
     const SegmentRecord& record = segment->record();
     if (record.before.id.index < after) break;
     if (record.after.id.index > to) continue;
@@ -266,15 +264,13 @@ void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
   CHECK(flushes_in_flight_ == 1);
   --flushes_in_flight_;
   auto& restore = dynamic_cast<Restore&>(*job);
-  const auto first_removed =
-      std::ranges::partition_point(contents_.segments, [&](const SegmentPtr& segment) {
-        return stays(segment->record(), restore.stage->after().id.index);
-      });
-  std::vector<SegmentPtr> removed(first_removed, contents_.segments.end());
-  contents_.segments.erase(first_removed, contents_.segments.end());
-  files_.discard(std::move(removed));
-  contents_.segments.insert(contents_.segments.end(), restore.stage->segments().begin(),
-                            restore.stage->segments().end());
+  const auto old = contents_.segments.all();
+  const auto first_removed = std::ranges::partition_point(old, [&](const SegmentPtr& segment) {
+    return stays(segment->record(), restore.stage->after().id.index);
+  });
+  files_.discard(
+      contents_.segments.remove_from(static_cast<std::size_t>(first_removed - old.begin())));
+  for (const SegmentPtr& segment : restore.stage->segments()) contents_.segments.append(segment);
   activate(restore.active, std::move(restore.files));
   contents_.active_index = {};
   contents_.cache.clear();

@@ -31,6 +31,7 @@
 #include "storage/log/log_contents.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/shard_summaries.h"
 
 namespace lignum::storage {
 
@@ -228,10 +229,9 @@ class LogSearch {
       if (cursor.active_batches.empty()) return !cursor.batches.empty();
       cursor.end = cursor.shard.below;
     } else {
-      const auto& summaries = searched_->segment->shards();
-      const auto found = summaries.find(cursor.shard.key);
-      if (found == summaries.end() || cursor.next >= found->second.end) return false;
-      const ShardSummary& summary = found->second;
+      const auto found = searched_->segment->shards().find(cursor.shard.key);
+      if (!found || cursor.next >= found->end) return false;
+      const ShardSummary& summary = *found;
       cursor.end = std::min(summary.end, cursor.shard.below);
       if (summary.first_time >= options_.until && summary.first <= cursor.next &&
           summary.end == cursor.end) {
@@ -523,13 +523,14 @@ SearchPlan LogContents::search_shards(std::span<const SearchedShard> shards,
   std::size_t first = sealed;
   std::vector<std::size_t> starts;
   for (const SearchedShard& shard : shards) {
-    first = std::min(first, starts.emplace_back(segment_of(shard.key, shard.from)));
+    starts.push_back(segments.position_of(segment_of(shard.key, shard.from).record()));
+    first = std::min(first, starts.back());
   }
   const bool with_active = sealed - first <= kSegmentsBeforeActiveMax;
   const std::size_t end = with_active ? sealed + 1 : std::min(sealed, first + kPlannedSegmentsMax);
   std::vector<SearchedSegment> searched;
   searched.reserve(end - first);
-  for (std::size_t i = first; i < end; ++i) searched.push_back(searched_of(segments[i]));
+  for (std::size_t i = first; i < end; ++i) searched.push_back(searched_of(segments.all()[i]));
 
   std::vector<ShardCursor> cursors;
   cursors.reserve(shards.size());

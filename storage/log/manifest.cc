@@ -10,6 +10,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -196,13 +197,23 @@ std::string scratch_file_name(SegmentId id) {
   return fmt::format("{:016x}.plain{}", id.value(), kUnfinishedSuffix);
 }
 
-bool is_orphan_file(const std::string& name, const Manifest& manifest) {
+std::set<SegmentId> listed_segments(const Manifest& manifest) {
+  std::set<SegmentId> listed;
+  for (const SegmentRecord& record : manifest.segments) listed.insert(record.id);
+  return listed;
+}
+
+SegmentId segment_of_file(const std::string& name) {
+  return SegmentId(std::strtoull(name.c_str(), nullptr, 16));
+}
+
+bool is_orphan_file(const std::string& name, const std::set<SegmentId>& listed) {
   // Recovery deletes orphans, so a file with a suffix that the log does not use is never one.
   if (!name.ends_with(kSegmentSuffix) && !name.ends_with(kSearchIndexSuffix)) {
     return name == kManifestSpareName || name.ends_with(kUnfinishedSuffix);
   }
-  const SegmentId id(std::strtoull(name.c_str(), nullptr, 16));
-  return std::ranges::find(manifest.segments, id, &SegmentRecord::id) == manifest.segments.end() ||
+  const SegmentId id = segment_of_file(name);
+  return !listed.contains(id) ||
          (name != segment_file_name(id) && name != search_index_file_name(id));
 }
 

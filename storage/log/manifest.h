@@ -15,6 +15,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -82,8 +83,12 @@ inline constexpr std::string_view kUnfinishedSuffix = ".tmp";
 // Returns the name of the plain form of a segment that is being built. It ends in
 // kUnfinishedSuffix.
 [[nodiscard]] std::string scratch_file_name(SegmentId id);
-// True if `name` is a file name that a log uses, but `manifest` does not reference it.
-[[nodiscard]] bool is_orphan_file(const std::string& name, const Manifest& manifest);
+// Returns the ids of the manifest's segments.
+[[nodiscard]] std::set<SegmentId> listed_segments(const Manifest& manifest);
+// Returns the segment that `name` would belong to, if it is the name of a segment's file.
+[[nodiscard]] SegmentId segment_of_file(const std::string& name);
+// True if `name` is a file name that a log uses, but belongs to none of the `listed` segments.
+[[nodiscard]] bool is_orphan_file(const std::string& name, const std::set<SegmentId>& listed);
 
 // The result of read_manifest().
 struct ManifestRead {

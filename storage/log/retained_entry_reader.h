@@ -34,7 +34,7 @@ namespace lignum::storage {
 // (finished) segments, and the requested entries of the active one, which is still being appended
 // to.
 struct RetainedSource {
-  std::vector<SegmentPtr> sealed;  // in log order
+  std::vector<SegmentPtr> sealed;  // in log order; at least those that the read can reach
   SegmentPtr active;
   // The log position before the first entry of the active segment.
   LogPosition active_before;

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <iterator>
 #include <memory>
 #include <optional>
 #include <span>
@@ -32,6 +31,7 @@
 #include "storage/io/file.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
+#include "storage/log/shard_summaries.h"
 
 namespace lignum::storage {
 
@@ -106,75 +106,6 @@ Segment::Segment(SegmentOwner owner, const SegmentRecord& record, std::string pa
       record_(record),
       file_(std::make_shared<columns::ColumnFile>(std::move(reader))) {}
 
-bool offsets_ascend(std::span<const ShardEntry> batches) {
-  return std::ranges::adjacent_find(batches, [](const ShardEntry& batch, const ShardEntry& next) {
-           return next.base < batch.base + batch.count;
-         }) == batches.end();
-}
-
-std::uint32_t Segment::interpolate(const Sample& low, const Sample& high, Offset offset) {
-  if (offset <= low.end) return low.after;
-  if (offset >= high.end) return high.before;
-  const double share =
-      static_cast<double>(offset - low.end) / static_cast<double>(high.end - low.end);
-  return low.after + static_cast<std::uint32_t>(share * (high.before - low.after));
-}
-
-// Records can differ in size by orders of magnitude, so one line through a large shard could be
-// wrong by most of the segment. The samples that prevent this take at most 4 KiB per segment. The
-// first and the last batch of each shard are sampled too, because the cleaner must know for certain
-// whether a segment has dead batches and whether it has live ones.
-ShardSummary Segment::summarize(std::span<const ShardEntry> batches) {
-  constexpr std::uint64_t kSamplesPerSegment = 256;
-  ShardSummary summary{.first = batches.front().base,
-                       .end = batches.back().base + batches.back().count,
-                       .first_time = batches.front().append_time,
-                       .last_time = batches.back().append_time,
-                       .first_sample = static_cast<std::uint32_t>(samples_.size()),
-                       .ascends = offsets_ascend(batches)};
-  Sample low{.end = summary.first};
-  std::size_t unsampled = 0;
-  for (std::size_t i = 0; i < batches.size(); ++i) {
-    const auto before = static_cast<std::uint32_t>(summary.bytes);
-    const Sample high{.end = batches[i].base + batches[i].count,
-                      .before = before,
-                      .after = before + batches[i].bytes};
-    summary.bytes = high.after;
-    const bool inner = i > 0 && i + 1 < batches.size();
-    if (inner && high.after - low.after <= entry_bytes_ / kSamplesPerSegment) continue;
-    // The true size rises in steps, so the error peaks just below and at the end of a batch.
-    std::uint32_t exact = low.after;
-    for (const ShardEntry& batch : batches.subspan(unsampled, i - unsampled)) {
-      const std::uint32_t guess = interpolate(low, high, batch.base + batch.count);
-      summary.error = std::max(summary.error, guess - std::min(guess, exact));
-      exact += batch.bytes;
-      summary.error = std::max(summary.error, exact - std::min(guess, exact));
-    }
-    samples_.push_back(high);
-    ++summary.sample_count;
-    low = high;
-    unsampled = i + 1;
-  }
-  return summary;
-}
-
-ByteEstimate Segment::bytes_below(ShardKey shard, Offset offset) const {
-  const auto found = shards_.find(shard);
-  if (found == shards_.end()) return {};
-  const ShardSummary& summary = found->second;
-  if (offset >= summary.end) {
-    return {.least = summary.bytes, .likely = summary.bytes, .most = summary.bytes};
-  }
-  const auto samples = std::span(samples_).subspan(summary.first_sample, summary.sample_count);
-  const auto high = std::ranges::upper_bound(samples, offset, {}, &Sample::end);
-  if (high == samples.begin()) return {};
-  const Sample& low = *std::prev(high);
-  const std::uint32_t likely = interpolate(low, *high, offset);
-  return {.least = likely - std::min(summary.error, likely - low.after),
-          .likely = likely,
-          .most = likely + std::min(summary.error, high->before - likely)};
-}
-
 // The entries may compress far worse than those around them, so their proportional share is a bound
 // only if the segment is plain.
 std::uint64_t Segment::disk_share_max(std::uint64_t plain_bytes) const {
@@ -186,10 +117,7 @@ void Segment::seal(const SegmentRecord& record, std::shared_ptr<const SegmentInd
   record_ = record;
   entry_bytes_ = 0;
   for (const IndexEntry& entry : index->entries()) entry_bytes_ += entry.bytes;
-  shards_.clear();
-  samples_.clear();
-  for (const auto& [key, batches] : index->shards()) shards_.emplace(key, summarize(batches));
-  samples_.shrink_to_fit();
+  shards_ = ShardSummaries(*index, entry_bytes_);
   terms_ = index->terms();
   const MutexLock lock(mutex_);
   resident_ = std::move(index);
@@ -249,6 +177,11 @@ void Segment::set_compressed(std::uint64_t bytes, std::shared_ptr<columns::Colum
   extras_.compressed_bytes = bytes;
   const MutexLock lock(mutex_);
   cache_ = std::move(cache);
+}
+
+void Segment::lose_search_index() {
+  search_index_lost_ = true;
+  if (any_lost_ != nullptr) *any_lost_ = true;
 }
 
 Result<std::unique_ptr<File>> Segment::open_search_index() const {

@@ -31,6 +31,8 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment_tally.h"
+#include "storage/log/shard_summaries.h"
 
 namespace lignum::columns {
 class ColumnCache;
@@ -48,33 +50,6 @@ namespace lignum::storage {
     std::shared_ptr<columns::ColumnCache> cache = nullptr);
 // Returns the column file behind a result of open_segment(), or null if it is not compressed.
 [[nodiscard]] std::shared_ptr<const columns::ColumnReader> columns_of(const File& segment);
-
-// Summary of one shard's batches in a sealed segment; kept in memory for every segment.
-struct ShardSummary {
-  Offset first;
-  Offset end;  // one past the last
-  std::uint64_t bytes = 0;
-  // When the leader accepted the first and the last batch.
-  WallTime first_time{};
-  WallTime last_time{};
-  // For Segment::bytes_below(): where the shard's batches are among the samples of the segment, and
-  // the largest error, in bytes, of an interpolation between two of them.
-  std::uint32_t first_sample = 0;
-  std::uint32_t sample_count = 0;
-  std::uint32_t error = 0;
-  // See offsets_ascend().
-  bool ascends = true;
-};
-
-// True unless a batch begins below the end of the previous one (Log::reuses_offsets()).
-[[nodiscard]] bool offsets_ascend(std::span<const ShardEntry> batches);
-
-// A size that is known only approximately. The true value is between `least` and `most`.
-struct ByteEstimate {
-  std::uint64_t least = 0;
-  std::uint64_t likely = 0;
-  std::uint64_t most = 0;
-};
 
 // What a search has learned about a shard's committed records [from, end): none has an event time
 // after `latest`. `end` is the end of a batch, which was appended at `last_append`.
@@ -111,7 +86,11 @@ struct JobFailures {
   void add(const Error& error, MonotonicTime now);
 };
 
-class Segment {
+// Counts this thread's accesses to any Segment, so that tests can tell that an operation does not
+// visit all segments of a log.
+inline constinit thread_local std::uint64_t segment_visits = 0;
+
+class Segment : public std::enable_shared_from_this<Segment> {
  public:
   // The results of background compression and search indexing (idle_jobs.h) for this segment.
   struct Extras {
@@ -149,28 +128,26 @@ class Segment {
   [[nodiscard]] const SegmentOwner& owner() const { return owner_; }
   [[nodiscard]] SegmentId id() const { return id_; }
   // The segment's entry in the manifest. Reactor thread only, until the segment is sealed.
-  [[nodiscard]] const SegmentRecord& record() const { return record_; }
+  [[nodiscard]] const SegmentRecord& record() const { return visited(record_); }
   [[nodiscard]] const std::string& path() const { return path_; }
   // The shards that have batches in this segment. Empty until seal().
-  [[nodiscard]] const std::map<ShardKey, ShardSummary>& shards() const { return shards_; }
+  [[nodiscard]] const ShardSummaries& shards() const { return visited(shards_); }
   // Returns an upper bound for the part of disk_bytes() that `plain_bytes` of the entries of a
   // sealed segment take.
   [[nodiscard]] std::uint64_t disk_share_max(std::uint64_t plain_bytes) const;
   // The total size of the frames that hold entries; 0 until seal().
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
-  // Returns the size of the shard's batches that end at or below `offset`. Reads no file. The
-  // bounds differ by at most 1/256 of the segment, and they are equal if none or all of the batches
-  // count.
-  [[nodiscard]] ByteEstimate bytes_below(ShardKey shard, Offset offset) const;
   // The terms of the entries. Empty until seal().
   [[nodiscard]] std::span<const TermRun> terms() const { return terms_; }
 
-  // The next six methods are for the reactor thread only.
-  [[nodiscard]] Extras& extras() { return extras_; }
-  [[nodiscard]] const Extras& extras() const { return extras_; }
+  // The methods from here to has_search_index() are for the reactor thread only.
+  [[nodiscard]] Extras& extras() { return visited(extras_); }
+  [[nodiscard]] const Extras& extras() const { return visited(extras_); }
+  [[nodiscard]] SegmentTally& tally() { return visited(tally_); }
+  [[nodiscard]] const SegmentTally& tally() const { return visited(tally_); }
   // The size of the segment's file and of its search index.
   [[nodiscard]] std::uint64_t disk_bytes() const {
-    return extras_.compressed_bytes.value_or(record_.file_bytes) + extras_.search_index_bytes;
+    return extras().compressed_bytes.value_or(record_.file_bytes) + extras_.search_index_bytes;
   }
   // Records that a search index file of this size exists, and drops the in-memory search indexes.
   void set_search_index(std::uint64_t bytes);
@@ -184,7 +161,9 @@ class Segment {
   // Opens the search index file for reading. Fails with the errors of Directory::open().
   [[nodiscard]] Result<std::unique_ptr<File>> open_search_index() const;
   // Flags the search index as missing or corrupt, so that it is rebuilt.
-  void lose_search_index() { search_index_lost_ = true; }
+  void lose_search_index();
+  // Makes lose_search_index() set `flag` too. Must be called before another thread has the segment.
+  void report_losses_to(std::shared_ptr<std::atomic<bool>> flag) { any_lost_ = std::move(flag); }
 
   // Footers lack event times, so searches leave their findings here, in memory only. The segment
   // keeps the bound that covers the most records of each shard.
@@ -241,18 +220,11 @@ class Segment {
   [[nodiscard]] Result<std::uint64_t> verify_compressed();
 
  private:
-  // A batch that ends at the offset `end`, and the size of its shard in this segment before and
-  // after it.
-  struct Sample {
-    Offset end;
-    std::uint32_t before = 0;
-    std::uint32_t after = 0;
-  };
-  // Estimates bytes_below() for an offset in [low.end, high.end).
-  [[nodiscard]] static std::uint32_t interpolate(const Sample& low, const Sample& high,
-                                                 Offset offset);
-  // Summarizes the batches of one shard, and appends some of them to samples_.
-  [[nodiscard]] ShardSummary summarize(std::span<const ShardEntry> batches);
+  template <class Member>
+  [[nodiscard]] static Member& visited(Member& member) {
+    ++segment_visits;
+    return member;
+  }
 
   [[nodiscard]] Result<void> read_exactly(const File& file, std::uint64_t position,
                                           std::span<std::byte> out) const;
@@ -265,12 +237,13 @@ class Segment {
   Directory* const directory_;
   const std::string path_;
   SegmentRecord record_;
-  std::map<ShardKey, ShardSummary> shards_;
-  std::vector<Sample> samples_;
+  ShardSummaries shards_;
   std::vector<TermRun> terms_;
   std::uint64_t entry_bytes_ = 0;
   Extras extras_;
+  SegmentTally tally_;
   std::atomic<bool> search_index_lost_ = false;
+  std::shared_ptr<std::atomic<bool>> any_lost_;
   mutable Mutex mutex_;
   std::shared_ptr<const SegmentIndex> resident_ GUARDED_BY(mutex_);
   std::shared_ptr<const File> file_ GUARDED_BY(mutex_);

@@ -88,6 +88,9 @@ struct SegmentedLogOptions {
   // Log::roll_if_stale() seals the active segment after this long without a batch, or after twice
   // this long in use. If unset, a segment is sealed only when it is full.
   std::optional<Duration> seal_after{};
+  // For tests and the simulator: CHECK the running totals against a walk over all segments in each
+  // call of usage(), forecast() and take_clean().
+  bool audit_totals = false;
 
   // Returns the IDs that mark a segment file as belonging to this log.
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }

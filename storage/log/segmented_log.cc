@@ -29,6 +29,7 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
+#include "storage/log/segment_totals.h"
 #include "storage/log/segment_writer.h"
 #include "storage/log/space_ledger.h"
 
@@ -113,15 +114,13 @@ SegmentedLog::SegmentedLog(Directory& directory, const SegmentedLogOptions& opti
 
 Log::Usage SegmentedLog::usage() const {
   Usage usage = cleaner_.usage();
-  idle_.add_to(usage);
   usage.accounts += unsealed_accounts();
   return usage;
 }
 
 std::uint64_t SegmentedLog::disk_bytes() const {
-  std::uint64_t bytes = spares_.ready_bytes();
-  for (const SegmentPtr& segment : contents_.segments) bytes += segment->disk_bytes();
-  return bytes;
+  return cleaner_.totals().sums().disk_bytes + contents_.active()->disk_bytes() +
+         spares_.ready_bytes();
 }
 
 // These two files may have been created before a disk limit was set, and be larger than all of it.
@@ -138,20 +137,9 @@ SpaceAccounts SegmentedLog::unsealed_accounts() const {
 }
 
 std::uint64_t SegmentedLog::overhead_bytes(std::span<const StreamId> internal_streams) const {
-  std::uint64_t bytes = unsealed_accounts().live;
-  for (const SegmentPtr& segment : contents_.segments) {
-    if (!segment->record().sealed || is_backlog(*segment, files_.options)) continue;
-    const auto& shards = segment->shards();
-    std::uint64_t plain = 0;
-    for (const StreamId stream : internal_streams) {
-      for (auto each = shards.lower_bound({.stream = stream, .shard = ShardNumber(0)});
-           each != shards.end() && each->first.stream == stream; ++each) {
-        plain += each->second.bytes;
-      }
-    }
-    bytes += segment->disk_share_max(plain);
-  }
-  return bytes;
+  SegmentTotals& totals = cleaner_.totals();
+  totals.set_internal_streams(internal_streams);
+  return unsealed_accounts().live + totals.sums().internal_bytes;
 }
 
 bool SegmentedLog::admits_records(std::size_t pending_bytes) const {
@@ -373,7 +361,7 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
   // This sync must precede the manifest edit, because recovery tolerates no torn write in a sealed
   // segment. It is also the only sync of the last frames: take_flush() syncs just the active file.
   staged_->sync(writer_->file());
-  sealed->seal(record, std::move(index));
+  contents_.segments.seal_active(record, std::move(index));
   staged_->sealed.push_back(sealed);
   return record;
 }
@@ -418,8 +406,8 @@ void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {
 }
 
 void SegmentedLog::activate(const SegmentRecord& record, SpareSegments::Spare files) {
-  contents_.segments.push_back(std::make_shared<Segment>(
-      files_.options.owner(), record, files_.directory, std::move(files.reader)));
+  contents_.segments.append(std::make_shared<Segment>(files_.options.owner(), record,
+                                                      files_.directory, std::move(files.reader)));
   writer_ = std::make_unique<SegmentWriter>(std::move(files.writer), kFramesStart, Bytes());
   capacity_ = record.file_bytes;
   flushed_end_ = kFramesStart;

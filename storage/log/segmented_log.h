@@ -181,8 +181,14 @@ class SegmentedLog final : public Log {
     idle_.on_search();
     return contents_.search_shards(shards, options, files_.options.column_cache);
   }
-  [[nodiscard]] std::vector<ShardSegment> segments_of(ShardKey shard) const override {
-    return contents_.segments_of(shard);
+  [[nodiscard]] std::optional<Offset> middle_segment_end(ShardKey shard,
+                                                         OffsetRange range) const override {
+    return contents_.segments.parts_of(shard).middle_segment_end(range);
+  }
+  [[nodiscard]] std::vector<SegmentEnd> split_shard(ShardKey shard, OffsetRange range,
+                                                    std::uint64_t bytes_min,
+                                                    std::uint64_t count_max) const override {
+    return contents_.segments.parts_of(shard).split(range, bytes_min, count_max);
   }
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, WallTime time,
                                                 FooterSet& footers) const override {

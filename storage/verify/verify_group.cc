@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -125,7 +126,8 @@ class GroupLogVerifier {
       check_record(record, position, &record == &manifest->segments.back());
       position = segment(record);
     }
-    for (const std::string& name : names) list_other(name, *manifest);
+    const std::set<SegmentId> listed = listed_segments(*manifest);
+    for (const std::string& name : names) list_other(name, listed);
     return VerifiedLog{.before = intact_after(*manifest), .last = position.id.index};
   }
 
@@ -184,12 +186,10 @@ class GroupLogVerifier {
     return position;
   }
 
-  void list_other(const std::string& name, const Manifest& manifest) {
-    const bool listed = std::ranges::any_of(manifest.segments, [&](const SegmentRecord& record) {
-      return segment_file_name(record.id) == name;
-    });
-    if (listed || name == kManifestName) return;
-    if (is_orphan_file(name, manifest)) {
+  void list_other(const std::string& name, const std::set<SegmentId>& listed) {
+    const SegmentId id = segment_of_file(name);
+    if ((listed.contains(id) && name == segment_file_name(id)) || name == kManifestName) return;
+    if (is_orphan_file(name, listed)) {
       list_orphan(accounting_, directory_, name, path_ + "/" + name);
     } else if (name.ends_with(kSearchIndexSuffix)) {
       account_unread_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSearchIndex,

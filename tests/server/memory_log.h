@@ -159,9 +159,6 @@ class MemoryLog final : public storage::Log {
     }
     return std::nullopt;
   }
-  [[nodiscard]] std::vector<storage::ShardSegment> segments_of(ShardKey /*shard*/) const override {
-    return {};
-  }
   [[nodiscard]] std::optional<WallTime> append_time_at(
       ShardKey shard, Offset offset, storage::FooterSet& /*footers*/) const override {
     for (const Entry& entry : entries_) {

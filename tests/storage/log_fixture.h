@@ -48,7 +48,8 @@ inline SegmentedLogOptions log_options() {
           // Start a second flush whenever data is staged. Zero-fill the first segments and only
           // allocate later ones.
           .early_flush_bytes = 1,
-          .reserve_from_bytes = 2048};
+          .reserve_from_bytes = 2048,
+          .audit_totals = true};
 }
 
 // The appended entries by index, and the highest acknowledged index.

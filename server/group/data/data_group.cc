@@ -544,8 +544,7 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
   if (request.with_splits && (outcome.offset || !request.at)) {
     // Offloaded records are not split: the ranges would evict each other's bundles from the cache.
     const Offset from = std::max(outcome.offset.value_or(Offset()), shard.local_from());
-    outcome.splits =
-        search_splits(replica_.log().segments_of(request.shard), {.from = from, .to = shard.next});
+    outcome.splits = search_splits(replica_.log(), request.shard, {.from = from, .to = shard.next});
   }
   return outcome;
 }

@@ -381,7 +381,7 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   const bool past_cut = cut == WallTime() || start == shard.next ||
                         history_.append_time_at(key, start, footers) > cut;
   const storage::ShardBytes trimmed_bytes = log.shard_bytes_below(key, start, footers);
-  SizeView view{
+  const SizeView view{
       .start = start,
       .next = shard.next,
       .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
@@ -389,10 +389,11 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
         if (!past_cut || !below.exact || !trimmed_bytes.exact) return std::nullopt;
         return below.bytes - std::min(below.bytes, trimmed_bytes.bytes);
       },
-      .time_at = [&](Offset offset) { return history_.append_time_at(key, offset, footers); }};
-  for (const storage::ShardSegment& part : log.segments_of(key)) {
-    view.segment_ends.push_back(part.end);
-  }
+      .time_at = [&](Offset offset) { return history_.append_time_at(key, offset, footers); },
+      .middle_segment_end =
+          [&](Offset from, Offset to) {
+            return log.middle_segment_end(key, {.from = from, .to = to});
+          }};
   const std::uint64_t retained = sizes_.retained(key, limit);
   auto size = keeps_offloaded
                   ? measure_with_tier(retained, view, shard, state_.tier().ranges(key, offloaded))

@@ -185,26 +185,15 @@ ShardBounds bounds_of(const Shard& shard) {
   return bounds;
 }
 
-std::vector<SearchSplit> search_splits(std::span<const storage::ShardSegment> segments,
+std::vector<SearchSplit> search_splits(const storage::Log& log, ShardKey shard,
                                        const OffsetRange& range) {
   // A smaller range would not repay its request.
   constexpr std::uint64_t kRangeBytesMin = std::uint64_t{4} << 20;
   constexpr std::uint64_t kSplitsMax = 256;
-  auto inside = segments | std::views::filter([&range](const storage::ShardSegment& segment) {
-                  return segment.end > range.from && segment.end < range.to;
-                });
-  std::uint64_t total_bytes = 0;
-  for (const storage::ShardSegment& segment : inside) total_bytes += segment.bytes;
-  const std::uint64_t range_bytes = std::max(
-      buggify(Buggify::kServerShortRead) ? 0 : kRangeBytesMin, total_bytes / kSplitsMax + 1);
+  const std::uint64_t bytes_min = buggify(Buggify::kServerShortRead) ? 0 : kRangeBytesMin;
   std::vector<SearchSplit> splits;
-  std::uint64_t bytes = 0;
-  for (const storage::ShardSegment& segment : inside) {
-    bytes += segment.bytes;
-    if (bytes < range_bytes) continue;
-    splits.push_back({.offset = segment.end, .after = segment.last_append});
-    bytes = 0;
-  }
+  for (const storage::SegmentEnd& split : log.split_shard(shard, range, bytes_min, kSplitsMax))
+    splits.push_back({.offset = split.end, .after = split.last_append});
   return splits;
 }
 

@@ -43,10 +43,10 @@ namespace lignum::server {
 // Returns the range of offsets that `shard` holds.
 [[nodiscard]] ShardBounds bounds_of(const Shard& shard);
 
-// Divides the offsets `range` of a shard for concurrent searches. Splits only between its
-// `segments`, so that no two searches examine the same search index.
-[[nodiscard]] std::vector<SearchSplit> search_splits(
-    std::span<const storage::ShardSegment> segments, const OffsetRange& range);
+// Divides the offsets `range` of a shard for concurrent searches. Splits only between
+// segments, so that no two searches examine the same search index.
+[[nodiscard]] std::vector<SearchSplit> search_splits(const storage::Log& log, ShardKey shard,
+                                                     const OffsetRange& range);
 
 // A reader that merges shards by time can ask to wait until the closed time reaches a given value
 // (ReadRequest::close). Returns the latest value that it may request: the clock plus

@@ -67,7 +67,8 @@ storage::SegmentedLogOptions SegmentStoreOptions::for_log(const MakeLogRequest& 
                                    .early_flush_bytes = early_flush_bytes,
                                    .free_bytes_min = free_bytes_min,
                                    .in_memory_index_bytes = in_memory_index_bytes,
-                                   .search_index_memory_bytes = search_index_memory_bytes};
+                                   .search_index_memory_bytes = search_index_memory_bytes,
+                                   .audit_totals = audit_totals};
   if (log.group != kMetaGroup) {
     all.search_keys = search_keys;
     all.column_cache = column_cache;

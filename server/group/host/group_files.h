@@ -65,6 +65,8 @@ struct SegmentStoreOptions {
   // See storage::SegmentedLogOptions::seal_after.
   std::optional<Duration> seal_after{};
   std::uint64_t free_bytes_min = storage::SpaceOptions().free_bytes_min;
+  // See storage::SegmentedLogOptions::audit_totals.
+  bool audit_totals = false;
 
   // Returns the options for one log, without its `background` and the node's `ledger`.
   [[nodiscard]] storage::SegmentedLogOptions for_log(const MakeLogRequest& log) const;

@@ -45,9 +45,7 @@ std::optional<Offset> end_above(std::uint64_t bytes, const SizeView& view) {
   Offset high = view.next;
   while (low < high) {
     // Find the segment first. Otherwise most steps would load the footer of another one.
-    const auto first = std::ranges::lower_bound(view.segment_ends, low);
-    const auto ends = std::distance(first, std::ranges::lower_bound(view.segment_ends, high));
-    const Offset middle = ends > 0 ? first[ends / 2] : low + (high - low) / 2;
+    const Offset middle = view.middle_segment_end(low, high).value_or(low + (high - low) / 2);
     const auto below = view.bytes_below(middle);
     if (!below) return std::nullopt;
     if (*below > bytes) {

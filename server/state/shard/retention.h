@@ -8,7 +8,6 @@
 #include <functional>
 #include <optional>
 #include <span>
-#include <vector>
 
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
@@ -53,8 +52,10 @@ struct SizeView {
   std::function<std::optional<std::uint64_t>(Offset)> bytes_below;
   // Returns the append time of the entry that contains an offset.
   std::function<std::optional<WallTime>(Offset)> time_at;
-  // The offsets at which segments end, ascending. For these, bytes_below() needs no further footer.
-  std::vector<Offset> segment_ends{};
+  // Returns the median of the offsets in [from, to) at which segments end, if there is one. For
+  // these, bytes_below() needs no further footer.
+  std::function<std::optional<Offset>(Offset from, Offset to)> middle_segment_end =
+      [](Offset, Offset) { return std::nullopt; };
 };
 
 // Measures a range of a shard for the metadata leader, which enforces the size limit of the whole

@@ -211,7 +211,7 @@ TEST_F(TierObjects, OnlyHeavilyCompressedBatchIsNotConverted) {
 TEST_F(TierObjects, SidecarHasEverythingButTheRecords) {
   const Payload bytes(repository_.get_data(next_bundle().sidecar()).value());
   const auto segment = storage::open_column_bundle(kTierGroup, bytes, "sidecar").value();
-  EXPECT_EQ(segment->shards().begin()->second.last_time, wall_time(3));
+  EXPECT_EQ(segment->shards()[0].last_time, wall_time(3));
   const auto reader = storage::columns_of(*segment->open().value());
   EXPECT_TRUE(segment->has_search_index() && reader->key() == storage::search_index_key(*segment));
   EXPECT_TRUE(reader->head().runs.back().searchable && reader->head().blocks.front().has_keys);

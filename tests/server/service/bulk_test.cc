@@ -215,23 +215,6 @@ TEST_F(BulkTest, StateIsDiscardedWithTheResultsOfItsJob) {
   EXPECT_EQ(reply.state_bytes_size(), 0);
 }
 
-TEST(SearchSplits, LieInsideTheRangeAndJoinSmallSegments) {
-  const auto splits_of = [](std::uint64_t segments, std::uint64_t bytes, OffsetRange range) {
-    std::vector<storage::ShardSegment> all;
-    for (std::uint64_t i = 1; i <= segments; ++i)
-      all.push_back({.end = Offset(10 * i), .bytes = bytes});
-    std::vector<std::uint64_t> offsets;
-    for (const SearchSplit& split : search_splits(all, range))
-      offsets.push_back(split.offset.value());
-    return offsets;
-  };
-  EXPECT_THAT(splits_of(5, 64 << 20, {.from = Offset(10), .to = Offset(40)}),
-              ::testing::ElementsAre(20, 30));
-  EXPECT_THAT(splits_of(9, 1 << 20, {.from = Offset(0), .to = Offset(99)}),
-              ::testing::ElementsAre(40, 80));
-  EXPECT_EQ(splits_of(1000, 64 << 20, {.from = Offset(0), .to = Offset(10'001)}).size(), 250U);
-}
-
 TEST_F(BulkTest, TooManyShardsAreRefused) {
   wire::Request request;
   request.mutable_bulk()->mutable_offsets();
