@@ -8,7 +8,8 @@ of 100 shards, as with 200 streams in a cluster with default settings. A week at
 13,000 segments per group, and 4 TB per node about 75,000.
 
 The table has CPU times, so a busy machine changes it little. A stall is one task of a reactor that
-has used at least 100 ms. docs/design/0059-many-segments.md has results.
+has used at least 100 ms. The node warns again only when that time has doubled, so the figure is a
+lower bound. docs/design/0059-many-segments.md has results.
 """
 
 import argparse
@@ -134,7 +135,7 @@ def main():
     parser.add_argument("builds", nargs="+", type=lambda text: pathlib.Path(text).resolve(), metavar="programs",
                         help="the directory of logd and logctl; several builds get copies of the same log")
     parser.add_argument("--segments", default="1000,16000", help="the sizes to measure, from 500 on [1000,16000]")
-    parser.add_argument("--directory", default="/var/tmp", help="needs 60 KiB per segment [/var/tmp]")
+    parser.add_argument("--directory", default="/var/tmp", help="needs 72 KiB per segment [/var/tmp]")
     options = parser.parse_args()
     set_up_process()
     rows = []
