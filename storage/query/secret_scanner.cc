@@ -192,7 +192,7 @@ class SecretScanner {
       const bool is_in_object = !open_.empty() && open_.back().is_object;
       if (pair.is_prose && !is_in_object) {
         named.kind = NamedValue::Kind::kProse;
-      } else if (!sample.starts_with('(') || !sample.ends_with(')')) {
+      } else if (!begins_tuple(sample)) {
         named.kind = NamedValue::Kind::kToken;
       }
     }

@@ -71,17 +71,6 @@ char delimiter_after(char before) {
   return before == '&' || before == ',' || before == ';' ? before : ' ';
 }
 
-// True if `text` begins like a Python tuple, whose first item is a literal. Other parentheses are
-// usually prose, whose apostrophes would be taken for quotes.
-bool begins_tuple(std::string_view text) {
-  if (!text.starts_with('(')) return false;
-  const std::string_view item = strip_left(text, "( ");
-  if (item.empty()) return false;
-  const std::string_view string = item.substr(item.front() == 'b' || item.front() == 'u' ? 1 : 0);
-  return string.starts_with('\'') || string.starts_with('"') || item.starts_with("None,") ||
-         strip_left(item, "0123456789").starts_with(',');
-}
-
 }  // namespace
 
 std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator) {
@@ -114,6 +103,20 @@ std::optional<WrittenPair> pair_at(std::string_view text, std::size_t separator)
                      .value_begin = after_string_type(text, text.size() - rest.size()),
                      .delimiter = is_quoted ? ',' : delimiter_after(before),
                      .is_prose = !is_quoted && !is_assigned && !ends_with_indentation(prefix)};
+}
+
+bool begins_tuple(std::string_view text) {
+  if (!text.starts_with('(')) return false;
+  while (true) {
+    const std::string_view item = strip_left(text, "( \t\r\n");
+    const auto* const end = std::ranges::find_if_not(item, is_in_logfmt_names);
+    const std::string_view word(item.begin(), end);
+    text = {end, item.end()};
+    if (text.starts_with('\'') || text.starts_with('"'))
+      return word.empty() || word == "b" || word == "r" || word == "u";
+    if (word.empty() || !text.starts_with(',')) return false;
+    text.remove_prefix(1);
+  }
 }
 
 std::string_view WrittenPair::value_in(std::string_view rest) const {

@@ -45,4 +45,9 @@ struct WrittenPair {
 // Removes an opening quote, and the closing one if that is present.
 [[nodiscard]] std::string_view without_quotes(std::string_view value);
 
+// True if `text` begins like a Python tuple in which a string follows any number of plain words, as
+// in (None, b'x'). Other parentheses are usually prose, whose apostrophes would be taken for
+// quotes.
+[[nodiscard]] bool begins_tuple(std::string_view text);
+
 }  // namespace lignum::query

@@ -118,11 +118,14 @@ TEST(Mask, NameHidesAWholeTuple) {
                     {"auth=(b'ann', b'x') ok", "auth=*** ok"},
                     {"auth=(None, 'x') ok", "auth=*** ok"},
                     {"auth=( (7, 'x'), 'y') ok", "auth=*** ok"},
+                    {"auth=(True, -1.5, r'x') ok", "auth=*** ok"},
+                    {"auth=(0, 10] user=ann", "auth=***, 10] user=ann"},
                     {"auth=(ab);x ok", "auth=*** ok"},
                     {"auth=(can't user=ann", "auth=*** user=ann"},
                     {"get(options=(auth='x', a=1))", "get(options=(auth='***', a=1))"}})
     EXPECT_EQ(Mask::of_names({Condition::equals("auth")})->json(before), after);
-  EXPECT_EQ(mask_of({R"(auth=(\S+))"}).json("auth=('ann', 'x') ok"), "auth=*** ok");
+  EXPECT_EQ(mask_of({R"(auth=(\S+))"}).json("auth=('ann', '" + std::string(300, 'x') + "') ok"),
+            "auth=*** ok");
 }
 
 TEST(Mask, NameDoesNotCountTowardAPatternForValues) {
