@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <deque>
 #include <expected>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>

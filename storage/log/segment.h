@@ -128,10 +128,10 @@ class Segment : public std::enable_shared_from_this<Segment> {
   [[nodiscard]] const SegmentOwner& owner() const { return owner_; }
   [[nodiscard]] SegmentId id() const { return id_; }
   // The segment's entry in the manifest. Reactor thread only, until the segment is sealed.
-  [[nodiscard]] const SegmentRecord& record() const { return visited(record_); }
+  [[nodiscard]] const SegmentRecord& record() const { return *visited(&record_); }
   [[nodiscard]] const std::string& path() const { return path_; }
   // The shards that have batches in this segment. Empty until seal().
-  [[nodiscard]] const ShardSummaries& shards() const { return visited(shards_); }
+  [[nodiscard]] const ShardSummaries& shards() const { return *visited(&shards_); }
   // Returns an upper bound for the part of disk_bytes() that `plain_bytes` of the entries of a
   // sealed segment take.
   [[nodiscard]] std::uint64_t disk_share_max(std::uint64_t plain_bytes) const;
@@ -141,10 +141,10 @@ class Segment : public std::enable_shared_from_this<Segment> {
   [[nodiscard]] std::span<const TermRun> terms() const { return terms_; }
 
   // The methods from here to has_search_index() are for the reactor thread only.
-  [[nodiscard]] Extras& extras() { return visited(extras_); }
-  [[nodiscard]] const Extras& extras() const { return visited(extras_); }
-  [[nodiscard]] SegmentTally& tally() { return visited(tally_); }
-  [[nodiscard]] const SegmentTally& tally() const { return visited(tally_); }
+  [[nodiscard]] Extras& extras() { return *visited(&extras_); }
+  [[nodiscard]] const Extras& extras() const { return *visited(&extras_); }
+  [[nodiscard]] SegmentTally& tally() { return *visited(&tally_); }
+  [[nodiscard]] const SegmentTally& tally() const { return *visited(&tally_); }
   // The size of the segment's file and of its search index.
   [[nodiscard]] std::uint64_t disk_bytes() const {
     return extras().compressed_bytes.value_or(record_.file_bytes) + extras_.search_index_bytes;
@@ -221,7 +221,7 @@ class Segment : public std::enable_shared_from_this<Segment> {
 
  private:
   template <class Member>
-  [[nodiscard]] static Member& visited(Member& member) {
+  [[nodiscard]] static Member* visited(Member* member) {
     ++segment_visits;
     return member;
   }

@@ -10,7 +10,6 @@
 #include <list>
 #include <memory>
 #include <optional>
-#include <ranges>
 #include <span>
 #include <utility>
 #include <vector>

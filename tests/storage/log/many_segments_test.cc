@@ -18,7 +18,6 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/log_position.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
