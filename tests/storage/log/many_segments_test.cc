@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "jepsen/sim/env/sim_disk.h"
@@ -142,6 +143,19 @@ TEST(ManySegments, SixteenTimesTheSegmentsCostAtMostTwiceTheVisits) {
   for (const auto& [operation, visits] : count_visits(512))
     EXPECT_LE(visits, 2 * few.at(operation)) << operation;
   EXPECT_GT(few.at("read"), 0U);
+}
+
+TEST(ManySegments, ALargeDeletionTakesSeveralJobs) {
+  LongLog world(600);
+  world.trim_through(589);
+  SegmentedLog& log = world.log();
+  auto first = log.take_clean(log.last().index);
+  ASSERT_TRUE(first != nullptr && first->run());
+  log.complete_clean(std::move(first), true);
+  EXPECT_GT(log.usage().wasteful_segments, 0U);
+  EXPECT_EQ(clean_log(log, log.last().index), true);
+  EXPECT_EQ(log.usage().segments, 11U);
+  EXPECT_EQ(difference(log, world.fixture.model), "");
 }
 
 TEST(ManySegments, SplitsLieInsideTheRangeAndJoinSmallSegments) {
