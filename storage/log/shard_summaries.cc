@@ -5,18 +5,25 @@
 #include <cstdint>
 #include <initializer_list>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <vector>
 
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/byte_order.h"
 #include "storage/format/record_codec.h"
 #include "storage/format/segment_index.h"
 
 namespace lignum::storage {
 
 namespace {
+
+constexpr std::size_t kEpochBytes = 8;
+
+// Returns the place of a summary's position in the encoded summaries.
+constexpr std::size_t slot_of(std::size_t number) { return kEpochBytes + 4 * number; }
 
 // A batch that ends at the offset `end`, and the size of its shard in the segment before and after
 // it.
@@ -120,8 +127,12 @@ ByteEstimate ShardSummary::bytes_below(Offset offset) const {
 ShardSummaries::ShardSummaries(const SegmentIndex& index, std::uint64_t entry_bytes) {
   constexpr std::uint64_t kSamplesPerSegment = 256;
   if (index.shards().empty()) return;
-  epoch_ = index.shards().begin()->second.front().append_time;
-  positions_.reserve(index.shards().size());
+  const WallTime epoch = index.shards().begin()->second.front().append_time;
+  std::vector<std::byte> out(slot_of(index.shards().size() + 1));
+  store_le<std::uint64_t>(out, 0, number_of(epoch));
+  auto mark = [&out, number = std::size_t{0}] mutable {
+    store_le<std::uint32_t>(out, slot_of(number++), static_cast<std::uint32_t>(out.size()));
+  };
   std::vector<std::byte> samples;
   for (const auto& [shard, batches] : index.shards()) {
     const ShardEntry& first = batches.front();
@@ -130,26 +141,37 @@ ShardSummaries::ShardSummaries(const SegmentIndex& index, std::uint64_t entry_by
     for (const ShardEntry& batch : batches) bytes += batch.bytes;
     samples.clear();
     const std::uint64_t error = put_samples(samples, batches, entry_bytes / kSamplesPerSegment);
-    positions_.push_back(static_cast<std::uint32_t>(encoded_.size()));
-    put(encoded_, {shard.stream.value(), shard.shard.value(), first.base.value(),
-                   (last.base + last.count).value() - first.base.value(), bytes,
-                   number_of(first.append_time) - number_of(epoch_),
-                   number_of(last.append_time) - number_of(first.append_time),
-                   2 * error + (offsets_ascend(batches) ? 1 : 0)});
-    encoded_.insert(encoded_.end(), samples.begin(), samples.end());
+    mark();
+    put(out, {shard.stream.value(), shard.shard.value(), first.base.value(),
+              (last.base + last.count).value() - first.base.value(), bytes,
+              number_of(first.append_time) - number_of(epoch),
+              number_of(last.append_time) - number_of(first.append_time),
+              2 * error + (offsets_ascend(batches) ? 1 : 0)});
+    out.insert(out.end(), samples.begin(), samples.end());
   }
-  encoded_.shrink_to_fit();
+  mark();
+  encoded_ = Payload::copy_of(out);
+}
+
+std::size_t ShardSummaries::size() const {
+  // The first summary follows the last position.
+  return empty() ? 0 : (load_le<std::uint32_t>(encoded_.bytes(), slot_of(0)) - slot_of(1)) / 4;
+}
+
+Bytes ShardSummaries::bytes_at(std::size_t number) const {
+  const Bytes all = encoded_.bytes();
+  return all.first(load_le<std::uint32_t>(all, slot_of(number + 1)))
+      .subspan(load_le<std::uint32_t>(all, slot_of(number)));
 }
 
 ShardSummary ShardSummaries::operator[](std::size_t number) const {
-  const std::size_t end = number + 1 < size() ? positions_[number + 1] : encoded_.size();
-  RecordCursor in(Bytes(encoded_).first(end).subspan(positions_[number]));
+  RecordCursor in(bytes_at(number));
   ShardSummary summary;
   summary.shard = get_shard(in);
   summary.first = Offset(get(in));
   summary.end = Offset(summary.first.value() + get(in));
   summary.bytes = get(in);
-  summary.first_time = get_time(in, epoch_);
+  summary.first_time = get_time(in, wall_time(load_le<std::int64_t>(encoded_.bytes(), 0)));
   summary.last_time = get_time(in, summary.first_time);
   const std::uint64_t error_and_order = get(in);
   summary.error = static_cast<std::uint32_t>(error_and_order / 2);
@@ -159,11 +181,12 @@ ShardSummary ShardSummaries::operator[](std::size_t number) const {
 }
 
 std::size_t ShardSummaries::lower_bound(ShardKey shard) const {
-  const auto found = std::ranges::partition_point(positions_, [&](std::uint32_t position) {
-    RecordCursor in(Bytes(encoded_).subspan(position));
+  const auto numbers = std::views::iota(std::uint32_t{0}, static_cast<std::uint32_t>(size()));
+  const auto found = std::ranges::partition_point(numbers, [&](std::uint32_t number) {
+    RecordCursor in(bytes_at(number));
     return get_shard(in) < shard;
   });
-  return static_cast<std::size_t>(found - positions_.begin());
+  return static_cast<std::size_t>(found - numbers.begin());
 }
 
 std::optional<ShardSummary> ShardSummaries::find(ShardKey shard) const {

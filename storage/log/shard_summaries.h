@@ -8,7 +8,7 @@
 #include <optional>
 #include <ranges>
 #include <span>
-#include <vector>
+#include <utility>
 
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -50,14 +50,19 @@ struct ShardSummary {
 
 // The summaries of all shards of a segment, ordered by shard. A large node holds tens of millions
 // of summaries, so they are stored as varints and decoded on access. Immutable and thread-safe.
+// Copies share their bytes.
 class ShardSummaries {
  public:
   ShardSummaries() = default;
   // `entry_bytes` is the total size of the entries in `index`.
   ShardSummaries(const SegmentIndex& index, std::uint64_t entry_bytes);
 
-  [[nodiscard]] std::size_t size() const { return positions_.size(); }
-  [[nodiscard]] bool empty() const { return positions_.empty(); }
+  // `encoded` must be the result of encoded(), from this version of the code.
+  explicit ShardSummaries(Payload encoded) : encoded_(std::move(encoded)) {}
+
+  [[nodiscard]] const Payload& encoded() const { return encoded_; }
+  [[nodiscard]] std::size_t size() const;
+  [[nodiscard]] bool empty() const { return encoded_.empty(); }
   [[nodiscard]] ShardSummary operator[](std::size_t number) const;
   [[nodiscard]] auto all() const {
     return std::views::iota(std::size_t{0}, size()) |
@@ -71,12 +76,12 @@ class ShardSummaries {
  private:
   // Returns the number of the first summary whose shard is not below `shard`.
   [[nodiscard]] std::size_t lower_bound(ShardKey shard) const;
+  // Returns the bytes of one summary.
+  [[nodiscard]] Bytes bytes_at(std::size_t number) const;
 
-  std::vector<std::byte> encoded_;
-  // Where each summary begins in encoded_.
-  std::vector<std::uint32_t> positions_;
-  // The times in encoded_ are relative to this one.
-  WallTime epoch_{};
+  // The time to which all others are relative (8 bytes), the position of each summary and the end
+  // of the last (4 bytes each), and the summaries. Empty if there are none.
+  Payload encoded_;
 };
 
 }  // namespace lignum::storage
