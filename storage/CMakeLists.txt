@@ -103,6 +103,7 @@ lignum_library(lignum_log
     log/segment_totals.cc
     log/shard_parts.cc
     log/shard_summaries.cc
+    log/space_forecaster.cc
     log/space_ledger.cc
     log/segment_preallocator.cc
     log/segment_remover.cc

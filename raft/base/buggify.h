@@ -62,6 +62,7 @@ enum class Buggify : std::uint8_t {
   kNetShortRead,
   kNetNoWait,
   kNetConnectionBusy,
+  kServerShortSlice,
 };
 
 // The name of a point, and a description of the rare behavior that it enables.
@@ -75,7 +76,7 @@ struct BuggifyPoint {
 // a tail is a client that reads several shards in time order. A sync marker records in the log how
 // far the log was flushed. To clean a segment is to remove its deleted records. A checkpoint writes
 // a Raft group's state to LevelDB.
-inline constexpr std::array<BuggifyPoint, 41> kBuggifyPoints = {{
+inline constexpr std::array<BuggifyPoint, 42> kBuggifyPoints = {{
     {.point = Buggify::kRaftShortFetch,
      .name = "raft-short-fetch",
      .what = "the leader fetches one entry at a time"},
@@ -199,6 +200,9 @@ inline constexpr std::array<BuggifyPoint, 41> kBuggifyPoints = {{
     {.point = Buggify::kNetConnectionBusy,
      .name = "net-connection-busy",
      .what = "too many requests are in flight to a node"},
+    {.point = Buggify::kServerShortSlice,
+     .name = "server-short-slice",
+     .what = "a long computation lets other tasks run after one step"},
 }};
 
 // kBuggifyPoints must be in the order of the enum.

@@ -5,10 +5,11 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/mutex.h"
@@ -161,7 +162,12 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   std::uint64_t about_to_be_freed = ledger_->reserved_bytes();
   std::uint64_t unmeasured = 0;
   std::uint64_t overhead = 0;
-  std::vector<std::pair<storage::SpaceForecast::Step, GroupId>> steps;
+  // The steps of each group that are not taken yet, by the horizon of the first. A node can have
+  // 600,000 steps, and usually needs the oldest few percent, so they are merged and not sorted.
+  std::map<std::pair<WallTime, GroupId>, std::span<const storage::SpaceForecast::Step>> steps;
+  const auto enqueue = [&steps](GroupId group, std::span<const storage::SpaceForecast::Step> rest) {
+    if (!rest.empty()) steps.emplace(std::pair(rest.front().horizon, group), rest);
+  };
   for (const auto& [group, report] : reports_) {
     const bool silent = report.at + kSilent < now;
     if (!report.forecast) {
@@ -179,7 +185,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     if (silent) continue;
     full |= report.usage.disk_full;
     about_to_be_freed += report.usage.compressible_bytes + forecast.accounts.reclaimable;
-    for (const auto& step : forecast.steps) steps.emplace_back(step, group);
+    enqueue(group, forecast.steps);
   }
   // Bytes that may soon be gone count only as far as the file system cannot hold them. If they
   // never counted, a compaction could fail forever, or a long cleaning could let the disk fill up.
@@ -199,13 +205,14 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   plan.unfitting_bytes = temporary - std::min(temporary, room);
   std::uint64_t expected = plan.accounts.live + plan.unfitting_bytes - exempt;
   if (expected <= size_.limit) return plan;
-  std::ranges::sort(steps, {},
-                    [](const auto& each) { return std::pair(each.first.horizon, each.second); });
   const std::uint64_t target = size_.limit - size_.limit / 100 * kSlackPercent;
-  for (const auto& [step, group] : steps) {
+  while (!steps.empty()) {
     if (expected <= target) break;
-    expected -= std::min(expected, step.bytes);
-    plan.horizons[group] = step.horizon;
+    const auto oldest = steps.extract(steps.begin());
+    const auto [horizon, group] = oldest.key();
+    expected -= std::min(expected, oldest.mapped().front().bytes);
+    plan.horizons[group] = horizon;
+    enqueue(group, oldest.mapped().subspan(1));
   }
   plan.blocked = expected > size_.limit;
   return plan;

@@ -285,6 +285,10 @@ struct SpaceForecast {
   std::uint64_t cost = 0;
 };
 
+// Continues a forecast for about `cost_max` units of SpaceForecast::cost, which must not be 0.
+// Returns nullopt if it must be called again. It does not refer to the log.
+using ForecastSteps = std::move_only_function<std::optional<SpaceForecast>(std::uint64_t cost_max)>;
+
 class StagedLog;
 
 class Log {
@@ -452,9 +456,10 @@ class Log {
   // False while record batches must wait for compression, because the node is above its limit or
   // the disk is nearly full. `pending_bytes` were admitted, but are not appended yet.
   [[nodiscard]] virtual bool admits_records(std::size_t /*pending_bytes*/) const { return true; }
-  // Visits every shard of every segment.
-  [[nodiscard]] virtual SpaceForecast forecast(const EvictableUntil& /*evictable_until*/) const {
-    return {};
+  // Begins a forecast for the log as it is now. This call copies a few figures of each segment, and
+  // calls `evictable_until` once for each shard.
+  [[nodiscard]] virtual ForecastSteps forecast(const EvictableUntil& /*evictable_until*/) const {
+    return [](std::uint64_t /*cost_max*/) { return SpaceForecast(); };
   }
 
   // ---- Purging: making the cleaner rewrite segments, however much of them is live, so that erased

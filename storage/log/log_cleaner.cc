@@ -38,6 +38,7 @@
 #include "storage/log/segment_totals.h"
 #include "storage/log/shard_parts.h"
 #include "storage/log/shard_summaries.h"
+#include "storage/log/space_forecaster.h"
 #include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
@@ -62,6 +63,12 @@ constexpr Offset kDroppedShardStart{std::numeric_limits<std::uint64_t>::max()};
 // One cleaning job deletes at most this many segments, because taking each out of the index by
 // shard costs time on the reactor.
 constexpr std::size_t kDeletedSegmentsMax = 512;
+
+// A shard without a known start keeps everything.
+Offset start_in(const ShardOffsets& starts, ShardKey shard) {
+  const auto found = starts.find(shard);
+  return found == starts.end() ? Offset() : found->second;
+}
 
 // Returns the batches that have an erased offset.
 std::vector<Location> erased_batches(const SegmentIndex& index, const ErasedOffsets& erased) {
@@ -486,8 +493,8 @@ std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_fil
       continue;
     }
     const bool has_erasures = segment->tally().measures.has_unchecked_erasures;
-    const bool has_waste =
-        is_sparse(*segment, live, sparse_percent()) || needs_copy(*segment, durable_snapshot_file);
+    const bool has_waste = totals_.space_of(*segment).is_sparse(live, sparse_percent()) ||
+                           needs_copy(*segment, durable_snapshot_file);
     if (!has_erasures && !has_waste) continue;
     due_.push_back({.segment = segment->shared_from_this(),
                     .has_erasures = has_erasures,
@@ -604,8 +611,7 @@ Log::Usage LogCleaner::usage() const {
                    .waiting_segments = totals_.unconverted().size(),
                    .accounts = sums.accounts};
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
-    const auto known_start = starts_.find(shard);
-    const Offset start = known_start == starts_.end() ? Offset(0) : known_start->second;
+    const Offset start = start_in(starts_, shard);
     for (const ShardEntry& batch : batches) {
       if (batch.base + batch.count > start) usage.live_bytes += batch.bytes;
     }
@@ -614,64 +620,27 @@ Log::Usage LogCleaner::usage() const {
   return usage;
 }
 
-LogCleaner::LiveBytes LogCleaner::classify(const Segment& segment,
-                                           const EvictableUntil& evictable_until) const {
-  const auto dead_below = [](const Starts& starts, const ShardSummary& part) -> std::uint64_t {
-    const auto start = starts.find(part.shard);
-    return start == starts.end() ? 0 : part.bytes_below(start->second).most;
-  };
-  LiveBytes live;
-  for (const ShardSummary& summary : segment.shards().all()) {
-    std::uint64_t dead = dead_below(starts_, summary);
-    if (future_starts_) dead = std::max(dead, dead_below(*future_starts_, summary));
-    const std::uint64_t bytes = summary.bytes - dead;
-    if (bytes == 0) continue;
-    const auto until = evictable_until(summary.shard);
-    if (!until) {
-      live.never += bytes;
-    } else if (summary.last_time > *until) {
-      live.young += bytes;
-    } else {
-      live.evictable += bytes;
-      live.horizon = std::max(live.horizon, summary.last_time);
-    }
+SpaceForecaster::Inputs LogCleaner::forecast_inputs(const EvictableUntil& evictable_until) const {
+  SpaceForecaster::Inputs inputs{.last_trim =
+                                     start_updates_.empty() ? Index() : start_updates_.back().at};
+  for (const auto& [shard, parts] : contents_.segments.shards()) {
+    inputs.shards[shard] = {
+        .start = start_in(starts_, shard),
+        .future_start = future_starts_ ? start_in(*future_starts_, shard) : Offset(),
+        .evictable_until = evictable_until(shard)};
   }
-  return live;
-}
-
-SpaceForecast LogCleaner::forecast(const EvictableUntil& evictable_until) const {
-  SpaceForecast forecast;
   const SegmentTotals& current = audited_totals();
+  inputs.segments.reserve(contents_.segments.size());
   for (const SegmentPtr& segment : contents_.segments.sealed()) {
-    const LiveBytes live = classify(*segment, evictable_until);
-    forecast.cost += segment->shards().size();
-    forecast.protected_bytes += disk_share(*segment, live.never);
-    forecast.young_bytes += disk_share(*segment, live.young);
-    const std::uint64_t kept = live.never + live.young;
-    const SpaceAccounts accounts = current.accounts_of(*segment, kept + live.evictable);
-    forecast.accounts += accounts;
-    const std::uint64_t cleaned = segment->disk_bytes() - accounts.reclaimable;
-    if (accounts.reclaimable > 0) {
-      const std::uint64_t dead = segment->record().frames_end - kept - live.evictable;
-      forecast.unmeasured_bytes +=
-          std::min(accounts.live, dead - std::min(dead, accounts.reclaimable));
-      const Index last_trim = start_updates_.empty() ? Index() : start_updates_.back().at;
-      forecast.snapshot_file = std::max(segment->record().after.id.index, last_trim);
-    }
-    const std::uint64_t evicted = disk_bytes_after_cleaning(*segment, kept);
-    if (evicted < cleaned) {
-      // A segment that does not count toward the limit still has a step. Otherwise another group
-      // could lose records that are newer than its own.
-      forecast.steps.push_back(
-          {.horizon = live.horizon, .bytes = accounts.backlog > 0 ? 0 : cleaned - evicted});
-    }
+    inputs.segments.push_back({.shards = segment->shards(),
+                               .space = current.space_of(*segment),
+                               .last = segment->record().after.id.index});
   }
-  return forecast;
+  return inputs;
 }
 
 ShardBytes LogCleaner::shard_bytes_below(ShardKey shard, Offset offset, FooterSet& footers) const {
-  const auto start = starts_.find(shard);
-  const Offset from = start == starts_.end() ? Offset(0) : start->second;
+  const Offset from = start_in(starts_, shard);
   if (offset <= from) return {};
   ShardBytes total;
   const ShardParts& parts = contents_.segments.parts_of(shard);

@@ -25,6 +25,7 @@
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_totals.h"
 #include "storage/log/shard_parts.h"
+#include "storage/log/space_forecaster.h"
 
 namespace lignum::storage {
 
@@ -83,7 +84,8 @@ class LogCleaner {
   [[nodiscard]] SegmentTotals& totals() const;
   // The accounts in these two results cover only the sealed segments.
   [[nodiscard]] Log::Usage usage() const;
-  [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const;
+  [[nodiscard]] SpaceForecaster::Inputs forecast_inputs(
+      const EvictableUntil& evictable_until) const;
   // Returns how many bytes a trim of the shard to `offset` would free.
   [[nodiscard]] ShardBytes shard_bytes_below(ShardKey shard, Offset offset,
                                              FooterSet& footers) const;
@@ -124,16 +126,6 @@ class LogCleaner {
   [[nodiscard]] std::vector<SegmentPtr> find_due_segments(Index durable_snapshot_file);
   // Like totals(), but also CHECKs them if SegmentedLogOptions::audit_totals is set.
   [[nodiscard]] const SegmentTotals& audited_totals() const;
-  // The live bytes of a sealed segment, by what the eviction policies allow.
-  struct LiveBytes {
-    std::uint64_t evictable = 0;
-    std::uint64_t young = 0;
-    std::uint64_t never = 0;
-    // The append time of the last evictable batch.
-    WallTime horizon{};
-  };
-  [[nodiscard]] LiveBytes classify(const Segment& segment,
-                                   const EvictableUntil& evictable_until) const;
   [[nodiscard]] std::uint64_t sparse_percent() const;
   [[nodiscard]] ShardBytes bytes_below(const ShardParts& parts, std::size_t number, ShardKey shard,
                                        Offset offset, FooterSet& footers) const;

@@ -80,17 +80,25 @@ Measures& edit(Segment& segment, std::vector<Segment*>& changed) {
 
 }  // namespace
 
-bool is_sparse(const Segment& segment, std::uint64_t live, std::uint64_t percent) {
-  return live < segment.record().frames_end * percent / 100 && live < segment.entry_bytes();
+bool SegmentSpace::is_sparse(std::uint64_t live, std::uint64_t percent) const {
+  return live < frames_end * percent / 100 && live < entry_bytes;
 }
 
-std::uint64_t disk_share(const Segment& segment, std::uint64_t bytes) {
-  return segment.disk_bytes() * bytes / std::max<std::uint64_t>(segment.record().frames_end, 1);
+std::uint64_t SegmentSpace::disk_share(std::uint64_t bytes) const {
+  return disk_bytes * bytes / std::max<std::uint64_t>(frames_end, 1);
 }
 
-std::uint64_t disk_bytes_after_cleaning(const Segment& segment, std::uint64_t live) {
-  const bool cleaned = live == 0 || is_sparse(segment, live, kSparsePercentAboveLimit);
-  return cleaned ? disk_share(segment, live) : segment.disk_bytes();
+std::uint64_t SegmentSpace::after_cleaning(std::uint64_t live) const {
+  const bool cleaned = live == 0 || is_sparse(live, kSparsePercentAboveLimit);
+  return cleaned ? disk_share(live) : disk_bytes;
+}
+
+SpaceAccounts SegmentSpace::accounts(std::uint64_t live) const {
+  const std::uint64_t kept = after_cleaning(live);
+  if (is_backlog) return {.backlog = kept, .reclaimable = disk_bytes - kept};
+  // If the estimate were too low, the rest of the copy would count as live and cause an eviction.
+  const std::uint64_t temporary = std::min(kept, temporary_max);
+  return {.live = kept - temporary, .reclaimable = disk_bytes - kept, .temporary = temporary};
 }
 
 // Only empty segments have the same indexes, and they are in the order of their IDs.
@@ -227,25 +235,21 @@ Measures SegmentTotals::measure(const Segment& segment) const {
   return measures;
 }
 
-SpaceAccounts SegmentTotals::accounts_of(const Segment& segment, std::uint64_t live) const {
-  const std::uint64_t kept = disk_bytes_after_cleaning(segment, live);
-  SpaceAccounts accounts{.reclaimable = segment.disk_bytes() - kept};
-  if (is_backlog(segment, options_)) {
-    accounts.backlog = kept;
-    return accounts;
-  }
-  // If the estimate were too low, the rest of the copy would count as live and cause an eviction.
+SegmentSpace SegmentTotals::space_of(const Segment& segment) const {
   const Measures& measures = segment.tally().measures;
-  accounts.temporary = std::min(kept, segment.disk_share_max(measures.all - measures.permanent));
-  accounts.live = kept - accounts.temporary;
-  return accounts;
+  return {.frames_end = segment.record().frames_end,
+          .entry_bytes = segment.entry_bytes(),
+          .disk_bytes = segment.disk_bytes(),
+          .temporary_max = segment.disk_share_max(measures.all - measures.permanent),
+          .is_backlog = is_backlog(segment, options_)};
 }
 
 SegmentTally::Share SegmentTotals::share_of(const Segment& segment) const {
   const SegmentRecord& record = segment.record();
   const Measures& measures = segment.tally().measures;
+  const SegmentSpace space = space_of(segment);
   const auto is_wasteful = [&](std::uint64_t live) {
-    return live == 0 || is_sparse(segment, live, sparse_percent_);
+    return live == 0 || space.is_sparse(live, sparse_percent_);
   };
   const bool has_dead = measures.dead_to_purge > 0;
   const bool unpurged =
@@ -257,9 +261,8 @@ SegmentTally::Share SegmentTotals::share_of(const Segment& segment) const {
                .wasteful_segments = is_wasteful(measures.live()) ? 1U : 0U,
                .disk_bytes = segment.disk_bytes(),
                .search_index_bytes = segment.extras().search_index_bytes,
-               .accounts = accounts_of(segment, measures.live()),
-               .internal_bytes =
-                   is_backlog(segment, options_) ? 0 : segment.disk_share_max(measures.internal),
+               .accounts = space.accounts(measures.live()),
+               .internal_bytes = space.is_backlog ? 0 : segment.disk_share_max(measures.internal),
                .segments_with_dead = has_dead ? 1U : 0U},
       .unconverted = awaits_conversion(segment, options_),
       .unpurged = unpurged,

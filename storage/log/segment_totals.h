@@ -29,12 +29,25 @@ inline constexpr std::uint64_t kSparsePercent = 50;
 // Otherwise the records of protected streams would pin the evicted ones next to them.
 inline constexpr std::uint64_t kSparsePercentAboveLimit = 90;
 
-// True if a copy of the segment's `live` bytes would be less than `percent` of its size.
-[[nodiscard]] bool is_sparse(const Segment& segment, std::uint64_t live, std::uint64_t percent);
-// Returns the share of the segment's disk usage that `bytes` of its entries take.
-[[nodiscard]] std::uint64_t disk_share(const Segment& segment, std::uint64_t bytes);
-// Estimates the segment's disk usage after a cleaning above the disk limit.
-[[nodiscard]] std::uint64_t disk_bytes_after_cleaning(const Segment& segment, std::uint64_t live);
+// The sizes from which the accounts of a sealed segment follow, in bytes. The arguments of the
+// methods are sizes of entries before compression.
+struct SegmentSpace {
+  // As in SegmentRecord and Segment.
+  std::uint64_t frames_end = 0;
+  std::uint64_t entry_bytes = 0;
+  std::uint64_t disk_bytes = 0;
+  // An upper bound for the disk space that the copies of running compactions take.
+  std::uint64_t temporary_max = 0;
+  bool is_backlog = false;
+
+  // True if a copy of the `live` bytes would be less than `percent` of the segment's size.
+  [[nodiscard]] bool is_sparse(std::uint64_t live, std::uint64_t percent) const;
+  // Returns the share of the disk usage that `bytes` take.
+  [[nodiscard]] std::uint64_t disk_share(std::uint64_t bytes) const;
+  // Estimates the disk usage after a cleaning above the disk limit.
+  [[nodiscard]] std::uint64_t after_cleaning(std::uint64_t live) const;
+  [[nodiscard]] SpaceAccounts accounts(std::uint64_t live) const;
+};
 
 // Keeps the SegmentTally of every sealed segment, and their sum.
 //
@@ -88,8 +101,7 @@ class SegmentTotals final : public SegmentList::Observer {
   [[nodiscard]] bool has_truncated_frames(const Segment& segment) const {
     return truncated_.contains(segment.id());
   }
-  // Returns the accounts of a sealed segment if `live` bytes of its entries are live.
-  [[nodiscard]] SpaceAccounts accounts_of(const Segment& segment, std::uint64_t live) const;
+  [[nodiscard]] SegmentSpace space_of(const Segment& segment) const;
 
   // Computes what the tally should hold from the summaries of the segment alone.
   [[nodiscard]] SegmentTally::Measures measure(const Segment& segment) const;

@@ -31,6 +31,7 @@
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_totals.h"
 #include "storage/log/segment_writer.h"
+#include "storage/log/space_forecaster.h"
 #include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
@@ -149,10 +150,10 @@ bool SegmentedLog::admits_records(std::size_t pending_bytes) const {
   return files_.options.ledger->admits_records(pending_bytes);
 }
 
-SpaceForecast SegmentedLog::forecast(const EvictableUntil& evictable_until) const {
-  SpaceForecast forecast = cleaner_.forecast(evictable_until);
-  forecast.accounts += unsealed_accounts();
-  return forecast;
+ForecastSteps SegmentedLog::forecast(const EvictableUntil& evictable_until) const {
+  SpaceForecaster::Inputs inputs = cleaner_.forecast_inputs(evictable_until);
+  inputs.unsealed = unsealed_accounts();
+  return SpaceForecaster(std::move(inputs));
 }
 
 Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOptions& options) {

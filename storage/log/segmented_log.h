@@ -250,7 +250,7 @@ class SegmentedLog final : public Log {
     return idle_.compressible_bytes(applied);
   }
   [[nodiscard]] bool admits_records(std::size_t pending_bytes) const override;
-  [[nodiscard]] SpaceForecast forecast(const EvictableUntil& evictable_until) const override;
+  [[nodiscard]] ForecastSteps forecast(const EvictableUntil& evictable_until) const override;
   void set_erased(ShardKey shard, const OffsetSet& erased) override {
     cleaner_.set_erased(shard, erased);
   }

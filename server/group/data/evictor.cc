@@ -16,6 +16,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
+#include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -94,14 +95,14 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
   const bool lags = above_limit && (may_lag(now.monotonic) || !starts_known);
   if (!lags || !usage.disk_full || full_since_ == MonotonicTime()) full_since_ = now.monotonic;
   if (!above_limit) {
-    next_forecast_ = MonotonicTime();
+    reset_forecast();
   } else if (lags && !counts_despite_lag(now.monotonic, starts_known)) {
     // Until the log knows of past trims, it would count deleted records as live. The node
     // would then evict records of its other groups, on all their replicas, although they fit.
-    next_forecast_ = MonotonicTime();
+    reset_forecast();
     deps_.limit.report_lag(replica.group(), now.monotonic);
   } else {
-    if (now.monotonic >= next_forecast_) update_forecast(now, lags);
+    if (!forecast_steps_ && now.monotonic >= next_forecast_) begin_forecast(now, lags);
     if (const auto horizon = deps_.limit.horizon(replica.group()))
       request_eviction(*horizon, now.monotonic);
     deps_.maintenance.hurry(snapshot_file_needed_, now.monotonic);
@@ -140,17 +141,32 @@ bool Evictor::counts_despite_lag(MonotonicTime now, bool starts_known) const {
   return starts_known && now >= std::max(full_since_, answered) + kStallMax;
 }
 
-void Evictor::update_forecast(const Now& now, bool lags) {
+void Evictor::begin_forecast(const Now& now, bool lags) {
   const auto table = deps_.router.table();
   if (table == nullptr) return;
-  storage::SpaceForecast forecast = deps_.replica.log().forecast([&](ShardKey key) {
+  forecast_steps_ = deps_.replica.log().forecast([&](ShardKey key) {
     return uses_tier(*table, key) ? offloadable_until(*table, key, now, lags)
                                   : evictable_until(*table, key.stream, now);
   });
-  next_forecast_ = now.monotonic + static_cast<std::int64_t>(forecast.cost) * kPausePerCost;
-  if (deps_.router.feature_level() >= kEvictionEpochLevel) forecast_epoch_ = table->epoch();
-  snapshot_file_needed_ = forecast.snapshot_file;
-  deps_.limit.report_forecast(deps_.replica.group(), std::move(forecast), now.monotonic);
+  if (deps_.router.feature_level() >= kEvictionEpochLevel) next_forecast_epoch_ = table->epoch();
+  continue_forecast();
+}
+
+void Evictor::continue_forecast() {
+  if (stopped_ || !forecast_steps_) return;
+  auto forecast = forecast_steps_(buggify(Buggify::kServerShortSlice) ? 1 : kCostPerTask);
+  if (!forecast) return deps_.env.post(lifetime_.guard([this] { continue_forecast(); }));
+  forecast_steps_ = nullptr;
+  const MonotonicTime now = deps_.env.now().monotonic;
+  next_forecast_ = now + static_cast<std::int64_t>(forecast->cost) * kPausePerCost;
+  forecast_epoch_ = next_forecast_epoch_;
+  snapshot_file_needed_ = forecast->snapshot_file;
+  deps_.limit.report_forecast(deps_.replica.group(), *std::move(forecast), now);
+}
+
+void Evictor::reset_forecast() {
+  forecast_steps_ = nullptr;
+  next_forecast_ = MonotonicTime();
 }
 
 std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table, StreamId stream,

@@ -7,6 +7,7 @@
 // records once two snapshot files include the trim.
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -27,6 +28,7 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/footer_set.h"
+#include "storage/log/log.h"
 
 namespace lignum::server {
 
@@ -46,6 +48,8 @@ class Evictor {
   static constexpr Duration kRepeat = kSecond;
   // The pause after a forecast for each unit of its cost. Forecasts then take about 1% of a core.
   static constexpr Duration kPausePerCost = Duration(50);
+  // The cost of the part of a forecast that one task computes, which takes a few milliseconds.
+  static constexpr std::uint64_t kCostPerTask = 20'000;
   // The leader gives up on a horizon after this time, because it may no longer be needed.
   static constexpr Duration kPassMax = 30 * kSecond;
   static constexpr std::size_t kShardsPerTickMax = 1024;
@@ -100,7 +104,10 @@ class Evictor {
   // Gives the log its policy. Returns true if the node is above its limit.
   bool report_usage(const DiskLimit::Usage& usage, MonotonicTime now);
   void watch_limit(const Now& now, bool starts_known);
-  void update_forecast(const Now& now, bool lags);
+  void begin_forecast(const Now& now, bool lags);
+  void continue_forecast();
+  // Abandons a forecast in progress, and makes the next one due at once.
+  void reset_forecast();
   void request_eviction(WallTime horizon, MonotonicTime now);
   // Returns the append time up to which the stream's records may be evicted; nullopt for never.
   [[nodiscard]] std::optional<WallTime> evictable_until(const net::RoutingTable& table,
@@ -133,6 +140,9 @@ class Evictor {
   bool stopped_ = false;
   MonotonicTime next_tick_;
   MonotonicTime next_forecast_;
+  // The forecast in progress, if any, and the value that it gives to forecast_epoch_.
+  storage::ForecastSteps forecast_steps_;
+  Epoch next_forecast_epoch_;
   // SpaceForecast::snapshot_file of the last forecast; 0 if the cleaner has nothing to free.
   Index snapshot_file_needed_;
   // The routing table of the last forecast; 0 at feature level 1.

@@ -158,6 +158,32 @@ TEST(ManySegments, ALargeDeletionTakesSeveralJobs) {
   EXPECT_EQ(difference(log, world.fixture.model), "");
 }
 
+TEST(ManySegments, AForecastInStepsDescribesTheMomentOfItsBeginning) {
+  LongLog world(12);
+  world.trim_through(1);
+  const auto evictable_until = [](ShardKey shard) {
+    return shard == shard_key(0) ? std::nullopt : std::optional(WallTime::max());
+  };
+  const SpaceAccounts accounts = world.log().usage().accounts;
+  const auto at_once = world.log().forecast(evictable_until)(UINT64_MAX);
+  ASSERT_TRUE(at_once.has_value());
+  ASSERT_EQ(at_once->steps.size(), 10U);
+
+  ForecastSteps steps = world.log().forecast(evictable_until);
+  const std::uint64_t visits_before = segment_visits;
+  EXPECT_FALSE(steps(LogFixture::kShards).has_value());
+  EXPECT_EQ(segment_visits, visits_before);
+  world.trim_through(8);
+  EXPECT_EQ(clean_log(world.log(), world.log().last().index), true);
+  world.add_segment();
+  for (int step = 2; step < 12; ++step) EXPECT_FALSE(steps(LogFixture::kShards).has_value());
+  const auto in_steps = steps(LogFixture::kShards);
+  ASSERT_TRUE(in_steps.has_value());
+  EXPECT_EQ(in_steps->accounts, accounts);
+  EXPECT_EQ(in_steps->protected_bytes, at_once->protected_bytes);
+  EXPECT_EQ(in_steps->steps.size(), at_once->steps.size());
+}
+
 TEST(ManySegments, SplitsLieInsideTheRangeAndJoinSmallSegments) {
   LongLog world(9);
   const auto split = [&](OffsetRange range, std::uint64_t bytes_min, std::uint64_t count_max) {
