@@ -45,8 +45,9 @@ class FooterLoader {
         },
         account);
   }
-  // Runs `step` for each index below `count` in order, and then `done`. If no footer is missing,
-  // all that happens within this call. After an error, the remaining steps are skipped.
+  // Runs `step` for each index below `count` in order, and then `done`. Other tasks of the reactor
+  // run in between while a footer is loaded, and after every few milliseconds of steps. After an
+  // error, the remaining steps are skipped.
   void for_each(std::size_t count, Step step, WorkDone done, const std::string& account = {}) const;
 
  private:
@@ -58,6 +59,8 @@ class FooterLoader {
     std::string account;
   };
   void resume(Loop loop, storage::FooterSet footers) const;
+  // Returns a callback that passes its argument to `done`, or else kShuttingDown.
+  [[nodiscard]] Loaded unless_stopped(Loaded done) const;
 
   const Replica& replica_;
   Env& env_;
