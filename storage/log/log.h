@@ -508,6 +508,7 @@ class Log {
   // ---- Snapshots: sending a log with holes to another replica, and replacing this log by one.
 
   // Returns the positions at the ends of sealed segments, newest first, at most `count_max`.
+  // The cleaner may later merge across them, except while a replacement log exists.
   [[nodiscard]] virtual std::vector<LogPosition> boundaries(std::size_t count_max) const = 0;
   // Finds the first of `known` (newest first) that is also a position of this log. Both logs are
   // then equal up to that position. The search returns nullopt if no such position can be

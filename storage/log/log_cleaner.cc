@@ -43,9 +43,11 @@
 
 namespace lignum::storage {
 
-// A copy that is to replace a segment.
+// A copy that is to replace one or more adjacent segments.
 struct SegmentCopy {
-  SegmentRecord original;
+  // In log order. `due` is the one for which the copy is made.
+  std::vector<SegmentRecord> originals;
+  SegmentRecord due;
   SegmentId id;
   // The offsets that were erased when the rewrite began. Later erasures need another one.
   std::map<ShardKey, OffsetSet> erased;
@@ -63,6 +65,11 @@ constexpr Offset kDroppedShardStart{std::numeric_limits<std::uint64_t>::max()};
 // One cleaning job deletes at most this many segments, because taking each out of the index by
 // shard costs time on the reactor.
 constexpr std::size_t kDeletedSegmentsMax = 512;
+
+// A rewrite merges at most this many segments, and only up to this fraction of a full one. A larger
+// result would save few files, but copy much data twice.
+constexpr std::size_t kMergedSegmentsMax = 64;
+constexpr std::size_t kMergedSizeDivisor = 4;
 
 // A shard without a known start keeps everything.
 Offset start_in(const ShardOffsets& starts, ShardKey shard) {
@@ -115,25 +122,31 @@ Result<bool> holds_erased_records(const Segment& segment, const ErasedOffsets& e
   return outcome;
 }
 
-// Copies the live entries of one segment, with placeholders for erased records.
+// Copies the live entries of adjacent segments into one, with placeholders for erased records.
 class RewriteJob final : public IdleJob {
  public:
   struct Plan {
     SegmentId copy;
     std::map<ShardKey, Offset> starts;
     ErasedOffsets erased;
-    // If true, the segment is copied only if an erased record is not a placeholder yet.
+    // If true, the only segment is copied only if an erased record is not a placeholder yet.
     bool only_erasures = false;
   };
 
-  RewriteJob(const LogFiles& files, const Segment& source, Plan plan)
+  RewriteJob(const LogFiles& files, std::span<const SegmentPtr> sources, const Segment& due,
+             Plan plan)
       : directory_(files.directory),
         options_(files.options),
-        source_(source.record()),
-        was_compressed_(source.extras().compressed_bytes.has_value()),
         plan_(std::move(plan)),
-        result_(std::make_shared<SegmentCopy>(SegmentCopy{
-            .original = source.record(), .id = plan_.copy, .erased = std::move(plan_.erased)})) {}
+        result_(std::make_shared<SegmentCopy>(SegmentCopy{.originals = {},
+                                                          .due = due.record(),
+                                                          .id = plan_.copy,
+                                                          .erased = std::move(plan_.erased)})) {
+    for (const SegmentPtr& source : sources) {
+      result_->originals.push_back(source->record());
+      was_compressed_ = was_compressed_ || source->extras().compressed_bytes.has_value();
+    }
+  }
 
   Result<void> run() override {
     Result<void> outcome = check_cancelled();
@@ -150,20 +163,25 @@ class RewriteJob final : public IdleJob {
 
  private:
   Result<void> rewrite() {
-    {
+    for (const SegmentRecord& record : result_->originals) {
       // Opening a compressed segment again for each hole would be slow. It is closed before the
       // copy is compressed, so that the two steps do not hold their memory at the same time.
       TRY_ASSIGN(file,
-                 open_segment(directory_, segment_file_name(source_.id), options_.column_cache));
-      const Segment source(options_.owner(), source_, directory_, std::move(file));
+                 open_segment(directory_, segment_file_name(record.id), options_.column_cache));
+      const Segment source(options_.owner(), record, directory_, std::move(file));
       if (plan_.only_erasures) {
         TRY_ASSIGN(needed, holds_erased_records(source, result_->erased, plan_.starts));
         if (!needed) return {};
       }
-      result_->builder = std::make_unique<SegmentBuilder>(directory_, options_, plan_.copy,
-                                                          source_.before, SpaceUse::kRewrite);
+      if (!result_->builder) {
+        result_->builder = std::make_unique<SegmentBuilder>(directory_, options_, plan_.copy,
+                                                            record.before, SpaceUse::kRewrite);
+      }
       TRY(copy(source, *result_->builder));
     }
+    // The copy must end at the same position as the originals, where the next segment continues.
+    const RetainedItem hole{.skip_to = result_->originals.back().after, .entry = {}};
+    if (result_->builder->record().after != hole.skip_to) TRY(result_->builder->add({&hole, 1}));
     // A rewrite must not expand the log, even if compression has been turned off since.
     return result_->builder->finish(options_.compress || was_compressed_,
                                     [this] { return check_cancelled(); });
@@ -174,11 +192,11 @@ class RewriteJob final : public IdleJob {
   [[nodiscard]] std::vector<Location> live_batches(const SegmentIndex& index) const {
     std::vector<Location> live;
     for (const auto& [key, batches] : index.shards()) {
-      const auto start = plan_.starts.find(key);
+      const Offset start = start_in(plan_.starts, key);
       for (const ShardEntry& batch : batches) {
-        // A shard without a known start keeps everything. So does a batch that a trim has cut in
-        // two: its checksum covers all its records, and readers skip the deleted ones.
-        if (start != plan_.starts.end() && batch.base + batch.count <= start->second) continue;
+        // A batch that a trim has cut in two is kept: its checksum covers all its records, and
+        // readers skip the deleted ones.
+        if (batch.base + batch.count <= start) continue;
         live.push_back({.position = batch.position, .bytes = batch.bytes});
       }
     }
@@ -191,12 +209,13 @@ class RewriteJob final : public IdleJob {
   Result<void> copy(const Segment& source, SegmentBuilder& builder) const {
     TRY_ASSIGN(index, source.load_index());
     const std::vector<Location> live = live_batches(*index);
-    std::uint64_t bytes = kFramesStart + source_.footer_bytes;
+    const SegmentRecord& record = source.record();
+    std::uint64_t bytes = kFramesStart + record.footer_bytes;
     for (const Location& batch : live) bytes += batch.bytes + frame_bytes(kSkipBytes, 0);
     // The job is repeated while the disk is full, so it must not write a copy that it cannot
     // compress.
-    TRY(builder.reserve(std::min(bytes, source_.file_bytes) * (was_compressed_ ? 9 : 5) / 5));
-    Index last = source_.before.id.index;
+    TRY(builder.reserve(std::min(bytes, record.file_bytes) * (was_compressed_ ? 9 : 5) / 5));
+    Index last = builder.record().after.id.index;
     for (std::span<const Location> rest = live; !rest.empty();) {
       TRY(check_cancelled());
       // A corrupt live batch fails the rewrite. Omitting it would turn corruption, which another
@@ -208,7 +227,10 @@ class RewriteJob final : public IdleJob {
         // A skip frame carries the hash chain across the omitted entries, so that the next entry
         // can still be verified.
         if (std::exchange(last, entry.header.index).next() != entry.header.index) {
-          TRY_ASSIGN(before, position_before(source, *index, entry.header));
+          // No frame precedes the first entry of a segment.
+          TRY_ASSIGN(before, entry.header.index == record.before.id.index.next()
+                                 ? Result<LogPosition>(record.before)
+                                 : position_before(source, *index, entry.header));
           items.push_back({.skip_to = before, .entry = {}});
         }
         TRY(erase(entry));
@@ -216,10 +238,7 @@ class RewriteJob final : public IdleJob {
       }
       TRY(builder.add(items));
     }
-    // The copy must end at the same position as the original, where the next segment continues.
-    if (last == source_.after.id.index) return {};
-    const RetainedItem hole{.skip_to = source_.after, .entry = {}};
-    return builder.add({&hole, 1});
+    return {};
   }
 
   Result<void> erase(Entry& batch) const {
@@ -236,8 +255,7 @@ class RewriteJob final : public IdleJob {
 
   Directory& directory_;
   const SegmentedLogOptions options_;
-  const SegmentRecord source_;
-  const bool was_compressed_;
+  bool was_compressed_ = false;
   Plan plan_;
   std::shared_ptr<SegmentCopy> result_;
 };
@@ -250,13 +268,13 @@ bool is_cleanable(const Segment& segment, Index durable_snapshot_file) {
          segment.record().after.id.index <= durable_snapshot_file;
 }
 
-// Changes the manifest: removes dead segments, or replaces one segment by its copy.
+// Changes the manifest: removes dead segments, or replaces segments by their copy.
 class CleanJob final : public FlushJob {
  public:
   explicit CleanJob(const LogFiles& files)
       : directory_(files.directory), manifest_(files.manifest) {}
 
-  // The segments that leave the log. With a copy, that is only its original.
+  // The segments that leave the log. With a copy, those are its originals.
   std::vector<SegmentPtr> targets;
   std::shared_ptr<SegmentCopy> copy;
   // Set by run(): the copy as a segment.
@@ -266,7 +284,6 @@ class CleanJob final : public FlushJob {
 
   Result<void> run() override {
     if (copy) {
-      CHECK(targets.size() == 1);
       TRY_ASSIGN(published, copy->builder->publish());
       replacement = std::move(published);
       // The name of the copy must be durable before the manifest lists it in place of the original.
@@ -283,19 +300,18 @@ class CleanJob final : public FlushJob {
  private:
   void change(Manifest& manifest) const {
     if (replacement != nullptr) {
-      const auto listed =
+      const auto first =
           std::ranges::find(manifest.segments, targets.front()->id(), &SegmentRecord::id);
-      CHECK(listed != manifest.segments.end());
-      *listed = replacement->record();
-      manifest.next_segment = std::max(manifest.next_segment, SegmentId(listed->id.value() + 1));
-      return;
+      manifest.segments.insert(first, replacement->record());
+      manifest.next_segment =
+          std::max(manifest.next_segment, SegmentId(replacement->id().value() + 1));
     }
     // One pass suffices, which matters because a roll waits for this edit.
-    std::set<SegmentId> dead;
-    for (const SegmentPtr& target : targets) dead.insert(target->id());
-    const std::size_t removed =
-        std::erase_if(manifest.segments,
-                      [&dead](const SegmentRecord& record) { return dead.contains(record.id); });
+    std::set<SegmentId> leaving;
+    for (const SegmentPtr& target : targets) leaving.insert(target->id());
+    const std::size_t removed = std::erase_if(
+        manifest.segments,
+        [&leaving](const SegmentRecord& record) { return leaving.contains(record.id); });
     CHECK(removed == targets.size());
   }
 
@@ -459,10 +475,12 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
   if (durable_snapshot_file >= future_starts_at_) future_starts_.reset();
   auto job = std::make_unique<CleanJob>(files_);
   if (auto copy = std::exchange(copy_, nullptr)) {
-    // Since the rewrite began, a snapshot may have replaced the segment or the snapshot files.
-    SegmentPtr original = contents_.segments.find(copy->original);
-    if (original != nullptr && is_cleanable(*original, std::min(durable_snapshot_file, pinned_))) {
-      job->targets.push_back(std::move(original));
+    // Since the rewrite began, a snapshot may have replaced the segments or the snapshot files.
+    std::vector<SegmentPtr> originals = find_originals(*copy);
+    if (!originals.empty() && (originals.size() == 1 || may_merge()) &&
+        is_cleanable(*originals.back(), std::min(durable_snapshot_file, pinned_))) {
+      job->targets = std::move(originals);
+      installing_ = copy->builder->record();
       job->copy = std::move(copy);
       // If the installation fails, another copy would be wasted, too.
       due_.clear();
@@ -480,8 +498,9 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
 std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_file) {
   std::vector<SegmentPtr> dead;
   due_.clear();
+  due_through_ = std::min(durable_snapshot_file, pinned_);
   for (Segment* const segment : audited_totals().due()) {
-    if (!is_cleanable(*segment, std::min(durable_snapshot_file, pinned_))) break;
+    if (!is_cleanable(*segment, due_through_)) break;
     const std::uint64_t live = segment->tally().measures.uncleanable();
     if (live == 0) {
       // The segment is deleted without being read. That is safe although `live` is an estimate,
@@ -507,6 +526,7 @@ std::vector<SegmentPtr> LogCleaner::find_due_segments(Index durable_snapshot_fil
 void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   CHECK(clean_in_flight_);
   clean_in_flight_ = false;
+  installing_.reset();
   auto& clean = dynamic_cast<CleanJob&>(*job);
   // Without the prepared manifest file, the next roll could fail and end the process. Preparing a
   // new segment also prepares that file, or reports why it cannot.
@@ -520,7 +540,7 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   if (clean.replacement == nullptr) {
     contents_.segments.remove(clean.targets);
   } else {
-    contents_.segments.replace(clean.targets.front(), clean.replacement);
+    contents_.segments.replace(clean.targets, clean.replacement);
     // Only the erasures that the rewrite knew of count as done. One that was applied while it ran
     // makes the copy due again.
     if (clean.copy->fully_purged) totals_.set_checked(*clean.replacement, clean.copy->erased);
@@ -546,16 +566,75 @@ std::unique_ptr<IdleJob> LogCleaner::take_rewrite(MonotonicTime now) {
   if (now < segment->extras().rewrite.retry_at) return nullptr;
   // The job runs on another thread, so it gets its own copy of the start offsets. A trim that
   // arrives meanwhile only means that it keeps more than necessary.
-  return std::make_unique<RewriteJob>(files_, *segment,
+  return std::make_unique<RewriteJob>(files_, with_neighbors(*best), *segment,
                                       RewriteJob::Plan{.copy = spares_.take_id(),
                                                        .starts = cleanable_starts(),
                                                        .erased = erased_,
                                                        .only_erasures = best->only_erasures});
 }
 
+std::vector<SegmentPtr> LogCleaner::with_neighbors(const DueSegment& due) const {
+  const auto has_failed = [](const Segment& segment) {
+    const JobFailures& failures = segment.extras().rewrite;
+    return failures.shortages > 0 || failures.delay > Duration::zero();
+  };
+  const std::span<const SegmentPtr> sealed = contents_.segments.sealed();
+  std::size_t first = contents_.segments.position_of(due.segment->record());
+  // A neighbor may have caused the failure, and must not hold up a purge.
+  if (due.only_erasures || has_failed(*due.segment) || !may_merge() || first >= sealed.size())
+    return {due.segment};
+  std::size_t end = first + 1;
+  std::uint64_t bytes = copied_bytes_max(*due.segment);
+  const auto join = [&](const Segment& neighbor) {
+    const std::uint64_t more = copied_bytes_max(neighbor);
+    // A segment that is not due anyway joins only a copy of at least half its size. Each time that
+    // a byte is copied for nothing else, its segment thus grows by half, so that happens rarely.
+    // Segments from first_index() on are left to the followers that still need all their entries.
+    const bool is_worthwhile =
+        totals().space_of(neighbor).is_sparse(more, sparse_percent()) ||
+        (more <= 2 * bytes && neighbor.record().after.id.index < contents_.first_index());
+    // A segment without live entries is about to be deleted, which would void the copy.
+    if (more == 0 || !is_worthwhile || has_failed(neighbor) ||
+        !is_cleanable(neighbor, due_through_) ||
+        bytes + more > files_.segment_bytes_max() / kMergedSizeDivisor) {
+      return false;
+    }
+    bytes += more;
+    return true;
+  };
+  while (end - first < kMergedSegmentsMax) {
+    if (first > 0 && join(*sealed[first - 1])) {
+      --first;
+    } else if (end < sealed.size() && join(*sealed[end])) {
+      ++end;
+    } else {
+      break;
+    }
+  }
+  const std::span<const SegmentPtr> run = sealed.subspan(first, end - first);
+  return {run.begin(), run.end()};
+}
+
+std::uint64_t LogCleaner::copied_bytes_max(const Segment& segment) const {
+  std::uint64_t bytes = 0;
+  for (const ShardSummary& part : segment.shards().all())
+    bytes += part.bytes - part.bytes_below(start_in(cleanable_starts(), part.shard)).least;
+  return bytes;
+}
+
+std::vector<SegmentPtr> LogCleaner::find_originals(const SegmentCopy& copy) const {
+  std::vector<SegmentPtr> originals;
+  for (const SegmentRecord& record : copy.originals) {
+    originals.push_back(contents_.segments.find(record));
+    if (originals.back() == nullptr) return {};
+  }
+  return originals;
+}
+
 Segment* LogCleaner::complete_rewrite(IdleJob& job, bool ok) {
   std::shared_ptr<SegmentCopy> copy = dynamic_cast<RewriteJob&>(job).take_result();
-  const SegmentPtr original = contents_.segments.find(copy->original);
+  const SegmentPtr original =
+      find_originals(*copy).empty() ? nullptr : contents_.segments.find(copy->due);
   if (!ok || original == nullptr) {
     // The job has removed its files after a failure, but only the remover retries.
     if (copy->builder) files_.discard(copy->id);

@@ -21,6 +21,7 @@
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
 #include "storage/log/log_contents.h"
+#include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_totals.h"
@@ -38,6 +39,9 @@ struct SegmentCopy;
 // A rewrite takes seconds, and checkpoints and snapshot installations wait for a cleaning job. So
 // the copy is made by an idle job, and the next cleaning job only lists it in the manifest. If the
 // original has left the log by then, the copy is discarded.
+//
+// A rewrite also takes in the small segments next to its own. Otherwise a quiet stream with a long
+// retention would keep one file for every segment that its group has written in that time.
 //
 // Part of SegmentedLog; used only on the log's reactor thread. log.h has the full contracts of the
 // methods. The constructor's arguments must outlive this object.
@@ -65,9 +69,17 @@ class LogCleaner {
   // Returns a job that copies the most urgent of the segments that take_clean() has found due.
   // Returns null if there is none, or if the last copy is not installed yet.
   [[nodiscard]] std::unique_ptr<IdleJob> take_rewrite(MonotonicTime now);
-  // Returns the original segment, or null if that has left the log.
+  // Returns the segment that was due, or null if one of the job's segments has left the log.
   [[nodiscard]] Segment* complete_rewrite(IdleJob& job, bool ok);
   [[nodiscard]] bool has_rewrite_to_install() const { return copy_ != nullptr; }
+  // No segments are merged while a copy of the result exists. A staged log needs that, because it
+  // replaces whole segments from one of their boundaries on.
+  [[nodiscard]] std::shared_ptr<const void> keep_boundaries() const { return boundary_keepers_; }
+  // True if the outstanding cleaning job merges the segments on both sides of this index.
+  [[nodiscard]] bool is_merging_across(Index index) const {
+    return installing_ && installing_->before.id.index < index &&
+           index < installing_->after.id.index;
+  }
   // Starts no rewrite until the next take_clean(), because a snapshot replaces the log.
   void suspend() {
     due_.clear();
@@ -124,6 +136,13 @@ class LogCleaner {
   void apply_start_updates(Index durable_snapshot_file);
   // Fills due_, and returns the oldest of the segments that have no live entries.
   [[nodiscard]] std::vector<SegmentPtr> find_due_segments(Index durable_snapshot_file);
+  // Returns the adjacent segments that a rewrite of `due` copies into one, in log order.
+  [[nodiscard]] std::vector<SegmentPtr> with_neighbors(const DueSegment& due) const;
+  // Returns an upper bound for the size of the entries that a rewrite of the segment copies.
+  [[nodiscard]] std::uint64_t copied_bytes_max(const Segment& segment) const;
+  // Returns the segments that `copy` replaces, or none if one of them has left the log.
+  [[nodiscard]] std::vector<SegmentPtr> find_originals(const SegmentCopy& copy) const;
+  [[nodiscard]] bool may_merge() const { return boundary_keepers_.use_count() == 1; }
   // Like totals(), but also CHECKs them if SegmentedLogOptions::audit_totals is set.
   [[nodiscard]] const SegmentTotals& audited_totals() const;
   [[nodiscard]] std::uint64_t sparse_percent() const;
@@ -162,6 +181,11 @@ class LogCleaner {
   mutable SegmentTotals totals_;
   // In log order.
   std::vector<DueSegment> due_;
+  // The index up to which segments could be cleaned when due_ was filled.
+  Index due_through_;
+  const std::shared_ptr<const void> boundary_keepers_ = std::make_shared<bool>();
+  // The copy that the outstanding cleaning job installs.
+  std::optional<SegmentRecord> installing_;
   // The result of a rewrite, until a cleaning job takes it.
   std::shared_ptr<SegmentCopy> copy_;
   // Shared with the background job, which may outlive the log.

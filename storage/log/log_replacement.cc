@@ -223,11 +223,20 @@ Log::SegmentCounts SegmentedLog::count_segments(Index after, Index to) const {
   return counts;
 }
 
+std::vector<LogPosition> SegmentedLog::boundaries(std::size_t count_max) const {
+  std::vector<LogPosition> positions = contents_.boundaries(count_max);
+  std::erase_if(positions, [this](const LogPosition& position) {
+    return cleaner_.is_merging_across(position.id.index);
+  });
+  return positions;
+}
+
 std::unique_ptr<StagedLog> SegmentedLog::begin_stage(const LogPosition& after) {
   return std::make_unique<StagedLog>(StagedLog::Deps{.directory = files_.directory,
                                                      .remover = files_.remover,
                                                      .options = files_.options,
-                                                     .segment_bytes = files_.segment_bytes_max()},
+                                                     .segment_bytes = files_.segment_bytes_max(),
+                                                     .boundary_keeper = cleaner_.keep_boundaries()},
                                      after);
 }
 
@@ -241,6 +250,11 @@ std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<StagedLog> 
   CHECK(!writer_->dirty());
   // A cleaning job expects to find its segments in the manifest, and this job may remove them.
   CHECK(!cleaner_.busy());
+  // The switch removes whole segments, so it would lose the first entries of one that the stage
+  // begins in.
+  const Index after = stage->after().id.index;
+  const std::size_t kept = contents_.segments.count_before(after);
+  CHECK(kept == 0 || stays(contents_.segments.all()[kept - 1]->record(), after));
   cleaner_.suspend();
   const SegmentId number = spares_.take_id();
   auto job = std::make_unique<Restore>(files_.directory, files_.manifest, std::move(stage));

@@ -3,8 +3,11 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <memory>
+#include <optional>
+#include <ranges>
 #include <set>
 #include <span>
 #include <utility>
@@ -127,23 +130,29 @@ void SegmentList::remove(std::span<const SegmentPtr> removed) {
   for (std::size_t i = 0; i < positions.size(); ++i) note_hole_before(positions[i] - i);
 }
 
-void SegmentList::replace(const SegmentPtr& original, const SegmentPtr& copy) {
-  const std::size_t position = position_of(original->record());
-  CHECK(position + 1 < size());
-  observer_->on_removed(*original);
+void SegmentList::replace(std::span<const SegmentPtr> originals, const SegmentPtr& copy) {
+  const std::size_t position = position_of(originals.front()->record());
+  CHECK(position + originals.size() < size());
+  CHECK(std::ranges::equal(originals, all().subspan(position, originals.size())));
   std::set<ShardKey> changed;
-  for (const ShardSummary& summary : original->shards().all()) {
-    ShardParts& parts = shards_.at(summary.shard);
-    if (const auto copied = copy->shards().find(summary.shard)) {
-      parts.replace(*original, summary.end, *copy, *copied);
-    } else {
-      parts.remove(*original, summary.end);
+  for (const SegmentPtr& original : std::views::reverse(originals)) {
+    observer_->on_removed(*original);
+    for (const ShardSummary& summary : original->shards().all()) {
+      ShardParts& parts = shards_.at(summary.shard);
+      // The copy takes the place of the shard's last part, which ends at the same offset.
+      const bool is_last = changed.insert(summary.shard).second;
+      if (const auto copied = is_last ? copy->shards().find(summary.shard) : std::nullopt) {
+        parts.replace(*original, summary.end, *copy, *copied);
+      } else {
+        parts.remove(*original, summary.end);
+      }
     }
-    changed.insert(summary.shard);
   }
   finish_changes(changed);
   copy->report_losses_to(search_index_lost_);
-  segments_[position] = copy;
+  const auto first = segments_.begin() + static_cast<std::ptrdiff_t>(position);
+  *first = copy;
+  segments_.erase(first + 1, first + std::ssize(originals));
   note_hole_before(position + 1);
   observer_->on_added(*copy);
 }

@@ -68,8 +68,8 @@ class SegmentList {
   [[nodiscard]] std::vector<SegmentPtr> remove_from(std::size_t position);
   // Removes sealed segments, which must be in the list and in log order.
   void remove(std::span<const SegmentPtr> removed);
-  // Replaces a sealed segment by the cleaner's copy of it.
-  void replace(const SegmentPtr& original, const SegmentPtr& copy);
+  // Replaces adjacent sealed segments by the cleaner's copy of them.
+  void replace(std::span<const SegmentPtr> originals, const SegmentPtr& copy);
 
   // True if Segment::lose_search_index() was called, on any thread, since the last call.
   [[nodiscard]] bool take_search_index_loss() { return search_index_lost_->exchange(false); }

@@ -20,7 +20,7 @@
 // and synced, the manifest is replaced, and the new segment's header block and first frames are
 // written and synced. The segment is then *active*. After the next roll *seals* it, it is read
 // through its footer. When none of its data is live, the *cleaner* removes it from the manifest and
-// deletes it; when less than half is, a copy with skip frames replaces it.
+// deletes it; when less than half is, a copy with skip frames replaces it and its small neighbors.
 //
 // Truncation overwrites nothing either. In one flush, the manifest records the new end of the
 // segment that contains the truncation point, drops the later segments and lists a new active one;
@@ -202,9 +202,7 @@ class SegmentedLog final : public Log {
     return contents_.index_at(time, footers);
   }
   [[nodiscard]] std::vector<ShardKey> shards() const override { return contents_.shards(); }
-  [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const override {
-    return contents_.boundaries(count_max);
-  }
+  [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const override;
   [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) override {
     return contents_.find_position(std::move(known));
   }

@@ -50,6 +50,8 @@ class StagedLog {
     SpaceUse use = SpaceUse::kDeferrable;
     // A segment with entries above this index stays plain, because Raft may truncate them.
     Index committed{UINT64_MAX};
+    // See LogCleaner::keep_boundaries().
+    std::shared_ptr<const void> boundary_keeper{};
   };
   StagedLog(const Deps& deps, const LogPosition& after)
       : deps_(deps),
