@@ -105,6 +105,7 @@ lignum_library(lignum_log
     log/shard_summaries.cc
     log/space_forecaster.cc
     log/space_ledger.cc
+    log/summary_file.cc
     log/segment_preallocator.cc
     log/segment_remover.cc
     log/segment_transfer.cc

@@ -94,6 +94,8 @@ std::string_view json_byte_use(ByteUse use) {
       return "compressed_segment";
     case ByteUse::kSearchIndex:
       return "search_index";
+    case ByteUse::kSummaries:
+      return "summaries";
     case ByteUse::kFooter:
       return "footer";
     case ByteUse::kManifest:

@@ -491,6 +491,12 @@ class Log {
   // Returns true if the caller should call stage_sync_marker() now. Call about once a second.
   [[nodiscard]] virtual bool roll_if_stale(WallTime /*now*/) { return false; }
 
+  // Returns a job that replaces the summary file (summary_file.h), or null if too little has
+  // changed. The job may run on any thread, but only one at a time. It may outlive the log but not
+  // its directory. After a failure, the next call returns another job.
+  using SummaryJob = std::move_only_function<Result<void>()>;
+  [[nodiscard]] virtual SummaryJob take_summary_job() { return nullptr; }
+
   // Returns the next IdleJob for a segment with entries up to the index `applied`, or null if there
   // is nothing to do now. At most one job is outstanding.
   [[nodiscard]] virtual std::unique_ptr<IdleJob> take_idle(Index /*applied*/,

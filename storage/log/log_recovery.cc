@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -31,6 +32,7 @@
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
 #include "storage/log/segmented_log.h"
+#include "storage/log/summary_file.h"
 
 namespace lignum::storage {
 
@@ -51,10 +53,13 @@ class LogRecovery {
  private:
   Result<void> check_identity(const Manifest& manifest) const;
   Result<void> open_segments(const Manifest& manifest);
+  // Returns null unless the summary file describes the sealed segment as it is on the disk.
+  [[nodiscard]] SegmentPtr open_summarized(const SegmentRecord& record,
+                                           SummaryFile& summaries) const;
+  [[nodiscard]] Result<SegmentPtr> open_file(const SegmentRecord& record) const;
   // Checks that the file is the segment that its name indicates, and belongs to this group and
   // node.
   Result<void> check_header(const Segment& segment) const;
-  Result<void> open_sealed(Segment& segment, const SegmentRecord& record) const;
   Result<void> open_active(const SegmentRecord& record);
   // Fails if the bytes after the last good frame are corruption rather than a torn tail.
   Result<void> check_tail(const TailScan& scan) const;
@@ -119,6 +124,8 @@ Result<void> LogRecovery::check_identity(const Manifest& manifest) const {
 }
 
 Result<void> LogRecovery::open_segments(const Manifest& manifest) {
+  SummaryFile summaries(directory_, options_.owner());
+  std::int64_t summarized = 0;
   for (const SegmentRecord& record : manifest.segments) {
     log_->spares_.skip_to(SegmentId(record.id.value() + 1));
     const bool active = &record == &manifest.segments.back();
@@ -126,30 +133,74 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
       return fail(Errc::kCorrupt, fmt::format("{}/{}: segment {:016x} is in the wrong state",
                                               directory_.path(), kManifestName, record.id.value()));
     }
-    const std::string name = segment_file_name(record.id);
-    auto file = open_segment(directory_, name, options_.column_cache);
-    // A segment is durable before the manifest lists it, so no crash explains a missing or short
-    // file (invariant B3). Other errors may be transient, and must not be reported as corruption.
-    if (!file && file.error().code() != Errc::kNotFound) return std::unexpected(file.error());
-    if (!file) {
-      return fail(Errc::kCorrupt, fmt::format("{}/{}: a segment of the log is missing: {}",
-                                              directory_.path(), name, file.error().message()));
+    SegmentPtr segment = active ? nullptr : open_summarized(record, summaries);
+    if (segment != nullptr) {
+      ++summarized;
+    } else {
+      TRY_ASSIGN(opened, open_file(record));
+      segment = std::move(opened);
     }
-    TRY_ASSIGN(size, (*file)->size());
-    if (size < record.file_bytes) {
-      return fail(Errc::kCorrupt,
-                  fmt::format("{}/{}: byte {}: unexpected end of file; expected {} bytes",
-                              directory_.path(), name, size, record.file_bytes));
+    if (!active && !segment->extras().compressed_bytes) {
+      // The first search detects whether the search index is intact.
+      const auto search_index = segment->open_search_index();
+      if (search_index) segment->set_search_index((*search_index)->size().value_or(0));
     }
-    const auto columns = columns_of(**file);
-    const auto segment =
-        std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file));
-    if (columns) segment->set_compressed(columns->stored_bytes(), options_.column_cache);
-    if (!active) TRY(open_sealed(*segment, record));
     log_->contents_.segments.append(segment);
     if (active) TRY(open_active(record));
+    if (options_.opened_segments) ++*options_.opened_segments;
   }
+  *log_->summarized_changes_ = summarized - static_cast<std::int64_t>(summaries.size());
   return {};
+}
+
+// This checks only that the file is there (invariant B3). If its footer is corrupt, or if it was
+// copied here from elsewhere, a read or the scrubber finds that, as they find a corrupt entry.
+SegmentPtr LogRecovery::open_summarized(const SegmentRecord& record, SummaryFile& summaries) const {
+  std::optional<SavedSegment> saved = summaries.take(record);
+  if (!saved) return nullptr;
+  const auto file = directory_.open(segment_file_name(record.id), OpenMode::kRead);
+  if (!file || (*file)->size() != saved->compressed_bytes.value_or(record.file_bytes))
+    return nullptr;
+  auto segment = std::make_shared<Segment>(options_.owner(), record, directory_);
+  segment->restore(std::move(saved->summary));
+  if (saved->compressed_bytes)
+    segment->set_compressed(*saved->compressed_bytes, options_.column_cache);
+  if (options_.audit_totals) {
+    const auto read = open_file(record);
+    CHECK(!read || ((*read)->entry_bytes() == segment->entry_bytes() &&
+                    std::ranges::equal((*read)->shards().encoded().bytes(),
+                                       segment->shards().encoded().bytes())));
+  }
+  return segment;
+}
+
+Result<SegmentPtr> LogRecovery::open_file(const SegmentRecord& record) const {
+  const std::string name = segment_file_name(record.id);
+  auto file = open_segment(directory_, name, options_.column_cache);
+  // A segment is durable before the manifest lists it, so no crash explains a missing or short
+  // file (invariant B3). Other errors may be transient, and must not be reported as corruption.
+  if (!file && file.error().code() != Errc::kNotFound) return std::unexpected(file.error());
+  if (!file) {
+    return fail(Errc::kCorrupt, fmt::format("{}/{}: a segment of the log is missing: {}",
+                                            directory_.path(), name, file.error().message()));
+  }
+  TRY_ASSIGN(size, (*file)->size());
+  if (size < record.file_bytes) {
+    return fail(Errc::kCorrupt,
+                fmt::format("{}/{}: byte {}: unexpected end of file; expected {} bytes",
+                            directory_.path(), name, size, record.file_bytes));
+  }
+  const auto columns = columns_of(**file);
+  auto segment = std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file));
+  if (columns) segment->set_compressed(columns->stored_bytes(), options_.column_cache);
+  if (!record.sealed) return segment;
+  TRY(check_header(*segment));
+  // Only the index is read, so that a restart need not scan the whole log. The entries are verified
+  // whenever they are read.
+  TRY_ASSIGN(index, segment->load_index());
+  segment->seal(record, index);
+  segment->release();
+  return segment;
 }
 
 Result<void> LogRecovery::check_header(const Segment& segment) const {
@@ -180,20 +231,6 @@ Result<void> LogRecovery::check_header(const Segment& segment) const {
                           "not by {:x}: was a file copied here? Nothing was changed",
                           segment.path(), kFramesStart, frame->envelope.node.value(),
                           options_.node.value()));
-}
-
-Result<void> LogRecovery::open_sealed(Segment& segment, const SegmentRecord& record) const {
-  TRY(check_header(segment));
-  // Only the footer is read, so that a restart need not scan the whole log. The entries are
-  // verified whenever they are read.
-  TRY_ASSIGN(index, segment.load_index());
-  segment.seal(record, index);
-  segment.release();
-  if (segment.extras().compressed_bytes) return {};
-  // The first search detects whether the search index is intact.
-  const auto search_index = segment.open_search_index();
-  if (search_index) segment.set_search_index((*search_index)->size().value_or(0));
-  return {};
 }
 
 Result<void> LogRecovery::open_active(const SegmentRecord& record) {

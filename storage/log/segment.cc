@@ -109,16 +109,16 @@ Segment::Segment(SegmentOwner owner, const SegmentRecord& record, std::string pa
 // The entries may compress far worse than those around them, so their proportional share is a bound
 // only if the segment is plain.
 std::uint64_t Segment::disk_share_max(std::uint64_t plain_bytes) const {
-  const std::uint64_t share = disk_bytes() * plain_bytes / std::max<std::uint64_t>(entry_bytes_, 1);
+  const std::uint64_t share =
+      disk_bytes() * plain_bytes / std::max<std::uint64_t>(entry_bytes(), 1);
   return std::min(disk_bytes(), std::max(plain_bytes, share));
 }
 
 void Segment::seal(const SegmentRecord& record, std::shared_ptr<const SegmentIndex> index) {
   record_ = record;
-  entry_bytes_ = 0;
-  for (const IndexEntry& entry : index->entries()) entry_bytes_ += entry.bytes;
-  shards_ = ShardSummaries(*index, entry_bytes_);
-  terms_ = index->terms();
+  std::uint64_t bytes = 0;
+  for (const IndexEntry& entry : index->entries()) bytes += entry.bytes;
+  summary_ = {.entry_bytes = bytes, .terms = index->terms(), .shards = {*index, bytes}};
   const MutexLock lock(mutex_);
   resident_ = std::move(index);
 }

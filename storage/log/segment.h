@@ -20,6 +20,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -109,6 +110,14 @@ class Segment : public std::enable_shared_from_this<Segment> {
     JobFailures rewrite{};
   };
 
+  // What stays in memory of a sealed segment's index.
+  struct Summary {
+    // The total size of the frames that hold entries.
+    std::uint64_t entry_bytes = 0;
+    std::vector<TermRun> terms{};
+    ShardSummaries shards{};
+  };
+
   // `record` is the segment's entry in the manifest, the file that lists the log's segments.
   // `directory` must outlive the segment. If `file` is given, it stays open until release().
   // Otherwise the file is opened for each read, so that a log does not hold a descriptor per
@@ -130,15 +139,14 @@ class Segment : public std::enable_shared_from_this<Segment> {
   // The segment's entry in the manifest. Reactor thread only, until the segment is sealed.
   [[nodiscard]] const SegmentRecord& record() const { return *visited(&record_); }
   [[nodiscard]] const std::string& path() const { return path_; }
-  // The shards that have batches in this segment. Empty until seal().
-  [[nodiscard]] const ShardSummaries& shards() const { return *visited(&shards_); }
+  // The summary and its members. They are empty until seal().
+  [[nodiscard]] const Summary& summary() const { return *visited(&summary_); }
+  [[nodiscard]] const ShardSummaries& shards() const { return summary().shards; }
+  [[nodiscard]] std::uint64_t entry_bytes() const { return summary_.entry_bytes; }
+  [[nodiscard]] std::span<const TermRun> terms() const { return summary_.terms; }
   // Returns an upper bound for the part of disk_bytes() that `plain_bytes` of the entries of a
   // sealed segment take.
   [[nodiscard]] std::uint64_t disk_share_max(std::uint64_t plain_bytes) const;
-  // The total size of the frames that hold entries; 0 until seal().
-  [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
-  // The terms of the entries. Empty until seal().
-  [[nodiscard]] std::span<const TermRun> terms() const { return terms_; }
 
   // The methods from here to has_search_index() are for the reactor thread only.
   [[nodiscard]] Extras& extras() { return *visited(&extras_); }
@@ -175,6 +183,8 @@ class Segment : public std::enable_shared_from_this<Segment> {
   // reactor thread before other threads see the segment as sealed. The footer may not be on disk
   // yet, so `index` stays in memory until release().
   void seal(const SegmentRecord& record, std::shared_ptr<const SegmentIndex> index);
+  // Takes the place of seal() and release() for a segment that the manifest lists as sealed.
+  void restore(Summary summary) { summary_ = std::move(summary); }
   // Drops the in-memory segment index and closes the file, once the manifest lists the segment as
   // sealed. Later reads go to disk.
   void release() EXCLUDES(mutex_);
@@ -237,9 +247,7 @@ class Segment : public std::enable_shared_from_this<Segment> {
   Directory* const directory_;
   const std::string path_;
   SegmentRecord record_;
-  ShardSummaries shards_;
-  std::vector<TermRun> terms_;
-  std::uint64_t entry_bytes_ = 0;
+  Summary summary_;
   Extras extras_;
   SegmentTally tally_;
   std::atomic<bool> search_index_lost_ = false;

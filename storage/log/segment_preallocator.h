@@ -7,6 +7,7 @@
 // next startup.
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -88,8 +89,10 @@ struct SegmentedLogOptions {
   // Log::roll_if_stale() seals the active segment after this long without a batch, or after twice
   // this long in use. If unset, a segment is sealed only when it is full.
   std::optional<Duration> seal_after{};
+  // If set, SegmentedLog::open() counts its segments here, so that a start can show its progress.
+  std::shared_ptr<std::atomic<std::uint64_t>> opened_segments{};
   // For tests and the simulator: CHECK the running totals against a walk over all segments in each
-  // call of usage(), forecast() and take_clean().
+  // call of usage(), forecast() and take_clean(), and the summary file against the segments.
   bool audit_totals = false;
 
   // Returns the IDs that mark a segment file as belonging to this log.

@@ -206,11 +206,15 @@ void SegmentTotals::purge_truncated() {
 }
 
 void SegmentTotals::on_added(Segment& segment) {
+  ++file_changes_;
   segment.tally().measures = measure(segment);
   recount(segment);
 }
 
-void SegmentTotals::on_removed(Segment& segment) { set_share(segment, {}); }
+void SegmentTotals::on_removed(Segment& segment) {
+  ++file_changes_;
+  set_share(segment, {});
+}
 
 bool SegmentTotals::has_unchecked_erasures(const Segment& segment) const {
   return !std::ranges::includes(segment.tally().checked, count_erased(segment, erased_));

@@ -83,7 +83,10 @@ class SegmentTotals final : public SegmentList::Observer {
   // Selects the streams for SegmentSums::internal_bytes. A change visits every segment.
   void set_internal_streams(std::span<const StreamId> streams);
   // Must be called after a job has changed the size or the form of the segment's files.
-  void on_converted(Segment& segment) { recount(segment); }
+  void on_converted(Segment& segment) {
+    ++file_changes_;
+    recount(segment);
+  }
   // Records that the segment has only placeholders at the `erased` offsets.
   void set_checked(Segment& segment, const ErasedOffsets& erased);
   // Requests a purge of the segments that now end with frames which Raft has truncated. Those may
@@ -91,6 +94,8 @@ class SegmentTotals final : public SegmentList::Observer {
   void purge_truncated();
 
   [[nodiscard]] const SegmentSums& sums() const { return sums_; }
+  // How often a sealed segment has been added, converted or removed.
+  [[nodiscard]] std::uint64_t file_changes() const { return file_changes_; }
   // The segments that await compression or a search index.
   [[nodiscard]] const Segments& unconverted() const { return unconverted_; }
   // The segments that a purge has yet to check or rewrite.
@@ -146,6 +151,7 @@ class SegmentTotals final : public SegmentList::Observer {
   std::set<SegmentId> truncated_;
 
   SegmentSums sums_;
+  std::uint64_t file_changes_ = 0;
   Segments unconverted_;
   Segments unpurged_;
   Segments due_;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <span>
@@ -33,6 +34,7 @@
 #include "storage/log/segment_writer.h"
 #include "storage/log/space_forecaster.h"
 #include "storage/log/space_ledger.h"
+#include "storage/log/summary_file.h"
 
 namespace lignum::storage {
 
@@ -154,6 +156,32 @@ ForecastSteps SegmentedLog::forecast(const EvictableUntil& evictable_until) cons
   SpaceForecaster::Inputs inputs = cleaner_.forecast_inputs(evictable_until);
   inputs.unsealed = unsealed_accounts();
   return SpaceForecaster(std::move(inputs));
+}
+
+// The file is replaced as a whole, so it needs neither appends nor a compaction. Each segment is
+// added, compressed and removed, so its summary is written about 150 times. That is still far less
+// than the manifest costs, which is written whole for each of those changes but one.
+Log::SummaryJob SegmentedLog::take_summary_job() {
+  constexpr std::int64_t kSegmentsPerUnsavedChange = 50;
+  const auto changes = static_cast<std::int64_t>(cleaner_.totals().file_changes());
+  const std::span<const SegmentPtr> sealed = contents_.segments.sealed();
+  if ((changes - *summarized_changes_) * kSegmentsPerUnsavedChange <= std::ssize(sealed))
+    return nullptr;
+  std::vector<SavedSegment> saved;
+  saved.reserve(sealed.size());
+  for (const SegmentPtr& segment : sealed) {
+    // A segment that the manifest does not list as sealed yet may end differently after a crash.
+    // Its summary then fails its hash, so it need not be left out.
+    saved.push_back({.record = segment->record(),
+                     .summary = segment->summary(),
+                     .compressed_bytes = segment->extras().compressed_bytes});
+  }
+  return [&directory = files_.directory, options = files_.options, saved = std::move(saved),
+          summarized = summarized_changes_, changes]() mutable -> Result<void> {
+    TRY(write_summary_file(directory, options, std::exchange(saved, {})));
+    *summarized = changes;
+    return {};
+  };
 }
 
 Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOptions& options) {

@@ -12,6 +12,7 @@
 //     manifest               the live segments, in order (manifest.h)
 //     <segment id>.seg       a segment (frame_codec.h)
 //     <segment id>.index     its search index, if any (idle_jobs.h)
+//     summaries              a cache of what startup needs of the sealed segments (summary_file.h)
 //     manifest.tmp, other    orphan files left by a crash; removed at startup
 //
 // Segment lifecycle. A segment is preallocated in the background (segment_preallocator.h), so that
@@ -43,6 +44,7 @@
 // See storage/log/log.h for threading and guarantees, and docs/design/0002-segmented-log.md for
 // deviations.
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -265,6 +267,8 @@ class SegmentedLog final : public Log {
   // Number of shard start offsets that the cleaner tracks.
   [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }
 
+  [[nodiscard]] SummaryJob take_summary_job() override;
+
   // Idle jobs, which index, compress or rewrite one segment.
   [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied, MonotonicTime now) override {
     return idle_.take_idle(applied, now);
@@ -339,6 +343,10 @@ class SegmentedLog final : public Log {
   std::size_t flush_bytes_ = 0;
   // The shards for which reuses_offsets() is true.
   std::set<ShardKey> reusing_offsets_;
+  // How many of SegmentTotals::file_changes() the summary file reflects. It is negative if the file
+  // had many obsolete summaries at startup. Shared with the job that writes it.
+  const std::shared_ptr<std::atomic<std::int64_t>> summarized_changes_ =
+      std::make_shared<std::atomic<std::int64_t>>();
 };
 
 }  // namespace lignum::storage

@@ -19,6 +19,7 @@
 #include "storage/io/file.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/summary_file.h"
 #include "storage/node/snapshot_file.h"
 #include "storage/node/snapshot_file_transfer.h"
 #include "storage/verify/verify_report.h"
@@ -191,6 +192,9 @@ class GroupLogVerifier {
     if ((listed.contains(id) && name == segment_file_name(id)) || name == kManifestName) return;
     if (is_orphan_file(name, listed)) {
       list_orphan(accounting_, directory_, name, path_ + "/" + name);
+    } else if (name == kSummaryFileName) {
+      account_unread_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSummaries,
+                          "");
     } else if (name.ends_with(kSearchIndexSuffix)) {
       account_unread_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSearchIndex,
                           "");

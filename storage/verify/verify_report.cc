@@ -41,6 +41,8 @@ std::string_view byte_use_name(ByteUse use) {
       return "compressed segment";
     case ByteUse::kSearchIndex:
       return "search index";
+    case ByteUse::kSummaries:
+      return "segment summaries";
     case ByteUse::kFooter:
       return "footer";
     case ByteUse::kManifest:

@@ -32,6 +32,7 @@ enum class ByteUse : std::uint8_t {
   kCutOff,        // frames that a truncation removed from the log
   kCompressed,    // a compressed segment, which contains all of the above
   kSearchIndex,   // not checked here: a search verifies what it reads and triggers a rebuild
+  kSummaries,     // not checked here: a start verifies each summary before it uses it
   kFooter,        // the footer of a sealed segment
   kManifest,      // a copy of the manifest
   kHardState,     // copies of the groups' terms and votes

@@ -15,7 +15,7 @@ lignum_test(state_store_tests
 
 lignum_test(log_tests
   SOURCES log/log_crash_test.cc log/log_flush_test.cc log/log_random_test.cc log/log_rebuild_test.cc
-    log/many_segments_test.cc log/segment_merge_test.cc
+    log/many_segments_test.cc log/segment_merge_test.cc log/summary_file_test.cc
     log/log_files_test.cc log/log_read_corruption_test.cc log/log_repair_test.cc
     log/log_restore_test.cc log/segment_preallocator_test.cc log/segmented_log_test.cc
     log/segment_transfer_test.cc

@@ -24,6 +24,7 @@
 #include "server/replica/replica.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
+#include "storage/log/summary_file.h"
 
 namespace lignum::jepsen {
 
@@ -54,7 +55,7 @@ LogFileSizes measure_logs(const SimDisk& disk) {
   LogFileSizes sizes;
   for (const SimDisk::FileInfo& file : disk.files()) {
     if (!file.path.starts_with("groups/") || file.path.starts_with("groups/0/") ||
-        file.path.contains(storage::kManifestName))
+        file.path.contains(storage::kManifestName) || file.path.contains(storage::kSummaryFileName))
       continue;
     sizes.bytes += file.bytes;
     ++sizes.count;

@@ -23,6 +23,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
+#include "storage/format/feature_level.h"
 #include "storage/io/background_io.h"
 #include "storage/log/log.h"
 #include "storage/text/units.h"
@@ -89,6 +90,7 @@ void LogMaintenance::on_tick(const Now& now) {
   if (purging_) continue_purge(now.monotonic);
   audit_purge(now.monotonic);
   reclaim_space(now.monotonic);
+  save_summaries(now.monotonic);
   if (std::exchange(unpublished_, false)) publish();
   run_next();
 }
@@ -154,6 +156,20 @@ void LogMaintenance::complete(const Result<void>& outcome) {
 
 std::string_view LogMaintenance::last_error(MonotonicTime now) const {
   return now < next_report_ + kHour ? last_error_ : std::string_view();
+}
+
+// As with publish(), the pool keeps the job apart from the next instance of the log.
+void LogMaintenance::save_summaries(MonotonicTime now) {
+  if (now < next_summary_file_ || deps_.router.feature_level() < kSummaryFileLevel) return;
+  auto job = deps_.replica.log().take_summary_job();
+  if (!job) return;
+  next_summary_file_ = MonotonicTime::max();
+  // A failure only makes the next start slower, and other work reports a full or failing disk.
+  deps_.env.run(Pool::kBackground, std::move(job),
+                lifetime_.guard([this](const Result<void>& outcome) {
+                  next_summary_file_ =
+                      deps_.env.now().monotonic + (outcome ? kCleanInterval : kReportInterval);
+                }));
 }
 
 // ---------------------------------------------------------------- what the cleaner waits for

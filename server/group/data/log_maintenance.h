@@ -94,6 +94,7 @@ class LogMaintenance {
   // Records in the audit log that the erased records have left this replica's log.
   void audit_purge(MonotonicTime now);
   void reclaim_space(MonotonicTime now);
+  void save_summaries(MonotonicTime now);
   // Has the leader commit an entry without content.
   void request_entry();
 
@@ -114,6 +115,8 @@ class LogMaintenance {
   MonotonicTime next_step_;
   MonotonicTime next_clean_;
   MonotonicTime next_snapshot_file_;
+  // It is the highest time while the summary file is being written.
+  MonotonicTime next_summary_file_;
   // The erased offsets of each shard at its last command, which tell an erasure from other
   // commands.
   std::map<ShardKey, OffsetSet> erased_;
