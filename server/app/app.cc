@@ -472,6 +472,10 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .tick = kTick,
       .replace_after = options.replace_after,
       .begin_repair = repair_segmented_log(segments),
+      .run_all =
+          [this, segments](std::vector<Task> openings) {
+            open_in_parallel(std::move(openings), *resources_, segments, logging_);
+          },
       .max_feature_level = options.max_feature_level,
       .on_unsupported_level = [this](const Error& why) { end(why); }});
   host_->router().set_cluster_token(token_file_->token());

@@ -5,12 +5,15 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <expected>
 #include <filesystem>
 #include <functional>
+#include <future>
 #include <memory>
 #include <optional>
 #include <random>
@@ -30,6 +33,7 @@
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
@@ -85,6 +89,8 @@ class NodeStorage::Store final : public storage::StateStore {
   Result<void> scan(std::string_view prefix,
                     const std::function<Result<void>(std::string_view key, std::string_view value)>&
                         visit) override {
+    // The groups read their checkpoints in parallel at startup, before anything is written.
+    const MutexLock lock(scan_mutex_);
     TRY(ensure_database());
     return database_->scan(prefix, visit);
   }
@@ -135,6 +141,7 @@ class NodeStorage::Store final : public storage::StateStore {
         started_, [&](const std::string& prefix) { return write.key.starts_with(prefix); });
   }
 
+  Mutex scan_mutex_;
   std::string path_;
   std::unique_ptr<storage::LevelDbStateStore> database_;
   bool unopened_ = false;
@@ -383,9 +390,36 @@ SegmentStoreOptions segment_options(const Options& options, const Resources& res
                                .search_index_memory_bytes = resources.memory().search_index};
   if (options.search_indexes) segments.search_keys = columns::key_extractor();
   segments.column_cache = std::make_shared<columns::ColumnCache>(resources.memory().column_cache);
+  segments.opened_segments = std::make_shared<std::atomic<std::uint64_t>>();
   segments.compress = options.compress_segments;
   if (options.compress_segments) segments.seal_after = options.seal_after;
   return segments;
+}
+
+void open_in_parallel(std::vector<Task> openings, const Resources& resources,
+                      const SegmentStoreOptions& segments, Logging& logging) {
+  constexpr auto kReportInterval = std::chrono::seconds(5);
+  // Each opening holds a whole active segment in memory.
+  const std::size_t threads = std::clamp<std::uint64_t>(
+      resources.memory().total / (4 * segments.segment_bytes_max), 1, resources.cores());
+  WorkPool pool({.threads = threads, .queue_max = SIZE_MAX, .name = "open", .on_demand = true});
+  std::vector<std::future<void>> results;
+  for (Task& opening : openings) {
+    std::packaged_task<void()> task(std::move(opening));
+    results.push_back(task.get_future());
+    WorkPool::Item item = std::move(task);
+    CHECK(pool.submit(item));
+  }
+  auto next_report = std::chrono::steady_clock::now() + kReportInterval;
+  for (std::future<void>& result : results) {
+    for (; result.wait_until(next_report) == std::future_status::timeout;
+         next_report += kReportInterval) {
+      logging.write(Severity::kInfo,
+                    fmt::format("still opening the logs of {} groups: {} segments so far",
+                                results.size(), segments.opened_segments->load()));
+    }
+    result.get();
+  }
 }
 
 Result<void> check_new_address(const Options& options) {

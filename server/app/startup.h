@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
@@ -22,6 +23,7 @@
 #include "raft/options.h"
 #include "server/access/access_table.h"
 #include "server/app/peer_discovery.h"
+#include "server/base/env.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
 #include "server/group/meta/meta_group.h"
@@ -76,6 +78,11 @@ class NodeStorage {
 // Returns the options for opening the node's logs.
 [[nodiscard]] SegmentStoreOptions segment_options(const Options& options,
                                                   const Resources& resources);
+
+// Implements GroupHostDeps::run_all with as many threads as the cores and the memory allow. Logs
+// the progress every five seconds. `segments` must come from segment_options().
+void open_in_parallel(std::vector<Task> openings, const Resources& resources,
+                      const SegmentStoreOptions& segments, Logging& logging);
 
 // Adds a suggested fix to a permission error on the data directory `path`, a file in it, or a
 // parent directory. Returns other errors unchanged.

@@ -7,7 +7,7 @@
 // Implemented by LevelDB in production (leveldb_state_store.h) and by an ordered map in
 // simulations. It is never the only copy of the state: after kCorrupt from any call, drop it and
 // rebuild the state from the group's snapshot file (storage/node/snapshot_file.h) and its log.
-// Called by one thread at a time.
+// Called by one thread at a time, unless the implementation allows more.
 
 #include <functional>
 #include <map>

@@ -68,6 +68,7 @@ storage::SegmentedLogOptions SegmentStoreOptions::for_log(const MakeLogRequest& 
                                    .free_bytes_min = free_bytes_min,
                                    .in_memory_index_bytes = in_memory_index_bytes,
                                    .search_index_memory_bytes = search_index_memory_bytes,
+                                   .opened_segments = opened_segments,
                                    .audit_totals = audit_totals};
   if (log.group != kMetaGroup) {
     all.search_keys = search_keys;

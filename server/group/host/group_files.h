@@ -8,6 +8,7 @@
 // the state in LevelDB, and a snapshot file is a copy in a file. A segment is one file of a log,
 // and the active segment is the one being appended to.
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -65,7 +66,8 @@ struct SegmentStoreOptions {
   // See storage::SegmentedLogOptions::seal_after.
   std::optional<Duration> seal_after{};
   std::uint64_t free_bytes_min = storage::SpaceOptions().free_bytes_min;
-  // See storage::SegmentedLogOptions::audit_totals.
+  // See storage::SegmentedLogOptions for these two.
+  std::shared_ptr<std::atomic<std::uint64_t>> opened_segments{};
   bool audit_totals = false;
 
   // Returns the options for one log, without its `background` and the node's `ledger`.
@@ -117,8 +119,8 @@ struct OpenedGroup {
 // Opens the log and the snapshot files of one group, at startup and after a repair, and scans a
 // corrupt log.
 //
-// Owned by the HostedGroup. Used by one thread at a time: the startup thread, the group's reactor,
-// or a pool thread for which the reactor waits.
+// Owned by the HostedGroup. Used by one thread at a time: a thread of the startup, the group's
+// reactor, or a pool thread for which the reactor waits.
 class GroupFiles {
  public:
   // `replica` identifies the group and this node's replica of it. `shared` holds the objects that

@@ -81,13 +81,19 @@ Result<BootReport> GroupHost::open() {
   shared_.router.set_max_feature_level(deps.max_feature_level);
   // The state store is shared. Corruption found by one group drops it for all, and the groups that
   // were already restored from it rewrite their state.
-  std::vector<OpenedGroup> opened;
-  bool store_corrupt = false;
+  std::vector<OpenedGroup> opened(shared_.directory.replicas.size());
+  std::vector<Task> openings;
   for (const storage::LocalReplica& replica : shared_.directory.replicas) {
     hosted_groups_.push_back(std::make_unique<HostedGroup>(replica, shared_));
-    TRY_ASSIGN(found, hosted_groups_.back()->open());
-    store_corrupt = store_corrupt || found.store_corrupt;
-    opened.push_back(std::move(found));
+    openings.emplace_back([&group = *hosted_groups_.back(), &found = opened[openings.size()]] {
+      found = group.open_files();
+    });
+  }
+  deps.run_all(std::move(openings));
+  bool store_corrupt = false;
+  for (std::size_t i = 0; i < opened.size(); ++i) {
+    TRY(hosted_groups_[i]->check_opened(opened[i]));
+    store_corrupt = store_corrupt || opened[i].store_corrupt;
   }
   if (store_corrupt) {
     deps.boot_env.report(Severity::kWarn,

@@ -118,6 +118,11 @@ struct GroupHostDeps {
   // How fast logs are read in the background to detect corruption. Applies only to groups that have
   // other members.
   ScrubRate scrub;
+  // Runs the tasks that open the groups at startup, in any order and on any threads, and returns
+  // when all have ended. With several threads, `store` must allow concurrent scans.
+  std::function<void(std::vector<Task>)> run_all = [](std::vector<Task> tasks) {
+    for (Task& task : tasks) task();
+  };
   // The highest feature level that this node supports. Only tests change it.
   FeatureLevel max_feature_level = kMaxFeatureLevel;
   // Called on the reactor of `boot_env` if the cluster has a higher one. The node must then exit.

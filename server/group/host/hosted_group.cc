@@ -66,17 +66,16 @@ HostedGroup::~HostedGroup() = default;
 
 // ---------------------------------------------------------------- startup
 
-Result<OpenedGroup> HostedGroup::open() {
-  OpenedGroup opened = files_.open();
+Result<void> HostedGroup::check_opened(const OpenedGroup& opened) {
   report(opened);
-  if (!opened.error) return opened;
+  if (!opened.error) return {};
   // This is a resource limit of the process, not a fault of the group.
   if (opened.error->code() == Errc::kTooManyFiles) return std::unexpected(*opened.error);
   if (const auto lost = files_.sync_error()) return std::unexpected(*lost);
   if (opened.checkpoints) note_members(opened.checkpoints->members());
   shared_.host.boot_env.report(Severity::kError, fmt::format("group {} is halted: {}", id_.value(),
                                                              opened.error->message()));
-  return opened;
+  return {};
 }
 
 void HostedGroup::report(const OpenedGroup& opened) {

@@ -49,10 +49,11 @@ class HostedGroup {
   HostedGroup(const HostedGroup&) = delete;
   HostedGroup& operator=(const HostedGroup&) = delete;
 
-  // Opens the group's files. Call on the startup thread, or on any thread for a new replica. Fails
-  // only for a problem of the whole node, which must then not start. A problem of this group alone
-  // is returned in OpenedGroup::error.
-  [[nodiscard]] Result<OpenedGroup> open();
+  // Opens the group's files, on any thread. Several groups may do this at the same time.
+  [[nodiscard]] OpenedGroup open_files() { return files_.open(); }
+  // Reports what open_files() has found. Fails only for a problem of the whole node, which must
+  // then not start. A problem of this group alone remains in OpenedGroup::error.
+  [[nodiscard]] Result<void> check_opened(const OpenedGroup& opened);
   // Creates the Group object from the result of open(). Call on the startup thread, or on the
   // reactor for a new replica. Fails only if the metadata group can neither be opened nor repaired.
   Result<void> install(OpenedGroup opened);

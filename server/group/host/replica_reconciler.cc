@@ -228,9 +228,8 @@ void ReplicaReconciler::make(const storage::LocalReplica& replica) {
       Pool::kBackground,
       [this, hosted_group, opened, replica]() -> Result<void> {
         TRY(local_.add(replica));
-        TRY_ASSIGN(found, hosted_group->open());
-        *opened = std::move(found);
-        return {};
+        *opened = hosted_group->open_files();
+        return hosted_group->check_opened(*opened);
       },
       [this, opened, replica](const Result<void>& outcome) {
         if (outcome && !stopping_) return install_new(opened);
