@@ -37,12 +37,15 @@ void DiskPacer::on_flushed(std::size_t bytes) {
   // Each appended byte is later freed, and its compressed form is written, read and freed. The
   // turns must grow with the flushes, or that work would fall behind under full load.
   constexpr std::size_t kBackgroundBytesPerByte = 4;
+  const std::size_t turns = 1 + kBackgroundBytesPerByte * bytes / kPieceBytes;
   const Clock::time_point now = Clock::now();
   {
     const MutexLock lock(mutex_);
     last_flush_ = now;
-    turns_ = 1 + kBackgroundBytesPerByte * bytes / kPieceBytes;
+    turns_ = turns;
   }
+  // A waiter that is not woken submits its piece after its timeout, probably during the next flush.
+  if (turns > 1) return flushed_.notify_all();
   flushed_.notify_one();
 }
 

@@ -54,6 +54,28 @@ TEST(DiskPacerTest, TurnsGrowWithTheFlushAndDoNotAccumulate) {
   EXPECT_EQ(turns, 5);
 }
 
+TEST(DiskPacerTest, FlushWithSeveralTurnsWakesSeveralWaiters) {
+  // A waiter gives up after 1 ms, so most attempts can fail on a busy machine.
+  for (int attempt = 0; attempt < 5000; ++attempt) {
+    DiskPacer pacer;
+    std::atomic<int> waiting = 0;
+    std::atomic<int> served = 0;
+    const auto wait = [&] {
+      ++waiting;
+      if (pacer.wait_for_turn()) ++served;
+    };
+    {
+      const std::jthread first(wait);
+      const std::jthread second(wait);
+      while (waiting < 2) std::this_thread::yield();
+      std::this_thread::sleep_for(std::chrono::microseconds(200));
+      pacer.on_flushed(DiskPacer::kPieceBytes);
+    }
+    if (served == 2) return;
+  }
+  FAIL() << "no flush has woken both waiters";
+}
+
 class BackgroundIoTest : public testing::Test {
  protected:
   static constexpr std::size_t kPiece = DiskPacer::kPieceBytes;
