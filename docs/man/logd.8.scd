@@ -111,6 +111,10 @@ rejected.
 *--flush-threads* _N_ (*LOGD_FLUSH_THREADS*, _flush_threads_)
 	Number of threads that write and sync logs. Default: 8.
 
+*--compression-threads* _N_ (*LOGD_COMPRESSION_THREADS*, _compression_threads_)
+	Number of threads that compress, index and rewrite segments. The node starts at most one for
+	each 512 MiB of *--limits-memory*. Default: auto, which is half the number of cores.
+
 *--port-file* _FILE_ (*LOGD_PORT_FILE*, _port_file_)
 	Write the bound port to this file when the node is ready. The file is removed on shutdown; a
 	stale one is removed at the next start.

@@ -14,6 +14,7 @@
 #include <expected>
 #include <functional>
 #include <future>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -33,6 +34,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -79,6 +81,7 @@
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/io/sleep.h"
+#include "storage/log/space_ledger.h"
 #include "storage/node/identity_file.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
@@ -161,6 +164,9 @@ class App::Impl {
   Result<void> announce();
   [[nodiscard]] AuditLog::Options audit_options();
   void start_threads();
+  void start_idle_pool();
+  // Returns the pools for an Env of `group`. May be called from any thread.
+  [[nodiscard]] Pools pools_for(GroupId group) EXCLUDES(idle_mutex_);
   // Gives the HTTP requests and syslog messages in progress two seconds, and cancels the rest.
   void stop_inputs();
   [[nodiscard]] NodeInfo node_info();
@@ -188,6 +194,10 @@ class App::Impl {
   std::unique_ptr<WorkPool> background_pool_;
   std::unique_ptr<WorkPool> prepare_pool_;
   std::unique_ptr<WorkPool> idle_pool_;
+  Mutex idle_mutex_;
+  std::map<GroupId, SerialQueue> idle_queues_ GUARDED_BY(idle_mutex_);
+  // That of host_, for the idle threads, which start before it exists.
+  std::atomic<const storage::SpaceLedger*> ledger_ = nullptr;
   std::unique_ptr<WorkPool> search_pool_;
   std::unique_ptr<WorkPool> store_pool_;
   std::unique_ptr<net::EventLoopPool> reactors_;
@@ -410,13 +420,7 @@ void App::Impl::start_threads() {
                       .name = "background",
                       .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly)});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .name = "prepare"});
-  // The cleaner and the disk limit wait for compression, so a busy CPU may slow this thread down,
-  // but must not stop it as it would under SCHED_IDLE.
-  idle_pool_ = std::make_unique<WorkPool>(
-      WorkPoolOptions{.threads = 1,
-                      .nice = kRequestThreadNice,
-                      .name = "idle",
-                      .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kMaintenance)});
+  start_idle_pool();
   search_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = resources_->budgets().searches.options().units,
                       .nice = kRequestThreadNice,
@@ -434,19 +438,51 @@ void App::Impl::start_threads() {
                            .stall_watch = stall_watch_.get()});
 }
 
+void App::Impl::start_idle_pool() {
+  const auto requested = settings_.options.compression_threads;
+  const std::size_t threads =
+      compression_threads(requested, resources_->cores(), resources_->memory());
+  if (requested && threads < *requested) {
+    logging_.write(Severity::kWarn,
+                   fmt::format("compression_threads is {}, but limits.memory allows only {}: each "
+                               "thread needs 512MiB of it",
+                               *requested, threads));
+  }
+  // On a nearly full disk, a job must wait for its turn instead of failing for lack of space. A
+  // failure would delay its segment, and exclude it from the backlog for which appends are paced.
+  const auto running_max = [this, data = settings_.options.data]() -> std::size_t {
+    const storage::SpaceLedger* const ledger = ledger_;
+    if (ledger == nullptr) return 1;
+    const auto [used, capacity] = disk_use(data);
+    return ledger->jobs_max({}, capacity - used);
+  };
+  // The cleaner and the disk limit wait for compression, so a busy CPU may slow these threads down,
+  // but must not stop them as it would under SCHED_IDLE.
+  idle_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = threads,
+                      .nice = kRequestThreadNice,
+                      .name = "idle",
+                      .yield_handler = cpu_limiter_->handler_for(CpuLimiter::Kind::kMaintenance),
+                      .running_max = running_max});
+}
+
+Pools App::Impl::pools_for(GroupId group) {
+  const MutexLock lock(idle_mutex_);
+  return {.flush = flush_pool_.get(),
+          .read = read_pool_.get(),
+          .background = background_pool_.get(),
+          .prepare = prepare_pool_.get(),
+          .idle = &idle_queues_.try_emplace(group, *idle_pool_).first->second,
+          .search = search_pool_.get(),
+          .store = store_pool_.get(),
+          .flush_times = &latencies_.flush};
+}
+
 Result<void> App::Impl::open_groups(const Joined& joined) {
   const Options& options = settings_.options;
   start_threads();
-  const Pools pools{.flush = flush_pool_.get(),
-                    .read = read_pool_.get(),
-                    .background = background_pool_.get(),
-                    .prepare = prepare_pool_.get(),
-                    .idle = idle_pool_.get(),
-                    .search = search_pool_.get(),
-                    .store = store_pool_.get(),
-                    .flush_times = &latencies_.flush};
-  boot_env_ = std::make_unique<AsioEnv>(reactors_->context(0), pools, clock_, logging_,
-                                        [](const net::PeerMessage& /*message*/) {});
+  boot_env_ = std::make_unique<AsioEnv>(reactors_->context(0), pools_for(kMetaGroup), clock_,
+                                        logging_, [](const net::PeerMessage& /*message*/) {});
   const SegmentStoreOptions segments = segment_options(options, *resources_);
   host_ = std::make_unique<GroupHost>(GroupHostDeps{
       .root = storage_->root(),
@@ -455,10 +491,10 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .open_log = open_segmented_log(segments),
       .store = storage_->state_store(),
       .reset_store = [this] { return storage_->reset_state_store(); },
-      .make_env = [this, pools](GroupId group) -> std::unique_ptr<Env> {
+      .make_env = [this](GroupId group) -> std::unique_ptr<Env> {
         const std::size_t reactor = group.value() % reactors_->count();
         return std::make_unique<AsioEnv>(
-            reactors_->context(reactor), pools, clock_, logging_,
+            reactors_->context(reactor), pools_for(group), clock_, logging_,
             [this, reactor](net::PeerMessage& message) { links_->send(reactor, message); });
       },
       .boot_env = *boot_env_,
@@ -478,6 +514,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
           },
       .max_feature_level = options.max_feature_level,
       .on_unsupported_level = [this](const Error& why) { end(why); }});
+  ledger_ = host_->disk_limit().ledger().get();
   host_->router().set_cluster_token(token_file_->token());
   // Recovering large logs can outlast a liveness probe. During a quick restart, the port stays
   // closed: clients and proxies try another node after a refused connection, but not after a 503.

@@ -386,8 +386,11 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
 }
 
 SegmentStoreOptions segment_options(const Options& options, const Resources& resources) {
-  SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
-                               .search_index_memory_bytes = resources.memory().search_index};
+  const std::size_t threads =
+      compression_threads(options.compression_threads, resources.cores(), resources.memory());
+  SegmentStoreOptions segments{
+      .tail_cache_bytes = resources.memory().cache,
+      .search_index_memory_bytes = resources.memory().search_index / threads};
   if (options.search_indexes) segments.search_keys = columns::key_extractor();
   segments.column_cache = std::make_shared<columns::ColumnCache>(resources.memory().column_cache);
   segments.opened_segments = std::make_shared<std::atomic<std::uint64_t>>();

@@ -37,7 +37,7 @@ enum class Pool : std::uint8_t {
   kRead,        // reads from disk, which thus never queue behind writes
   kBackground,  // saves state machines and reclaims log space; one thread, in order
   kPrepare,     // preallocates log files; one thread, in order. Appends may wait for it
-  kIdle,        // compresses, indexes and rewrites segments; one thread, in order, low priority
+  kIdle,        // compresses, indexes and rewrites segments; in order within each group
   kSearch,      // searches of records; one thread per concurrent search (net::Budgets::searches)
   kStore,       // downloads of offloaded records, which may hang without delaying other work
 };

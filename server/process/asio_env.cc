@@ -86,7 +86,7 @@ bool AsioEnv::submit(Pool pool, WorkPool::Item& item, const std::string& account
     case Pool::kPrepare:
       return pools_.prepare->submit(item, account);
     case Pool::kIdle:
-      return pools_.idle->submit(item, account);
+      return pools_.idle->submit(item);
     case Pool::kSearch:
       return pools_.search->submit(item, account);
     case Pool::kStore:

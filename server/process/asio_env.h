@@ -34,8 +34,10 @@ struct Pools {
   WorkPool* background = nullptr;
   // Zero-fills future log segments.
   WorkPool* prepare = nullptr;
-  // Builds search indexes and compresses segments, at a low priority.
-  WorkPool* idle = nullptr;
+  // Builds search indexes and compresses segments, at a low priority. All Envs of one group share
+  // a queue, because the canceled job of a replica may write the same temporary file as a job of
+  // its successor.
+  SerialQueue* idle = nullptr;
   // Runs searches.
   WorkPool* search = nullptr;
   // Downloads offloaded records.

@@ -248,6 +248,14 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t lim
   return plan;
 }
 
+std::size_t compression_threads(std::optional<std::uint32_t> requested, std::size_t cores,
+                                const MemoryPlan& plan) {
+  // With less, a job writes smaller blocks and dictionaries.
+  constexpr std::size_t kBytesPerThread = std::size_t{48} << 20;
+  const std::size_t wanted = requested ? *requested : cores / 2;
+  return std::max<std::size_t>(1, std::min(wanted, plan.search_index / kBytesPerThread));
+}
+
 void tune_malloc(const MemoryPlan& plan) {
   ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(plan.retained));
   ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(plan.retained));

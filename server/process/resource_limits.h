@@ -103,6 +103,12 @@ struct MemoryPlan {
 [[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
                                      std::uint32_t groups);
 
+// Returns the number of threads that compress and index segments: `requested`, or half of the
+// cores. They divide `plan.search_index`, so there are only as many as get 48 MiB each, but at
+// least one.
+[[nodiscard]] std::size_t compression_threads(std::optional<std::uint32_t> requested,
+                                              std::size_t cores, const MemoryPlan& plan);
+
 // Configures malloc to keep no more than the plan allows. Called before any thread starts.
 void tune_malloc(const MemoryPlan& plan);
 // Returns freed memory to the OS if malloc retains a lot. Allocations on other threads may block

@@ -5,6 +5,7 @@
 
 #include <cerrno>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <system_error>
@@ -134,7 +135,11 @@ void WorkPool::add_queue(const std::string& account, Item first) {
   queues_.insert(std::exchange(unused_queue_, {}));
 }
 
-bool WorkPool::has_backlog() {
+bool WorkPool::ends_turn(int items) {
+  // The limit may have fallen meanwhile, and only run_thread() checks it.
+  if (options_.running_max) return items > 0;
+  if (items < SerialQueue::kItemsPerTurn) return false;
+  // If no other work waits, yielding would only move the queue to a colder thread.
   const MutexLock lock(mutex_);
   return queued_ != 0;
 }
@@ -150,11 +155,17 @@ WorkPool::Item WorkPool::take_next() {
 }
 
 void WorkPool::run_thread(Worker& worker) {
+  bool ran = false;
   while (true) {
+    const std::size_t running_max = options_.running_max ? options_.running_max() : SIZE_MAX;
     Item item;
     {
       const MutexLock lock(mutex_);
-      if (queued_ != 0) {
+      if (ran) --running_;
+      // At the limit, the queued items are left to the running threads, also during a stop.
+      ran = queued_ != 0 && running_ < running_max;
+      if (ran) {
+        ++running_;
         item = take_next();
       } else if (stopping_) {
         return;
@@ -199,8 +210,8 @@ void SerialQueue::run_waiting(const std::shared_ptr<State>& state) {
         return;
       }
       // Requeue at the end of the pool's queue, so that a busy SerialQueue does not monopolize a
-      // thread. If no other work waits, that would only move it to a colder thread.
-      if (items >= kItemsPerTurn && state->pool.has_backlog() && start(state, wake)) return;
+      // thread.
+      if (state->pool.ends_turn(items) && start(state, wake)) return;
       item = state->waiting.pop();
     }
     item();

@@ -33,6 +33,10 @@ struct WorkPoolOptions {
   YieldHandlerFactory yield_handler{};
   // If true, a thread is started only when an item finds none idle.
   bool on_demand = false;
+  // If set, returns how many items may run at once, at least 1. The threads call it without a lock
+  // before they take an item, so it may do I/O. If the number rises, the pool uses one more thread
+  // with each submitted item.
+  std::function<std::size_t()> running_max{};
 };
 
 // Adds `nice` to the nice value of the calling thread. Does nothing if the system forbids it.
@@ -94,7 +98,8 @@ class WorkPool {
   // Throws std::system_error if the thread cannot be created.
   void add_worker() REQUIRES(mutex_);
   void add_queue(const std::string& account, Item first) REQUIRES(mutex_);
-  [[nodiscard]] bool has_backlog() EXCLUDES(mutex_);
+  // True if a SerialQueue that has run `items` in a row must return its thread.
+  [[nodiscard]] bool ends_turn(int items) EXCLUDES(mutex_);
   [[nodiscard]] Item take_next() REQUIRES(mutex_);
   void run_thread(Worker& worker) EXCLUDES(mutex_);
   void stop() EXCLUDES(mutex_);
@@ -108,6 +113,7 @@ class WorkPool {
   // The account whose item started last. The accounts take turns in the order of their names.
   std::string last_account_ GUARDED_BY(mutex_);
   std::size_t queued_ GUARDED_BY(mutex_) = 0;
+  std::size_t running_ GUARDED_BY(mutex_) = 0;
   bool stopping_ GUARDED_BY(mutex_) = false;
   // The sleeping workers. The last one is woken first, because its stack and its malloc cache are
   // the most likely to be in a CPU cache.
@@ -121,7 +127,8 @@ class WorkPool {
 // work runs even if the queue is destroyed.
 class SerialQueue {
  public:
-  // The queue yields its thread to other queues after this many items.
+  // The queue yields its thread to other queues after this many items, or after each one if the
+  // pool has WorkPoolOptions::running_max.
   static constexpr int kItemsPerTurn = 4;
 
   explicit SerialQueue(WorkPool& pool);

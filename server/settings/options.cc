@@ -245,7 +245,7 @@ Result<T> at_least(Result<T> parsed, T least, std::string why) {
   return parsed;
 }
 
-Result<std::uint32_t> parse_reactor_threads(std::string_view text) {
+Result<std::uint32_t> parse_thread_count(std::string_view text) {
   const Result<std::uint32_t> threads = parse_count_between(text, 1, 256);
   if (!threads) return invalid(threads.error().message() + ", or auto");
   return *threads;
@@ -372,10 +372,14 @@ std::vector<Setting> top_level_settings() {
        "allow access without encryption or authentication; for trusted networks only"},
       {"groups", count(&Options::groups, 1, 1024),
        "number of data groups in a new data directory (1-1024)"},
-      {"reactor_threads", value_or("auto", &Options::reactors, parse_reactor_threads, print_count),
+      {"reactor_threads", value_or("auto", &Options::reactors, parse_thread_count, print_count),
        "threads that run connections and groups (1-256, or auto: number of cores minus one)"},
       {"flush_threads", count(&Options::flush_threads, 1, 256),
        "threads that write and sync logs (1-256)"},
+      {"compression_threads",
+       value_or("auto", &Options::compression_threads, parse_thread_count, print_count),
+       "threads that compress and index segments, at most one per 512MiB of limits.memory (1-256, "
+       "or auto: half the cores)"},
       {"search_index", yes_or_no(&Options::search_indexes),
        "build search indexes to speed up searches and counts (disable: --search-index=false)"},
       {"compress_segments", yes_or_no(&Options::compress_segments),

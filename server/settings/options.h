@@ -92,6 +92,9 @@ struct Options {
   std::optional<std::uint32_t> reactors;
   // Number of threads that write and sync logs.
   std::uint32_t flush_threads = 8;
+  // Number of threads that compress, index and rewrite segments. If unset, half of the cores. The
+  // memory limits it in both cases (resource_limits.h).
+  std::optional<std::uint32_t> compression_threads;
   // Whether to build search indexes for finished log files (segments), and to compress those files.
   // Existing search indexes and compressed segments are used either way.
   bool search_indexes = true;

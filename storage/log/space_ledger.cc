@@ -27,6 +27,14 @@ std::uint64_t SpaceLedger::reserved_bytes() const {
   return reserved_;
 }
 
+std::size_t SpaceLedger::jobs_max(const SpaceOptions& options, std::uint64_t free_bytes) const {
+  const MutexLock lock(mutex_);
+  const std::uint64_t room = free_bytes - std::min(free_bytes, unwritten_ + options.free_bytes_min);
+  // Several jobs get at most half of the room. That leaves the work space free, and at least as
+  // much again for the appends that arrive while they run.
+  return std::max<std::uint64_t>(1, room / 2 / options.work_space(capacity_));
+}
+
 void SpaceLedger::set_credit(std::uint64_t bytes) {
   credit_ = static_cast<std::int64_t>(std::min<std::uint64_t>(bytes, INT64_MAX / 2));
   pacing_ = true;

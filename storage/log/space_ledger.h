@@ -54,6 +54,11 @@ class SpaceLedger {
   // The bytes of all reservations, whether or not they are written yet.
   [[nodiscard]] std::uint64_t reserved_bytes() const EXCLUDES(mutex_);
 
+  // Returns how many jobs that use the work space may run at once, if the file system has
+  // `free_bytes` left. It is at least 1, because the work space is kept free for one.
+  [[nodiscard]] std::size_t jobs_max(const SpaceOptions& options, std::uint64_t free_bytes) const
+      EXCLUDES(mutex_);
+
   // Admits this many bytes of new records from now on. Each byte that compression processes admits
   // another half byte, so the backlog shrinks however fast the producers are, and appends need not
   // wait until all of it is gone. Without a call, there is no limit.

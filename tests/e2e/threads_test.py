@@ -21,7 +21,7 @@ def thread_names(process):
 
 
 class ThreadNames(NodeCase):
-    flags = ("--backup-url", "{directory}/backups")
+    flags = ("--backup-url", "{directory}/backups", "--compression-threads", "2", "--limits-memory", "1GiB")
 
     def expect_names(self, process, unique, others=""):
         """A thread that sets no name inherits that of its creator, which then occurs twice."""
@@ -39,8 +39,8 @@ class ThreadNames(NodeCase):
         self.start_node(self.directory / "peer",
                         ["--join", self.node.endpoint, "--token-file", self.directory / "data/token"])
         self.node.request("/v1/streams")
-        self.expect_names(self.node.process, "reactor-0 flush-0 flush-7 read-0 search-0 background prepare idle "
-                          "leveldb signals stall-watch cpu-limiter reclaimer backup http",
+        self.expect_names(self.node.process, "reactor-0 flush-0 flush-7 read-0 search-0 background prepare "
+                          "idle-0 idle-1 leveldb signals stall-watch cpu-limiter reclaimer backup http",
                           others="http-worker")
 
     def test_logctl_names_its_threads(self):

@@ -27,10 +27,10 @@
 
 namespace lignum::server {
 
-// Runs the log's idle jobs (storage/log/idle_jobs.h) one at a time. They share Pool::kIdle with the
-// jobs of all other groups, which therefore take turns. Also tells the log what to purge, and takes
-// the steps that the cleaner waits for: it seals the active segment and writes snapshot files.
-// Every replica does this for itself.
+// Runs the log's idle jobs (storage/log/idle_jobs.h) one at a time. They share the threads of
+// Pool::kIdle with the jobs of all other groups, and take turns if there are too few. Also tells
+// the log what to purge, and takes the steps that the cleaner waits for: it seals the active
+// segment and writes snapshot files. Every replica does this for itself.
 //
 // Erased records are purged at once. Deleted ones are purged at most once per interval, because
 // retention deletes some all the time. Nothing is stored, so both are also purged after a start.

@@ -4,11 +4,15 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
+#include <cstddef>
+#include <latch>
 #include <memory>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "net/rpc/fair_cpu_scheduler.h"
 #include "raft/base/error.h"
@@ -71,6 +75,57 @@ TEST_F(AsioEnvTest, CompletionsRunAndAreDestroyedOnTheReactor) {
   }
   io_.run();
   EXPECT_EQ(failures, 1000);
+}
+
+// Four idle threads, with the queues of four groups.
+class IdlePoolTest : public AsioEnvTest {
+ protected:
+  // The job appends `name` to finished_ once it is complete. If `blocks`, it waits for release().
+  void submit(std::size_t group, char name, bool blocks = false) {
+    envs_.push_back(std::make_unique<AsioEnv>(
+        io_, Pools{.flush = &pool_, .idle = &queues_.at(group)}, clock_, logging_, nullptr));
+    envs_.back()->run(
+        Pool::kIdle,
+        [this, blocks]() -> Result<void> {
+          if (blocks) released_.wait();
+          return {};
+        },
+        [this, name](const Result<void>& outcome) { finished_ += outcome ? name : '?'; });
+  }
+  // Returns the names of all finished jobs, once there are `count` or the time is up.
+  std::string finished(std::size_t count,
+                       std::chrono::milliseconds time = std::chrono::minutes(1)) {
+    const auto deadline = std::chrono::steady_clock::now() + time;
+    io_.restart();
+    while (finished_.size() < count && io_.run_one_until(deadline) > 0) continue;
+    return finished_;
+  }
+  void release() { released_.count_down(); }
+
+  static constexpr std::chrono::milliseconds kBriefly{100};
+  std::latch released_{1};
+  std::string finished_;
+  std::vector<std::unique_ptr<AsioEnv>> envs_;
+  WorkPool idle_{{.threads = 4, .running_max = [] { return std::size_t{4}; }}};
+  std::array<SerialQueue, 4> queues_{SerialQueue(idle_), SerialQueue(idle_), SerialQueue(idle_),
+                                     SerialQueue(idle_)};
+};
+
+TEST_F(IdlePoolTest, ThreeGroupsFinishWhileOneIsBlocked) {
+  submit(0, 'a', /*blocks=*/true);
+  for (std::size_t group = 1; group < 4; ++group) submit(group, 'x');
+  EXPECT_EQ(finished(3), "xxx");
+  release();
+  EXPECT_EQ(finished(4), "xxxa");
+}
+
+// Each job of this fixture has its own Env, as after a replica was removed and created again.
+TEST_F(IdlePoolTest, JobWaitsForThatOfAnEarlierReplica) {
+  submit(0, 'a', /*blocks=*/true);
+  submit(0, 'b');
+  EXPECT_EQ(finished(1, kBriefly), "");
+  release();
+  EXPECT_EQ(finished(2), "ab");
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include <cstddef>
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
@@ -68,6 +69,19 @@ TEST_F(MemoryLimitTest, ResolvesCgroupPathInsideContainer) {
         "36 32 0:33 /docker/abc /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n");
   write("sys/fs/cgroup/memory/memory.limit_in_bytes", "134217728\n");
   EXPECT_EQ(limit(), 128U);
+}
+
+TEST(CompressionThreads, FollowTheCoresAsFarAsTheMemoryAllows) {
+  const auto threads = [](std::optional<std::uint32_t> requested, std::size_t cores,
+                          std::uint64_t mebibytes) {
+    return compression_threads(requested, cores, plan_memory(mebibytes * kMiB, 0, 8));
+  };
+  EXPECT_EQ(threads(std::nullopt, 1, 4096), 1U);
+  EXPECT_EQ(threads(std::nullopt, 16, 16384), 8U);
+  EXPECT_EQ(threads(std::nullopt, 16, 1024), 2U);
+  EXPECT_EQ(threads(std::nullopt, 16, 64), 1U);
+  EXPECT_EQ(threads(4, 2, 2048), 4U);
+  EXPECT_EQ(threads(4, 2, 2047), 3U);
 }
 
 using CpuLimitTest = MemoryLimitTest;

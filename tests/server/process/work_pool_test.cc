@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 #include <unistd.h>
+#include <chrono>
 #include <cstddef>
 
 #include <atomic>
@@ -153,6 +154,36 @@ TEST(SerialQueue, KeepsItsOrderAndNeverOverlaps) {
   EXPECT_EQ(overlaps, 0);
   ASSERT_EQ(order.size(), 1000U);
   for (int i = 0; i < 1000; ++i) EXPECT_EQ(order.at(static_cast<std::size_t>(i)), i);
+}
+
+TEST(SerialQueue, QueuesTakeTurnsItemByItemWhileOnlyOneMayRun) {
+  std::string order;
+  std::latch submitted(1);
+  {
+    WorkPool pool({.threads = 4, .running_max = [] { return std::size_t{1}; }});
+    SerialQueue first(pool);
+    SerialQueue second(pool);
+    submit(pool, [&] { submitted.wait(); });
+    for (int i = 0; i < 3; ++i) submit(first, [&] { order += 'a'; });
+    for (int i = 0; i < 3; ++i) submit(second, [&] { order += 'b'; });
+    submitted.count_down();
+  }
+  EXPECT_EQ(order, "ababab");
+}
+
+TEST(WorkPool, UsesMoreThreadsOnceItsLimitRises) {
+  std::atomic<std::size_t> running_max = 1;
+  std::atomic<int> ran = 0;
+  std::latch released(1);
+  WorkPool pool({.threads = 4, .running_max = [&] { return running_max.load(); }});
+  submit(pool, [&] { released.wait(); });
+  submit(pool, [&] { ++ran; });
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  EXPECT_EQ(ran, 0);
+  running_max = 2;
+  submit(pool, [&] { ++ran; });
+  while (ran < 2) std::this_thread::yield();
+  released.count_down();
 }
 
 TEST(SerialQueue, BusyQueueDoesNotStarveOthers) {

@@ -367,6 +367,27 @@ TEST(SegmentRemoverTest, MissingFileIsNoFailureEvenWithAReader) {
   EXPECT_EQ(remover.failed(), 0U);
 }
 
+TEST(SpaceLedgerTest, FurtherJobsLeaveTheWorkSpaceAndRoomForAppends) {
+  SimDisk disk({.capacity_bytes = 1000});
+  const auto directory = disk.root();
+  const SegmentedLogOptions options{.segment_bytes_max = 100, .free_bytes_min = 20};
+  const auto jobs_max = [&](std::uint64_t free) {
+    return options.ledger->jobs_max(options.space(), free);
+  };
+  EXPECT_EQ(jobs_max(0), 1U);
+  EXPECT_EQ(jobs_max(819), 1U);
+  EXPECT_EQ(jobs_max(820), 2U);
+  EXPECT_EQ(jobs_max(3220), 8U);
+  // Both jobs take all that one may need, and a new segment still fits.
+  Reservation jobs = options.reservation(SpaceUse::kRewrite);
+  Reservation records = options.reservation(SpaceUse::kRecords);
+  disk.set_capacity(disk.used_bytes() + 820);
+  ASSERT_TRUE(jobs.ensure(*directory, 400));
+  EXPECT_TRUE(records.ensure(*directory, 100));
+  // The file system still reports the promised bytes as free.
+  EXPECT_EQ(jobs_max(820), 1U);
+}
+
 TEST(SpaceLedgerTest, SpaceIsPromisedOnlyOnce) {
   SimDisk disk({.capacity_bytes = 1000});
   const auto directory = disk.root();
