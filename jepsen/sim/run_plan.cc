@@ -516,6 +516,7 @@ RunPlan draw_plan(std::uint64_t seed, bool tier) {
   plan.buggify_points = draw_buggify_rates(random, seed);
   draw_transfer_pace(seed, plan.node);
   draw_idle_work(seed, plan.node.segments);
+  if (Random(seed, "idle threads").chance(1, 2)) plan.node.idle_threads = 4;
   draw_erasing(seed, plan);
   draw_corruption(seed, plan);
   draw_faulty_disks(seed, plan.faults);

@@ -310,7 +310,8 @@ void SpaceChecker::check_pacing(SimNode& node) {
     seen.committed_bytes = 0;
   }
   const Duration behind = world_.now() - *seen.behind_since;
-  const auto jobs_max = static_cast<std::uint64_t>(behind / plan.pace.idle_job) + 1;
+  const auto jobs_max =
+      (static_cast<std::uint64_t>(behind / plan.pace.idle_job) + 1) * plan.idle_threads;
   const std::uint64_t segment = plan.segments.segment_bytes_max;
   // Each compression admits half a segment. At first, the node may also have credit for the
   // allowance and one segment, and another segment may be in flight.

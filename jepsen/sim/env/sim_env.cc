@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -16,6 +17,7 @@
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/io/reactor_reads.h"
 
@@ -33,16 +35,16 @@ SimThreadPools::SimThreadPools(World& world, std::uint32_t node, Host host, cons
   others_[0] = {.pool = Pool::kRead, .width = kReaders, .jobs = {}};
   others_[1] = {.pool = Pool::kBackground, .jobs = {}};
   others_[2] = {.pool = Pool::kPrepare, .jobs = {}};
-  others_[3] = {.pool = Pool::kIdle, .jobs = {}};
+  others_[3] = {.pool = Pool::kIdle, .width = SIZE_MAX, .jobs = {}};
   others_[4] = {.pool = Pool::kSearch, .width = kReaders, .jobs = {}};
   others_[5] = {.pool = Pool::kStore, .width = 64, .jobs = {}};
 }
 
-bool SimThreadPools::submit(Pool pool, std::uint32_t line, server::Work& work,
+bool SimThreadPools::submit(Pool pool, std::uint32_t line, GroupId group, server::Work& work,
                             server::WorkDone& done) {
   if (pool == Pool::kFlush) {
     Queue& queue = flushes_[line];
-    queue.jobs.push_back({.work = std::move(work), .done = std::move(done)});
+    queue.jobs.push_back({.group = group, .work = std::move(work), .done = std::move(done)});
     pump(queue);
     return true;
   }
@@ -52,7 +54,7 @@ bool SimThreadPools::submit(Pool pool, std::uint32_t line, server::Work& work,
     ++world_.faults["disk work rejected"];
     return false;
   }
-  queue.jobs.push_back({.work = std::move(work), .done = std::move(done)});
+  queue.jobs.push_back({.group = group, .work = std::move(work), .done = std::move(done)});
   pump(queue);
   return true;
 }
@@ -60,13 +62,21 @@ bool SimThreadPools::submit(Pool pool, std::uint32_t line, server::Work& work,
 void SimThreadPools::pump(Queue& queue) {
   while (!queue.jobs.empty() && queue.running < queue.width && !queue.failed) {
     if (queue.pool == Pool::kFlush && flushing_ >= pace_.flush_threads) return;
-    start(queue);
+    auto next = queue.jobs.begin();
+    if (queue.pool == Pool::kIdle) {
+      next = std::ranges::find_if(
+          queue.jobs, [this](const Job& job) { return !idle_groups_.contains(job.group); });
+      if (next == queue.jobs.end() || queue.running >= host_.idle_jobs_max()) return;
+      if (queue.running > 0) ++world_.faults["idle jobs overlap"];
+      idle_groups_.insert(next->group);
+    }
+    start(queue, next);
   }
 }
 
-void SimThreadPools::start(Queue& queue) {
-  Job job = std::move(queue.jobs.front());
-  queue.jobs.pop_front();
+void SimThreadPools::start(Queue& queue, const std::deque<Job>::iterator& next) {
+  Job job = std::move(*next);
+  queue.jobs.erase(next);
   ++queue.running;
   if (queue.pool == Pool::kFlush) ++flushing_;
   Duration time = draw_time() + (queue.pool == Pool::kIdle ? pace_.idle_job : Duration());
@@ -80,7 +90,11 @@ void SimThreadPools::start(Queue& queue) {
 
 void SimThreadPools::run(Queue& queue, Job job) {
   const auto scope = storage::ReadScope::simulate(/*serving_reactor=*/false);
-  Result<void> outcome = job.work();
+  // The work of a job is a single event, so the jobs that overlap it have not written anything yet.
+  const bool idle = queue.pool == Pool::kIdle;
+  Result<void> outcome =
+      idle && queue.running > 1 ? host_.run_beside(job.work, queue.running - 1) : job.work();
+  if (idle) idle_groups_.erase(job.group);
   job.work = nullptr;
   --queue.running;
   world_.note(TraceKind::kDisk, node_, static_cast<std::uint64_t>(queue.pool),
@@ -114,8 +128,8 @@ Duration SimThreadPools::draw_time() {
   return time;
 }
 
-SimEnv::SimEnv(SimNode& node, std::uint32_t line)
-    : node_(node), line_(line), timer_(std::make_shared<Timer>()) {}
+SimEnv::SimEnv(SimNode& node, std::uint32_t line, GroupId group)
+    : node_(node), line_(line), group_(group), timer_(std::make_shared<Timer>()) {}
 
 SimEnv::~SimEnv() { timer_->due.reset(); }
 
@@ -124,7 +138,7 @@ server::Now SimEnv::now() const { return node_.clocks(); }
 void SimEnv::post(server::Task task) { node_.later(Duration::zero(), std::move(task)); }
 
 void SimEnv::run(server::Pool pool, server::Work work, server::WorkDone done) {
-  if (node_.pools().submit(pool, line_, work, done)) return;
+  if (node_.pools().submit(pool, line_, group_, work, done)) return;
   node_.later(Duration::zero(), [refused = std::move(done)]() mutable {
     refused(fail(Errc::kOverloaded, "the disk work queue is full"));
   });

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "jepsen/sim/env/world.h"
@@ -19,6 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/base/env.h"
 
 namespace lignum::jepsen {
@@ -48,8 +50,9 @@ struct DiskLatency {
 //
 // Each Env has its own queue of flush jobs, called a line: the kFlush jobs of one line run one at a
 // time, in order, and none runs after a failure. Lines run in parallel on a few workers. The
-// background and prepare pools run jobs in order; the read pool does not. Every job takes time
-// before and after it uses the disk, so a crash can happen before it, during it
+// background and prepare pools run jobs in order; the read pool does not. The idle pool runs the
+// jobs of one group in order, and as many groups in parallel as the host allows. Every job takes
+// time before and after it uses the disk, so a crash can happen before it, during it
 // (SimDisk::crash_at), or before its result is reported.
 class SimThreadPools {
  public:
@@ -62,21 +65,27 @@ class SimThreadPools {
     std::function<void(Duration delay, EventQueue::Action action)> later;
     // Called when a write or sync of data that the node depends on has failed.
     std::function<void(std::string what)> disk_failed;
+    // Returns how many idle jobs may run at once; at least 1.
+    std::function<std::size_t()> idle_jobs_max;
+    // Runs `work` while the disk space that `others` idle jobs may need is reserved.
+    std::function<Result<void>(server::Work& work, std::size_t others)> run_beside;
   };
 
   // `node` is the node's number, and `pace` is the speed of its disk.
   SimThreadPools(World& world, std::uint32_t node, Host host, const DiskLatency& pace);
 
-  // Queues `work` on `pool`; `done` later receives its result. `line` identifies the calling Env.
+  // Queues `work` on `pool`; `done` later receives its result. `line` identifies the calling Env,
+  // and `group` its group.
   // Returns false if the work was refused; `work` and `done` are then unchanged.
-  [[nodiscard]] bool submit(server::Pool pool, std::uint32_t line, server::Work& work,
-                            server::WorkDone& done);
+  [[nodiscard]] bool submit(server::Pool pool, std::uint32_t line, GroupId group,
+                            server::Work& work, server::WorkDone& done);
   void set_pace(const DiskLatency& pace) { pace_ = pace; }
   // The downloads that start from now on hang until then.
   void stall_downloads(MonotonicTime until) { downloads_stalled_until_ = until; }
 
  private:
   struct Job {
+    GroupId group;
     server::Work work;
     server::WorkDone done;
   };
@@ -91,7 +100,7 @@ class SimThreadPools {
   };
 
   void pump(Queue& queue);
-  void start(Queue& queue);
+  void start(Queue& queue, const std::deque<Job>::iterator& next);
   void run(Queue& queue, Job job);
   [[nodiscard]] Duration draw_time();
 
@@ -103,6 +112,8 @@ class SimThreadPools {
   std::map<std::uint32_t, Queue> flushes_;
   std::size_t flushing_ = 0;
   std::array<Queue, 6> others_;  // kRead, kBackground, kPrepare, kIdle, kSearch, kStore
+  // The groups that have an idle job running.
+  std::set<GroupId> idle_groups_;
   MonotonicTime downloads_stalled_until_;
 };
 
@@ -117,7 +128,7 @@ class SimEnv final : public server::Env {
  public:
   // `line` is a number that is unique among the Envs of the node's current process. It selects this
   // Env's queue of flush jobs. `node` must outlive the Env.
-  SimEnv(SimNode& node, std::uint32_t line);
+  SimEnv(SimNode& node, std::uint32_t line, GroupId group);
   ~SimEnv() override;
   SimEnv(const SimEnv&) = delete;
   SimEnv& operator=(const SimEnv&) = delete;
@@ -145,6 +156,7 @@ class SimEnv final : public server::Env {
 
   SimNode& node_;
   const std::uint32_t line_;
+  const GroupId group_;
   const std::shared_ptr<Timer> timer_;
 };
 

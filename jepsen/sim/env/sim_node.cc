@@ -57,6 +57,7 @@
 #include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
 #include "storage/io/reactor_reads.h"
+#include "storage/log/space_ledger.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
 
@@ -197,8 +198,8 @@ server::GroupHostDeps SimNode::deps(Life& life) {
         *store = storage::MemoryStateStore();
         return {};
       },
-      .make_env = [this, &life](GroupId) -> std::unique_ptr<server::Env> {
-        return std::make_unique<SimEnv>(*this, life.lines++);
+      .make_env = [this, &life](GroupId group) -> std::unique_ptr<server::Env> {
+        return std::make_unique<SimEnv>(*this, life.lines++, group);
       },
       .boot_env = *life.boot_env,
       .defaults = {.shards = plan_.shards,
@@ -250,20 +251,34 @@ void SimNode::boot() {
   Life& life = *life_;
   life.root = storage::with_disk_reserve(disk_->root(), kReserveBytes);
   life.store = std::make_unique<ResourceLimitedStore>(store_, *disk_);
+  const storage::SpaceOptions space = plan_.segments.for_log({}).space();
+  const auto idle_jobs_max = [this, &life, space] {
+    return std::min<std::size_t>(
+        plan_.idle_threads, life.host->disk_limit().ledger()->jobs_max(space, disk_->free_bytes()));
+  };
+  const auto run_beside = [&life, space](server::Work& work, std::size_t others) {
+    const auto& ledger = life.host->disk_limit().ledger();
+    storage::Reservation held(ledger, space, storage::SpaceUse::kRewrite);
+    const std::uint64_t wanted = others * space.work_space(ledger->capacity());
+    (void)held.ensure(*life.root, std::min(wanted, held.available(*life.root).value_or(0)));
+    return work();
+  };
   life.pools = std::make_unique<SimThreadPools>(
       world_, number_,
       SimThreadPools::Host{
           .later = [this](Duration delay,
                           EventQueue::Action action) { later(delay, std::move(action)); },
-          .disk_failed = [this](std::string what) { disk_failed(std::move(what)); }},
+          .disk_failed = [this](std::string what) { disk_failed(std::move(what)); },
+          .idle_jobs_max = idle_jobs_max,
+          .run_beside = run_beside},
       pace_);
-  life.boot_env = std::make_unique<SimEnv>(*this, life.lines++);
+  life.boot_env = std::make_unique<SimEnv>(*this, life.lines++, kMetaGroup);
   life.host = std::make_unique<server::GroupHost>(deps(life));
   life.host->router().set_internal_client(internal_client_);
   if (plan_.disk_limit != 0) {
     life.host->disk_limit().set({.limit = plan_.disk_limit,
                                  .capacity = plan_.disk.capacity_bytes,
-                                 .space = plan_.segments.for_log({}).space(),
+                                 .space = space,
                                  .reserve_bytes = kReserveBytes});
   }
   const auto opened = life.host->open();
@@ -428,7 +443,7 @@ Index SimNode::proven(GroupId group) {
                        ? (*snapshot_files)->open_directory(server::group_directory_name(group))
                        : std::unexpected(snapshot_files.error());
   if (!directory) return {};
-  SimEnv env(*this, 0);
+  SimEnv env(*this, 0, kMetaGroup);
   const server::Checkpoints checkpoints(group, storage::group_incarnation(identity->cluster, group),
                                         *store_, *std::move(directory), env);
   const auto evidence = checkpoints.evidence();

@@ -68,6 +68,8 @@ struct NodePlan {
   server::SegmentStoreOptions segments;
   // The speed of the disk.
   DiskLatency pace;
+  // The setting compression_threads.
+  std::uint32_t idle_threads = 1;
   SimDiskOptions disk{.capacity_bytes = std::uint64_t{1} << 30, .keeps_calls = false};
   // The setting limits.disk in bytes; 0 for none.
   std::uint64_t disk_limit = 0;

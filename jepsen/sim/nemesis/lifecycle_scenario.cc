@@ -86,6 +86,7 @@ NodePlan draw_small_node(Random& random, bool overflows) {
 NodePlan with_options(NodePlan plan, Random random, LifecycleScenario::Options options) {
   plan.gossips = options.gossips;
   if (!options.tier && random.chance(1, 3)) plan.feature_level = kFirstFeatureLevel;
+  if (random.chance(2, 3)) plan.idle_threads = plan.data_groups;
   return plan;
 }
 
