@@ -39,6 +39,7 @@
 #include "server/service/dispatch.h"
 #include "storage/log/log.h"
 #include "storage/log/space_ledger.h"
+#include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server {
@@ -84,6 +85,7 @@ struct Stat {
   ServiceReply result;
   std::atomic<std::size_t> open{0};
   std::atomic<bool> disk_full{false};
+  std::atomic<std::size_t> groups_behind{0};
   // Per group.
   std::size_t corruption_bytes_max = 0;
   Respond respond;
@@ -103,6 +105,12 @@ struct Stat {
     out.set_backlog_bytes(sum.backlog);
     out.set_reclaimable_bytes(sum.reclaimable);
     out.set_temporary_bytes(sum.temporary);
+    if (groups_behind > 0) {
+      wire::NodeProblem& problem = *reply.add_problems();
+      problem.set_code("compression_behind");
+      problem.set_text("compression is behind in " + std::to_string(groups_behind) +
+                       " of its groups, and " + human_bytes(sum.backlog) + " are waiting");
+    }
     respond(std::move(result));
   }
 };
@@ -369,6 +377,7 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
               add_tier_usage(*tier, *group.mutable_tier());
           }
           if (data.disk_full()) stat->disk_full = true;
+          if (data.is_compression_behind()) ++stat->groups_behind;
           stat->one_done();
         });
     if (!sent) {

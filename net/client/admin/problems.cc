@@ -101,6 +101,9 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "Extend the disk, or remove files outside the data directory."},
     {"disk_limit_exceeded", "warning", "",
      "Extend the disk and raise limits.disk, or let more records be evicted."},
+    {"compression_behind", "warning", "",
+     "Unless the backlog is shrinking, give the node more cores and limits.memory, or spread the "
+     "writes over more groups and nodes."},
     {"certificate_expiring", "warning", "", "Replace the certificate. No restart is needed."},
     {"clock_skew", "warning", "", "Check the time service there (timedatectl)."},
     {"no_direct_route", "warning", "",

@@ -197,6 +197,8 @@ class DataGroup final : public Group {
   [[nodiscard]] std::expected<Done, Refusal> pause_compaction(std::uint32_t holder,
                                                               Duration duration);
   [[nodiscard]] std::uint64_t compaction_dirty_bytes() const { return compactor_.dirty_bytes(); }
+  // As LogMaintenance::is_behind().
+  [[nodiscard]] bool is_compression_behind() const { return maintenance_.is_behind(); }
   // As tier_usage_of().
   [[nodiscard]] std::optional<TierUsage> tier_usage(ShardKey key) const {
     return tier_usage_of(key, *state_, replica_.log(), router_);

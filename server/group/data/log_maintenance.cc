@@ -91,6 +91,7 @@ void LogMaintenance::on_tick(const Now& now) {
   audit_purge(now.monotonic);
   reclaim_space(now.monotonic);
   save_summaries(now.monotonic);
+  watch_backlog(now.monotonic);
   if (std::exchange(unpublished_, false)) publish();
   run_next();
 }
@@ -152,6 +153,18 @@ void LogMaintenance::complete(const Result<void>& outcome) {
                     deps_.replica.group().value(), last_error_));
   }
   run_next();
+}
+
+void LogMaintenance::watch_backlog(MonotonicTime now) {
+  // Log::usage() visits every batch of the active segment.
+  constexpr Duration kCheckInterval = 10 * kSecond;
+  if (now < next_backlog_check_) return;
+  next_backlog_check_ = now + kCheckInterval;
+  const storage::Log::Usage usage = deps_.replica.log().usage();
+  // After an upgrade, all segments may wait for a new search index, although none of them is plain.
+  const bool is_long = usage.waiting_segments > kBehindSegments && usage.accounts.backlog > 0;
+  backlog_since_ = is_long ? std::optional(backlog_since_.value_or(now)) : std::nullopt;
+  behind_ = backlog_since_ && now >= *backlog_since_ + kBehindAfter;
 }
 
 std::string_view LogMaintenance::last_error(MonotonicTime now) const {

@@ -8,6 +8,7 @@
 // one needs a new entry in the log.
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
@@ -45,6 +46,11 @@ class LogMaintenance {
   static constexpr Duration kCleanInterval = 5 * kSecond;
   // A job that keeps failing is reported at most this often, and so is the end of a purge.
   static constexpr Duration kReportInterval = kMinute;
+
+  // Compression is behind once more than this many segments have been waiting for kBehindAfter
+  // without a break. A group that keeps up has one or two, and a burst is worked off sooner.
+  static constexpr std::uint64_t kBehindSegments = 4;
+  static constexpr Duration kBehindAfter = 10 * kMinute;
 
   // The references must outlive this object.
   struct Deps {
@@ -84,11 +90,14 @@ class LogMaintenance {
 
   // The error of the last job that has failed within the last hour; empty if there is none.
   [[nodiscard]] std::string_view last_error(MonotonicTime now) const;
+  // True if compression is behind; see kBehindAfter.
+  [[nodiscard]] bool is_behind() const { return active() && behind_; }
 
  private:
   [[nodiscard]] bool active() const { return !stopped_ && !deps_.replica.halted(); }
   void publish();
   void complete(const Result<void>& outcome);
+  void watch_backlog(MonotonicTime now);
   void begin_purge();
   void continue_purge(MonotonicTime now);
   // Records in the audit log that the erased records have left this replica's log.
@@ -123,6 +132,10 @@ class LogMaintenance {
   // The shards with an erasure whose purge has no audit event yet.
   std::set<ShardKey> unaudited_;
   MonotonicTime next_audit_;
+  // Since when the backlog has been long, and whether that has lasted kBehindAfter.
+  std::optional<MonotonicTime> backlog_since_;
+  bool behind_ = false;
+  MonotonicTime next_backlog_check_;
   std::string last_error_;
   MonotonicTime next_report_;
   Lifetime lifetime_;

@@ -24,6 +24,7 @@
 #include "raft/messages.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
+#include "server/group/data/log_maintenance.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
@@ -259,6 +260,43 @@ TEST_F(EvictionTest, SlowCompressionWarnsAndEvictsNothing) {
   EXPECT_EQ(start("app"), 0U);
   EXPECT_EQ(limit().status().warning, "");
   EXPECT_EQ(logged("within limits.disk again"), 1);
+}
+
+TEST_F(EvictionTest, OnlyALongAndLastingBacklogIsAProblem) {
+  const auto is_listed = [this] {
+    wire::Request request;
+    request.mutable_stat();
+    const ServiceReply reply = ask_meta(request);
+    EXPECT_TRUE(reply.response.has_stat());
+    return std::ranges::any_of(reply.response.stat().problems(), [](const auto& problem) {
+      return problem.code() == "compression_behind";
+    });
+  };
+  const auto delay_jobs = [this](Duration time) { cluster->node(0).world.slow(Pool::kIdle, time); };
+  constexpr Duration kAlmost = LogMaintenance::kBehindAfter - kMinute;
+  enable_compression();
+  serve();
+  create("app", kNever);
+  delay_jobs(kHour);
+  append("app", 50);
+  advance(kAlmost + 2 * kMinute);
+  EXPECT_GT(usage().waiting_segments, 0U);
+  EXPECT_FALSE(is_listed());
+
+  append("app", 150);
+  advance(kAlmost);
+  EXPECT_FALSE(is_listed());
+  advance(2 * kMinute);
+  EXPECT_TRUE(is_listed());
+
+  delay_jobs(Duration::zero());
+  advance(kMinute);
+  EXPECT_FALSE(is_listed());
+  // The next burst gets the whole period again.
+  delay_jobs(kHour);
+  append("app", 150);
+  advance(kMinute);
+  EXPECT_FALSE(is_listed());
 }
 
 TEST_F(EvictionTest, RecordsThatDoNotFitOnceCompressedAreEvicted) {
