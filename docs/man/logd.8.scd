@@ -70,6 +70,10 @@ rejected.
 *--cluster-replace-after* _DURATION_ (*LOGD_CLUSTER_REPLACE_AFTER*, _cluster.replace_after_)
 	Rebuild a node's replicas elsewhere after it has been unreachable for this long. Default: 10m.
 
+*--cluster-snapshot-rate* _RATE_ (*LOGD_CLUSTER_SNAPSHOT_RATE*, _cluster.snapshot_rate_)
+	Maximum rate at which this node sends snapshots to new or lagging replicas, for all groups
+	together. At least 2MiB/s, or unlimited. Default: 100MiB/s.
+
 *--access-max-staleness* _DURATION_ (*LOGD_ACCESS_MAX_STALENESS*, _access.max_staleness_)
 	A node that has not reached a quorum of group 0 for this long, or since startup, stops serving
 	users, because it may have missed a revocation. _off_ disables the limit. Default: 1m.

@@ -507,6 +507,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .raft = raft_options(generate_number()),
       .tick = kTick,
       .replace_after = options.replace_after,
+      .snapshot_bytes_per_second = options.snapshot_rate.value_or(0),
       .begin_repair = repair_segmented_log(segments),
       .run_all =
           [this, segments](std::vector<Task> openings) {

@@ -337,6 +337,12 @@ Result<std::uint64_t> parse_backup_rate(std::string_view text) {
                   "must be at least 64KiB/s, or unlimited");
 }
 
+Result<std::uint64_t> parse_snapshot_rate(std::string_view text) {
+  // The transfers of all groups share the rate, and each times out if its chunks are too far apart.
+  return at_least(parse_rate(text), std::uint64_t{2} << 20,
+                  "must be at least 2MiB/s, or unlimited");
+}
+
 std::string print_rate(std::uint64_t bytes) { return exact_size(bytes) + "/s"; }
 
 // ---------------------------------------------------------------- all settings
@@ -400,6 +406,10 @@ std::vector<Setting> section_settings() {
   return {
       {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),
        "rebuild a node's replicas elsewhere after it is unreachable this long (at least 10s)"},
+      {"cluster.snapshot_rate",
+       value_or("unlimited", &Options::snapshot_rate, parse_snapshot_rate, print_rate),
+       "maximum rate at which this node sends snapshots to new or lagging replicas (such as "
+       "500MiB/s, or unlimited)"},
       {"access.max_staleness",
        value_or("off", &Options::access_max_staleness, parse_max_staleness, exact_period),
        "stop serving users after this long without a metadata quorum (or off)"},

@@ -64,6 +64,9 @@ struct Options {
   std::string zone;
   // The replicas of a node that has been unreachable for this long are rebuilt on other nodes.
   std::chrono::milliseconds replace_after = std::chrono::minutes(10);
+  // The speed limit of all snapshots that the node sends, in bytes per second. If unset, there is
+  // no limit.
+  std::optional<std::uint64_t> snapshot_rate = std::uint64_t{100} << 20;
   // A node stops serving logged-in users if the metadata group (the Raft group that stores the user
   // accounts) has not confirmed for this long that the node's copy of the accounts is current. If
   // unset, there is no limit.

@@ -176,6 +176,16 @@ TEST(Options, ReactorThreadsAreAutomaticByKeywordOnly) {
             "--reactor-threads: reactor_threads: '0' is not an integer from 1 to 256, or auto");
 }
 
+TEST(Options, SnapshotRateHasAMinimumOrIsUnlimited) {
+  World world;
+  const auto rate = [&world](const char* text) {
+    return world.parse({"--cluster-snapshot-rate", text}).value().settings.options.snapshot_rate;
+  };
+  EXPECT_EQ(rate("500MiB/s"), 500U << 20U);
+  EXPECT_FALSE(rate("unlimited"));
+  EXPECT_THAT(world.error({"--cluster-snapshot-rate", "1MiB/s"}), HasSubstr("at least 2MiB/s"));
+}
+
 TEST(Options, OffOverridesSyslogAddresses) {
   World world{.file = "[syslog]\nudp = \":514\"\ntcp = \":514\"\ntls = \":6514\"\n"};
   const auto command = world.parse(
