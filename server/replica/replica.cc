@@ -608,6 +608,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                           }}),
       scrubber_({.env = env_,
                  .log = *log_,
+                 .directory = housekeeper_.checkpoints().snapshot_files(),
                  .pace = deps.scrub,
                  .on_corruption = [this](const Error& error) { halt_unreadable(error); }}),
       repaired_(deps.repaired) {

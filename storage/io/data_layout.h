@@ -31,5 +31,7 @@ inline constexpr const char* kStateDirectoryName = "state";
 inline constexpr const char* kGroupsDirectoryName = "groups";
 // Has a subdirectory with the snapshot files of each group.
 inline constexpr const char* kSnapshotFilesDirectoryName = "snapshots";
+// In such a subdirectory: how far the background verification of the group's log has come.
+inline constexpr const char* kScrubPositionFileName = "scrub-position";
 
 }  // namespace lignum::storage

@@ -16,6 +16,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/log_position.h"
+#include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
@@ -290,7 +291,7 @@ Result<Index> newest_snapshot_file(ByteAccounting& accounting, Directory& direct
                   "the next start installs it if the log has that entry: do not remove it");
     } else {
       account_unread_file(accounting, directory, name, whole, ByteUse::kUnused,
-                          "unknown file; logd ignores it");
+                          name == kScrubPositionFileName ? "" : "unknown file; logd ignores it");
     }
   }
   return newest;

@@ -12,6 +12,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "storage/io/file.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
@@ -31,15 +32,23 @@ struct ScrubRate {
 // corruption after kTriesMax attempts, because otherwise the rest of the log would never be
 // checked.
 //
+// A pass over a large log takes days, so its position is saved in a file. After a restart, the
+// scrubber finishes that pass and then begins a whole one at once. A position that is outdated,
+// corrupt or lost therefore changes only the order of the reads, and needs no sync or checksum.
+//
 // Part of a replica in a group with several members; called on its reactor.
 class LogScrubber {
  public:
   // Failed reads of one position before it counts as corrupt.
   static constexpr std::uint32_t kTriesMax = 5;
+  // How often the position is saved. A shorter pass writes no file.
+  static constexpr Duration kSaveInterval = kMinute;
 
   struct Deps {
     Env& env;
     storage::Log& log;
+    // Holds the file with the position. Must outlive the jobs on the pools.
+    storage::Directory& directory;
     ScrubRate pace;
     // The log is corrupt, or cannot be read.
     std::function<void(const Error&)> on_corruption;
@@ -54,13 +63,21 @@ class LogScrubber {
   [[nodiscard]] std::uint64_t passes() const { return passes_; }
 
  private:
-  void on_read(const Result<storage::Scrubbed>& reached, Index to);
+  struct Chunk {
+    Result<storage::Scrubbed> reached;
+    // The position in the file, which is read together with the first chunk; otherwise 0.
+    Index saved;
+  };
+  void save_position(MonotonicTime now);
+  void on_read(const Chunk& chunk, Index to);
 
   const Deps deps_;
   // Everything up to this entry was read in this pass.
   Index at_;
   MonotonicTime next_at_;
   MonotonicTime pass_began_;
+  MonotonicTime save_at_;
+  bool position_loaded_ = false;
   std::uint64_t passes_ = 0;
   // Failed reads since the last successful one.
   std::uint32_t failed_ = 0;

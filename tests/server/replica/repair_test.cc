@@ -232,6 +232,45 @@ TEST_F(RepairTest, ScrubberFindsUnreadCorruption) {
   expect_all(victim);
 }
 
+TEST_F(RepairTest, ScrubberResumesItsPassAfterARestartAndThenBeginsAnother) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  ASSERT_TRUE(cluster.stop(victim));
+  // A chunk is one record, so a pass takes about two minutes.
+  cluster.cell(victim).scrub = {.chunk_bytes = 4000, .chunk_interval = 2 * kSecond};
+  ASSERT_TRUE(cluster.start(victim));
+  cluster.advance(70 * kSecond);
+  ASSERT_TRUE(cluster.stop(victim));
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const Replica* const before = replica(victim);
+  corrupt_record(victim, 4);
+  // A pass from the start would reach this record within 20 seconds.
+  cluster.advance(40 * kSecond);
+  EXPECT_EQ(replica(victim), before);
+  cluster.advance(30 * kSecond);
+  ASSERT_TRUE(cluster.wait(
+      [&] { return replica(victim) != nullptr && replica(victim) != before && settled(); }));
+  expect_all(victim);
+}
+
+TEST_F(RepairTest, CorruptScrubPositionHidesNoCorruption) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  ASSERT_TRUE(cluster.stop(victim));
+  cluster.cell(victim).scrub = {.chunk_bytes = 4000};
+  cluster.cell(victim).disk->put("snapshots/1/scrub-position",
+                                 std::vector<std::byte>(8, std::byte{0xff}));
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const Replica* const before = replica(victim);
+  corrupt_record(victim, 20);
+  ASSERT_TRUE(cluster.wait(
+      [&] { return replica(victim) != nullptr && replica(victim) != before && settled(); }));
+}
+
 TEST_F(RepairTest, RepairsLeaderThatCannotReadItsLog) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));

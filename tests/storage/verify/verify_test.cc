@@ -404,6 +404,15 @@ TEST(VerifyTest, OrphanAndUnknownFilesAreNotCorruption) {
   expect_covered(world.disk(), seen);
 }
 
+TEST(VerifyTest, ScrubPositionIsNoOrphan) {
+  VerifyFixture world;
+  world.fill();
+  world.write_snapshot_file(Index(5));
+  world.disk().put("snapshots/3/scrub-position", std::vector<std::byte>(8, std::byte{1}));
+  Seen seen;
+  EXPECT_EQ(world.scrub(seen).count(FindingKind::kOrphan), 0U);
+}
+
 // After the switch to a snapshot, this file may be the only state that the log continues from.
 TEST(VerifyTest, WarnsAgainstRemovingStagedSnapshotFile) {
   VerifyFixture world;
