@@ -96,7 +96,7 @@ std::uint64_t digest_shards(const server::ShardState& state) {
 std::uint64_t digest_sessions(const server::ShardState& state) {
   Digest digest;
   for (const auto& [key, shard] : state.shards()) {
-    for (const auto& [producer, session] : shard.producers.sessions()) {
+    shard.producers.for_each([&digest](ProducerId producer, const server::ProducerState& session) {
       digest.add(producer.value());
       digest.add(std::int64_t{session.epoch});
       for (const server::ProducedBatch& batch : session.batches) {
@@ -106,7 +106,7 @@ std::uint64_t digest_sessions(const server::ShardState& state) {
         digest.add(batch.append_time);
         digest.add(batch.chain);
       }
-    }
+    });
   }
   return digest.value();
 }

@@ -291,12 +291,11 @@ std::string ShardMoveWorkload::unfinished_in(const net::RoutingTable& table, Gro
     if (stream == nullptr) continue;
     const net::Section newest = stream->newest(shard.shard);
     const std::uint32_t number = net::section_of(stored);
-    const bool agrees =
-        section.successor
-            ? number < newest.number && section.producers.sessions().empty() &&
-                  (section.start < section.next || number != stream->oldest(shard.shard).number)
-            : number == newest.number && group == newest.group &&
-                  stream->plan(shard.shard) == nullptr;
+    const bool agrees = section.successor ? number < newest.number && section.producers.empty() &&
+                                                (section.start < section.next ||
+                                                 number != stream->oldest(shard.shard).number)
+                                          : number == newest.number && group == newest.group &&
+                                                stream->plan(shard.shard) == nullptr;
     if (agrees) continue;
     return fmt::format("group {} and the cluster metadata disagree on section {} of {}/{}",
                        group.value(), number, stream->name, shard.shard.value());

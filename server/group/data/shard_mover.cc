@@ -224,7 +224,7 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
   };
   // Only now is the new group known to have the producers. Had they been forgotten earlier, a
   // repeated handover would lack them, and retries of their batches would not be recognized.
-  if (!section.producers.sessions().empty()) return propose(encode_forget_producers(stored));
+  if (!section.producers.empty()) return propose(encode_forget_producers(stored));
   const std::uint32_t oldest = stream.oldest(shard.shard).number;
   const bool empty = section.start == section.next;
   if (number < oldest && !empty) {

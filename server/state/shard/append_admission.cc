@@ -26,14 +26,14 @@ namespace {
 
 // Returns a state without batches if the producer is unknown.
 ProducerState applied_session(const Shard& shard, ProducerId producer, Offset retained_from) {
-  const ProducerState* const applied = shard.producers.find(producer);
-  if (applied == nullptr) return {};
+  std::optional<ProducerState> applied = shard.producers.find(producer);
+  if (!applied) return {};
   // A content id whose records were deleted counts as new. Otherwise a second import of a file
   // would be acknowledged although none of it can be read. Only the oldest section of a moved shard
   // is trimmed (invariant H4), so an untrimmed one needs the caller to say what is deleted.
   const Offset retained = shard.start > shard.first ? shard.start : retained_from;
   const bool deleted = is_content_id(producer) && applied->batches.back().base_offset < retained;
-  return deleted ? ProducerState() : *applied;
+  return deleted ? ProducerState() : *std::move(applied);
 }
 
 }  // namespace

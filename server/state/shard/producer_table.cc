@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <optional>
 #include <utility>
@@ -99,55 +101,137 @@ ProducerVerdict check_producer_batch(const ProducerState* session,
                            producer_info.id.value(), producer_info.base_sequence, expected));
 }
 
-const ProducerState* ProducerTable::find(ProducerId id) const {
+ContentIdTable::Slots::const_iterator ContentIdTable::lower_bound(ProducerId id) const {
+  return std::ranges::partition_point(by_id_,
+                                      [&](std::uint16_t slot) { return entries_[slot].id < id; });
+}
+
+ContentIdTable::Slots::const_iterator ContentIdTable::lower_bound(Offset offset) const {
+  return std::ranges::partition_point(
+      by_offset_, [&](std::uint16_t slot) { return entries_[slot].batch.base_offset < offset; });
+}
+
+const ContentIdTable::Entry* ContentIdTable::find(ProducerId id) const {
+  const auto at = lower_bound(id);
+  return at != by_id_.end() && entries_[*at].id == id ? &entries_[*at] : nullptr;
+}
+
+std::size_t ContentIdTable::memory_bytes() const {
+  return entries_.capacity() * sizeof(Entry) +
+         (by_id_.capacity() + by_offset_.capacity()) * sizeof(Slots::value_type);
+}
+
+std::optional<ProducerId> ContentIdTable::put(const Entry& entry) {
+  std::optional<ProducerId> evicted;
+  const Entry* replaced = find(entry.id);
+  if (replaced == nullptr && size() == entries_max_) {
+    replaced = &entries_[by_offset_.front()];
+    evicted = replaced->id;
+  }
+  // The new entry takes the slot of the one that it replaces, so only slot numbers ever move.
+  auto slot = static_cast<std::uint16_t>(size());
+  if (replaced == nullptr) {
+    entries_.emplace_back();
+  } else {
+    const auto at = lower_bound(replaced->id);
+    slot = *at;
+    by_id_.erase(at);
+    by_offset_.erase(lower_bound(replaced->batch.base_offset));
+  }
+  entries_[slot] = entry;
+  by_id_.insert(lower_bound(entry.id), slot);
+  by_offset_.insert(lower_bound(entry.batch.base_offset), slot);
+  return evicted;
+}
+
+bool ContentIdTable::restore(const Entry& entry) {
+  const auto next = lower_bound(entry.batch.base_offset);
+  if (size() == entries_max_ || find(entry.id) != nullptr ||
+      (next != by_offset_.end() && entries_[*next].batch.base_offset == entry.batch.base_offset)) {
+    return false;
+  }
+  put(entry);
+  return true;
+}
+
+bool ContentIdTable::operator==(const ContentIdTable& other) const {
+  return entries_max_ == other.entries_max_ &&
+         std::ranges::equal(by_id_, other.by_id_, [&](std::uint16_t ours, std::uint16_t theirs) {
+           return entries_[ours] == other.entries_[theirs];
+         });
+}
+
+std::optional<ProducerState> ProducerTable::find(ProducerId id) const {
+  if (is_content_id(id)) {
+    const ContentIdTable::Entry* const entry = contents_.find(id);
+    if (entry == nullptr) return std::nullopt;
+    return ProducerState{.epoch = entry->epoch, .batches = {entry->batch}};
+  }
   const auto found = sessions_.find(id);
-  return found == sessions_.end() ? nullptr : &found->second;
+  return found == sessions_.end() ? std::nullopt : std::optional(found->second);
+}
+
+void ProducerTable::for_each(
+    const std::function<void(ProducerId, const ProducerState&)>& visit) const {
+  // Content ids lie above all allocated ids.
+  for (const auto& [id, session] : sessions_) visit(id, session);
+  ProducerState session;
+  for (std::size_t rank = 0; rank < contents_.size(); ++rank) {
+    const ContentIdTable::Entry& entry = contents_[rank];
+    session.epoch = entry.epoch;
+    session.batches.assign(1, entry.batch);
+    visit(entry.id, session);
+  }
+}
+
+std::size_t ProducerTable::memory_bytes() const {
+  // A node in each map, and the batches of a producer that has sent about three.
+  constexpr std::size_t kSessionBytes = 320;
+  return sessions_.size() * kSessionBytes + contents_.memory_bytes();
 }
 
 std::optional<ProducerId> ProducerTable::record(const ProducerInfo& producer_info,
                                                 const ProducedBatch& batch) {
+  // An evicted content id does not raise evicted_. Content ids lie above all allocated ids, so as
+  // the threshold, one of them would make the shard refuse every new producer.
+  if (is_content_id(producer_info.id))
+    return contents_.put({.id = producer_info.id, .epoch = producer_info.epoch, .batch = batch});
   const auto [at, is_new] = sessions_.try_emplace(producer_info.id);
   ProducerState& session = at->second;
-  LruList& lru = lru_of(producer_info.id);
   // Recency is measured in offsets, which are unique and follow from the log. All replicas thus
   // evict the same producer, and restore() can rebuild the order from the batches alone.
-  if (!is_new) lru.by_offset.erase(session.batches.back().base_offset);
-  if (is_new || producer_info.epoch != session.epoch || is_content_id(producer_info.id))
-    session.batches.clear();
+  if (!is_new) by_offset_.erase(session.batches.back().base_offset);
+  if (producer_info.epoch != session.epoch) session.batches.clear();
   session.epoch = producer_info.epoch;
   if (session.batches.size() == ProducerState::kBatchesMax) {
     session.batches.erase(session.batches.begin());
   }
   session.batches.push_back(batch);
-  lru.by_offset.emplace(batch.base_offset, producer_info.id);
-  if (lru.by_offset.size() <= lru.sessions_max) return std::nullopt;
-  const ProducerId oldest = lru.by_offset.begin()->second;
-  lru.by_offset.erase(lru.by_offset.begin());
+  by_offset_.emplace(batch.base_offset, producer_info.id);
+  if (by_offset_.size() <= sessions_max_) return std::nullopt;
+  const ProducerId oldest = by_offset_.begin()->second;
+  by_offset_.erase(by_offset_.begin());
   sessions_.erase(oldest);
-  // Content ids lie above all allocated ids. As the threshold, one of them would make the shard
-  // refuse every new producer.
-  if (!is_content_id(oldest)) evicted_ = std::max(evicted_.value_or(oldest), oldest);
+  evicted_ = std::max(evicted_.value_or(oldest), oldest);
   return oldest;
 }
 
 void ProducerTable::evict_all() {
-  for (const auto& [offset, id] : producers_.by_offset) {
-    evicted_ = std::max(evicted_.value_or(id), id);
-  }
+  for (const auto& [offset, id] : by_offset_) evicted_ = std::max(evicted_.value_or(id), id);
   sessions_.clear();
-  producers_.by_offset.clear();
-  contents_.by_offset.clear();
+  by_offset_.clear();
+  contents_.clear();
 }
 
 Result<void> ProducerTable::restore(ProducerId id, ProducerState session) {
   CHECK(!session.batches.empty());
-  LruList& lru = lru_of(id);
-  if (lru.by_offset.size() >= lru.sessions_max || sessions_.contains(id) ||
-      lru.by_offset.contains(session.batches.back().base_offset)) {
-    return fail(Errc::kCorrupt, "a producer's record contradicts those before it");
-  }
-  lru.by_offset.emplace(session.batches.back().base_offset, id);
-  sessions_.emplace(id, std::move(session));
+  const ProducedBatch last = session.batches.back();
+  const bool fits = is_content_id(id)
+                        ? contents_.restore({.id = id, .epoch = session.epoch, .batch = last})
+                        : size() < sessions_max_ && !sessions_.contains(id) &&
+                              by_offset_.emplace(last.base_offset, id).second;
+  if (!fits) return fail(Errc::kCorrupt, "a producer's record contradicts those before it");
+  if (!is_content_id(id)) sessions_.emplace(id, std::move(session));
   return {};
 }
 

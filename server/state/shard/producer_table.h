@@ -11,6 +11,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -78,6 +79,52 @@ enum class EvictionRecovery : std::uint8_t {
     const ProducerInfo& producer_info, std::uint32_t records,
     EvictionRecovery eviction_recovery = EvictionRecovery::kNewId);
 
+// The content ids of one shard, each with its one batch. Part of ProducerTable.
+//
+// Every shard that receives pushes soon has the maximum number, so their size matters: 60 bytes
+// each, in three arrays that grow on demand (docs/design/0062-memory-at-size.md).
+class ContentIdTable {
+ public:
+  struct Entry {
+    ProducerId id;
+    std::int16_t epoch = 0;
+    ProducedBatch batch;
+    friend bool operator==(const Entry&, const Entry&) = default;
+  };
+
+  // `entries_max` is between 1 and 65,536.
+  explicit ContentIdTable(std::size_t entries_max) : entries_max_(entries_max) {}
+
+  [[nodiscard]] std::size_t size() const { return entries_.size(); }
+  // Returns the entry with the `rank`th lowest id. References are valid until the next change.
+  [[nodiscard]] const Entry& operator[](std::size_t rank) const { return entries_[by_id_[rank]]; }
+  // Returns null if the id is not remembered.
+  [[nodiscard]] const Entry* find(ProducerId id) const;
+  [[nodiscard]] std::size_t memory_bytes() const;
+
+  // Adds the entry, or replaces the one with its id. If that needs room, evicts the entry with the
+  // lowest offset and returns its id.
+  std::optional<ProducerId> put(const Entry& entry);
+  // Adds a saved entry. Returns false if its id or its offset is present, or the table is full.
+  [[nodiscard]] bool restore(const Entry& entry);
+  void clear() { *this = ContentIdTable(entries_max_); }
+
+  // Ignores where the entries are stored, which differs after a restore.
+  [[nodiscard]] bool operator==(const ContentIdTable& other) const;
+
+ private:
+  // Positions in entries_.
+  using Slots = std::vector<std::uint16_t>;
+  // Return the first element of by_id_ or by_offset_ whose entry is not below the argument.
+  [[nodiscard]] Slots::const_iterator lower_bound(ProducerId id) const;
+  [[nodiscard]] Slots::const_iterator lower_bound(Offset offset) const;
+
+  std::size_t entries_max_;
+  std::vector<Entry> entries_;
+  Slots by_id_;
+  Slots by_offset_;
+};
+
 // The state of the idempotent producers of one shard.
 //
 // A producer numbers its records. A retried batch is found among the producer's last five batches,
@@ -102,19 +149,24 @@ class ProducerTable {
   // `sessions_max` is at least 1 and must be the same on all replicas for the lifetime of the
   // group, because evictions are a function of the log. Tests use a lower limit.
   explicit ProducerTable(std::size_t sessions_max = kSessionsMax)
-      : producers_{.sessions_max = sessions_max},
-        contents_{.sessions_max = std::min(sessions_max, kContentsMax)} {}
+      : sessions_max_(sessions_max), contents_(std::min(sessions_max, kContentsMax)) {}
 
-  // Returns the state of a producer or content id, or null if it is not remembered.
-  [[nodiscard]] const ProducerState* find(ProducerId id) const;
+  // Returns a copy of the state of a producer or content id, or nullopt if it is not remembered.
+  [[nodiscard]] std::optional<ProducerState> find(ProducerId id) const;
   // Number of producers that are remembered, without content ids.
-  [[nodiscard]] std::size_t size() const { return producers_.by_offset.size(); }
-  // Returns all remembered states, including those of content ids.
-  [[nodiscard]] const std::map<ProducerId, ProducerState>& sessions() const { return sessions_; }
+  [[nodiscard]] std::size_t size() const { return sessions_.size(); }
+  // True if neither a producer nor a content id is remembered.
+  [[nodiscard]] bool empty() const { return sessions_.empty() && contents_.size() == 0; }
+  // Visits all remembered states, including those of content ids, in the order of their ids. A
+  // state is valid only during the call.
+  void for_each(const std::function<void(ProducerId, const ProducerState&)>& visit) const;
+  // An estimate of the heap memory that the table uses. Takes constant time.
+  [[nodiscard]] std::size_t memory_bytes() const;
   // The highest id of a producer that was ever evicted, or nullopt if none was.
   [[nodiscard]] std::optional<ProducerId> evicted() const { return evicted_; }
 
-  // Records an applied batch. Returns the producer that was evicted for it, if any.
+  // Records an applied batch, which has a higher offset than all earlier ones. Returns the producer
+  // that was evicted for it, if any.
   std::optional<ProducerId> record(const ProducerInfo& producer_info, const ProducedBatch& batch);
   // Adds a producer while the table is loaded from a saved copy of the state. Fails with kCorrupt
   // if its id or its last batch is already present, or the table is full.
@@ -127,19 +179,11 @@ class ProducerTable {
   friend bool operator==(const ProducerTable&, const ProducerTable&) = default;
 
  private:
-  // Entries that share one limit, ordered by the offset of their last batch.
-  struct LruList {
-    std::size_t sessions_max;
-    std::map<Offset, ProducerId> by_offset = {};
-    friend bool operator==(const LruList&, const LruList&) = default;
-  };
-  [[nodiscard]] LruList& lru_of(ProducerId id) {
-    return is_content_id(id) ? contents_ : producers_;
-  }
-
+  std::size_t sessions_max_;
   std::map<ProducerId, ProducerState> sessions_;
-  LruList producers_;
-  LruList contents_;
+  // The producers in sessions_, by the offset of their last batch.
+  std::map<Offset, ProducerId> by_offset_;
+  ContentIdTable contents_;
   std::optional<ProducerId> evicted_;
 };
 

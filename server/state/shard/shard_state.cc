@@ -406,9 +406,9 @@ std::optional<Offset> ShardState::compaction_position(ShardKey key) const {
 }
 
 void ShardState::note_changed(ShardKey key, const Shard& shard) {
-  for (const auto& [producer, session] : shard.producers.sessions()) {
+  shard.producers.for_each([&](ProducerId producer, const ProducerState& /*session*/) {
     changed_producers_.emplace(key, producer);
-  }
+  });
   changed_shards_.insert(key);
 }
 
@@ -530,11 +530,9 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
   }
   for (const auto& [key, producer] : std::exchange(changed_producers_, {})) {
     const Shard* shard = find(key);
-    const ProducerState* session = shard == nullptr ? nullptr : shard->producers.find(producer);
+    const auto session = shard == nullptr ? std::nullopt : shard->producers.find(producer);
     writes.push_back({.key = encode_producer_state_key(key, producer),
-                      .value = session == nullptr
-                                   ? std::nullopt
-                                   : std::optional(encode_producer_record(*session))});
+                      .value = session.transform(encode_producer_record)});
   }
   consumers_.take_changes(writes);
   tier_.take_changes(writes);
@@ -549,9 +547,9 @@ void ShardState::for_each(
   dropped_.for_each(visit);
   for (const auto& [key, shard] : shards_) {
     visit(encode_shard_state_key(key), encode_shard_record(shard));
-    for (const auto& [producer, session] : shard.producers.sessions()) {
+    shard.producers.for_each([&](ProducerId producer, const ProducerState& session) {
       visit(encode_producer_state_key(key, producer), encode_producer_record(session));
-    }
+    });
   }
   consumers_.for_each(visit);
   tier_.for_each(visit);

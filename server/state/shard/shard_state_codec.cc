@@ -151,11 +151,11 @@ Payload encode_take_shard(ShardKey shard, const Shard& before, WallTime after) {
   take.set_last_append_us(to_micros(before.last_append));
   take.set_event_lead_us(to_micros(before.event_time_lead));
   if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
-  for (const auto& [id, session] : before.producers.sessions()) {
+  before.producers.for_each([&take](ProducerId id, const ProducerState& session) {
     schema::TakenProducer& producer = *take.add_producers();
     producer.set_id(id.value());
     producer.set_record(encode_producer_record(session));
-  }
+  });
   return encode(command);
 }
 

@@ -268,8 +268,7 @@ TEST_F(ShardStateTest, PairsRestoreToTheSameState) {
   EXPECT_EQ(pairs_of(other), pairs);
   EXPECT_TRUE(other.take_changes().empty());
   EXPECT_EQ(other.find(kShard)->chain, state.find(kShard)->chain);
-  EXPECT_EQ(*other.find(kShard)->producers.find(ProducerId(5)),
-            *state.find(kShard)->producers.find(ProducerId(5)));
+  EXPECT_EQ(other.find(kShard)->producers, state.find(kShard)->producers);
   other.reset();
   EXPECT_TRUE(pairs_of(other).empty());
 }
