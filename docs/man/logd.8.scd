@@ -231,8 +231,8 @@ rejected.
 
 *--limits-memory* _SIZE_ (*LOGD_LIMITS_MEMORY*, _limits.memory_)
 	Memory limit of the process, at least 64MiB. When a user's share is exhausted, its requests
-	wait and its reads return less data. Default: auto, which is 512MiB or three quarters of the
-	memory of the machine or container, whichever is less.
+	wait and its reads return less data. Default: auto, which is a quarter of the memory of the
+	machine or container. With less than 2GiB, it is 512MiB or three quarters, whichever is less.
 
 *--limits-disk* _AMOUNT_ (*LOGD_LIMITS_DISK*, _limits.disk_)
 	Disk space that the logs may take: a percentage of the file system, such as 80%, a size, or off.

@@ -58,7 +58,10 @@ void Node::launch(const std::filesystem::path& directory) {
   command.insert(command.end(), {program_directory() / "logd", "--listen", endpoint(), "--data",
                                  data_.string(), "--port-file", (directory / "number").string()});
   command.insert(command.end(), options_.flags.begin(), options_.flags.end());
-  process_ = std::make_unique<Process>(ProcessOptions{.command = command, .errors = log()});
+  // The default grows with the machine, and tests must meet the same limits everywhere. A flag
+  // overrides this.
+  process_ = std::make_unique<Process>(ProcessOptions{
+      .command = command, .environment = {"LOGD_LIMITS_MEMORY=512MiB"}, .errors = log()});
 }
 
 bool Node::start() {

@@ -264,8 +264,7 @@ Evaluator::Inputs AlertService::Impl::wait_for_inputs(std::optional<Duration> ti
 }
 
 StateBudget::Options AlertService::Impl::state_budget() const {
-  // With more than half of the pool, the states could leave no memory for the scans that end them.
-  return {.bytes_max = deps_.node.budgets.memory.options().units / 2,
+  return {.bytes_max = deps_.state_bytes_max,
           .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
           .write_rate = [this](const std::string& owner) -> std::uint64_t {
             const auto users = deps_.node.router.users();

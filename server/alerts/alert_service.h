@@ -3,6 +3,7 @@
 // Alerts and metrics from logs (docs/alerts.md): runs the evaluator while this node leads the
 // metadata group, and serves the requests about rules and receivers.
 
+#include <cstddef>
 #include <memory>
 #include <string>
 #include <vector>
@@ -34,6 +35,8 @@ class AlertService {
     OutboundPolicy outbound;
     // The time limit of one scan, and of a back-test (the setting limits.query_timeout).
     Duration query_timeout{};
+    // The memory that the states of all rules may take.
+    std::size_t state_bytes_max = 0;
     // As in SendOptions.
     std::string public_url;
     std::string node_url;

@@ -631,6 +631,7 @@ void App::Impl::create_alert_service() {
                                  .stall_watch = *stall_watch_,
                                  .outbound = outbound_policy(options),
                                  .query_timeout = options.query_timeout,
+                                 .state_bytes_max = resources_->memory().alert_states,
                                  .public_url = options.http_public_url,
                                  .node_url = node_url()});
   services_->serve_alerts = std::bind_front(&alerts::AlertService::serve, alerts_.get());

@@ -103,16 +103,15 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Per group.
+// Per group. A reader that lags by more than a segment is served well enough by the page cache.
 constexpr std::uint64_t kCacheMin = std::uint64_t{64} << 10;
-constexpr std::uint64_t kCacheMax = std::uint64_t{8} << 20;
+constexpr std::uint64_t kCacheMax = std::uint64_t{64} << 20;
 // With these, a batch of the largest size always fits.
 constexpr std::uint64_t kCallersMin = std::uint64_t{30} << 20;
 constexpr std::uint64_t kInternalMin = std::uint64_t{18} << 20;
 // One decompressed batch.
 constexpr std::uint64_t kScratchMin = std::uint64_t{16} << 20;
-// Each malloc arena retains some freed memory.
-constexpr int kArenasMax = 4;
+constexpr std::uint64_t kArenasMin = 4;
 // Every read and batch allocates and frees megabytes. Getting them from the kernel each time
 // reduced the throughput of reads from the page cache by 40%. A small container cannot retain as
 // much.
@@ -216,18 +215,12 @@ net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files, std::size
       .logins = net::LoginSlots({.slots = slots, .bytes = plan.logins})};
 }
 
-}  // namespace
-
-MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
-                       std::uint32_t groups) {
-  MemoryPlan plan;
-  if (requested) {
-    plan.total = *requested;
-  } else if (limit != 0) {
-    plan.total = std::min(MemoryPlan::kDefault, limit / 4 * 3);
-  }
+MemoryPlan divide_memory(std::uint64_t total, std::uint32_t groups) {
+  MemoryPlan plan{.total = total};
   const std::uint64_t caches = plan.total / 8;
-  plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, kCacheMax);
+  // With few groups, the memory is of more use in the pools.
+  const std::uint64_t cache_max = std::clamp(plan.total / 64, kCacheMax / 8, kCacheMax);
+  plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, cache_max);
   // Below this total, the minimum sizes of the pools need the memory.
   constexpr std::uint64_t kSmallTotal = std::uint64_t{160} << 20;
   plan.column_cache = plan.total / (plan.total < kSmallTotal ? 32 : 16);
@@ -243,8 +236,26 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t lim
   // Each is an eighth of the total if this node has all shards.
   plan.consumer_shard = plan.total / 8 / kConsumersShards;
   plan.consumer_members = plan.total / 8 / std::clamp(groups, 1U, kConsumersShards);
+  // With more than half of the pool, the states could leave no memory for the scans that end them.
+  plan.alert_states = plan.callers / 2;
   plan.retained =
       std::clamp<std::uint64_t>(plan.total / 64, kMallocRetainedMin, kMallocRetainedMax);
+  return plan;
+}
+
+}  // namespace
+
+MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
+                       std::uint32_t groups) {
+  if (requested || limit == 0)
+    return divide_memory(requested.value_or(MemoryPlan::kDefault), groups);
+  const MemoryPlan small = divide_memory(std::min(MemoryPlan::kDefault, limit / 4 * 3), groups);
+  MemoryPlan plan = divide_memory(std::max(small.total, limit / 4), groups);
+  // The leader enforces these limits, but every node must be able to hold the state and take over.
+  // So they grow only with the setting, and not with the machine that happens to lead.
+  plan.consumer_shard = small.consumer_shard;
+  plan.consumer_members = small.consumer_members;
+  plan.alert_states = small.alert_states;
   return plan;
 }
 
@@ -256,15 +267,21 @@ std::size_t compression_threads(std::optional<std::uint32_t> requested, std::siz
   return std::max<std::size_t>(1, std::min(wanted, plan.search_index / kBytesPerThread));
 }
 
-void tune_malloc(const MemoryPlan& plan) {
-  ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(plan.retained));
-  ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(plan.retained));
-  ::mallopt(M_ARENA_MAX, kArenasMax);
+std::size_t malloc_arenas(const MemoryPlan& plan, std::size_t cores) {
+  // Threads that share an arena wait for its lock. But each arena retains some freed memory, and
+  // together they should keep no more than a sixteenth of the total.
+  return std::max(kArenasMin, std::min<std::uint64_t>(2 * cores, plan.total / 16 / plan.retained));
 }
 
-void trim_malloc(const MemoryPlan& plan) {
+void tune_malloc(const MemoryPlan& plan, std::size_t cores) {
+  ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(plan.retained));
+  ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(plan.retained));
+  ::mallopt(M_ARENA_MAX, static_cast<int>(malloc_arenas(plan, cores)));
+}
+
+void trim_malloc(const MemoryPlan& plan, std::size_t cores) {
   const std::size_t free = ::mallinfo2().fordblks;
-  if (free > static_cast<std::size_t>(kArenasMax) * plan.retained) ::malloc_trim(0);
+  if (free > malloc_arenas(plan, cores) * plan.retained) ::malloc_trim(0);
 }
 
 std::uint64_t memory_limit(const std::filesystem::path& root) {
@@ -301,7 +318,7 @@ Resources::Resources(const Options& options, Logging& logging)
   }
   const std::uint64_t limit = memory_limit();
   const std::optional<std::uint64_t>& requested = options.memory_max;
-  tune_malloc(memory_);
+  tune_malloc(memory_, cores_);
   if (memory_.planned > memory_.total) {
     logging.write(
         Severity::kWarn,
@@ -325,7 +342,7 @@ void Resources::release_memory(std::uint64_t traffic) {
   const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.retained &&
                     cpu_time_ - earlier_cpu_time < kIdleCpuTimeMax;
   // Each arena keeps what its largest request has freed, and together they can exceed the limit.
-  if (idle || resident_bytes() > memory_.total / 3 * 2) trim_malloc(memory_);
+  if (idle || resident_bytes() > memory_.total / 3 * 2) trim_malloc(memory_, cores_);
 }
 
 }  // namespace lignum::server

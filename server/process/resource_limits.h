@@ -71,6 +71,7 @@ inline constexpr std::size_t kReservedFiles = 4096;
 //
 // Consumer groups are charged to the callers' pool as they grow, within limits of their own.
 struct MemoryPlan {
+  // The total of limits.memory=auto on a machine with between 683 MiB and 2 GiB.
   static constexpr std::uint64_t kDefault = std::uint64_t{512} << 20;
   static constexpr std::uint64_t kFixed = std::uint64_t{32} << 20;
   // The number of copies of an append that may be in memory on its way to the disk.
@@ -93,13 +94,15 @@ struct MemoryPlan {
   std::size_t consumer_shard = 0;
   // The limit for the live members of consumer groups in one data group.
   std::size_t consumer_members = 0;
+  // The limit for the states of all alert rules, while this node evaluates them.
+  std::size_t alert_states = 0;
   // How much contiguous freed memory malloc may retain.
   std::size_t retained = 0;
 };
 
 // Divides the memory among the components of a node with `groups` groups. `requested` is the
-// setting limits.memory. If it is nullopt, the total is kDefault, but at most three quarters of
-// `limit`, the result of memory_limit().
+// setting limits.memory. If it is nullopt, the total is a quarter of `limit`, the result of
+// memory_limit(). A small machine gives more: three quarters, up to kDefault.
 [[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
                                      std::uint32_t groups);
 
@@ -109,11 +112,13 @@ struct MemoryPlan {
 [[nodiscard]] std::size_t compression_threads(std::optional<std::uint32_t> requested,
                                               std::size_t cores, const MemoryPlan& plan);
 
+// Returns the number of malloc arenas for a process that may use `cores` cores.
+[[nodiscard]] std::size_t malloc_arenas(const MemoryPlan& plan, std::size_t cores);
 // Configures malloc to keep no more than the plan allows. Called before any thread starts.
-void tune_malloc(const MemoryPlan& plan);
+void tune_malloc(const MemoryPlan& plan, std::size_t cores);
 // Returns freed memory to the OS if malloc retains a lot. Allocations on other threads may block
 // for a few milliseconds.
-void trim_malloc(const MemoryPlan& plan);
+void trim_malloc(const MemoryPlan& plan, std::size_t cores);
 
 // Returns the memory of the machine, or the limit of its control group (container or service) if
 // that is lower. Control groups are nested, and the lowest limit counts. Reads versions 1 and 2,

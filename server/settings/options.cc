@@ -488,7 +488,7 @@ std::vector<Setting> operations_settings() {
       {"limits.connections_per_user", count(&Options::connections_max, 1, 65536),
        "maximum number of connections per user; all users together get twice as many (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
-       "memory limit of the process (at least 64MiB; auto: based on the container limit)"},
+       "memory limit of the process (at least 64MiB; auto: based on the machine or container)"},
       {"limits.disk", value_or("off", &Options::disk_max, parse_disk_amount, print_disk_amount),
        "disk space above which the oldest logs are deleted (such as 80% or 2TiB, or off)"},
       {"limits.query_timeout", value(&Options::query_timeout, parse_query_timeout, exact_period),

@@ -83,7 +83,7 @@ TEST(Memory, SurvivesOverloadInSmallContainer) {
   if (!kMemoryMeasurable) GTEST_SKIP() << "sanitizers need more memory";
   const Container container(std::uint64_t{128} << 20);
   if (!container.made()) GTEST_SKIP() << "cannot create a cgroup";
-  Node node({.data = {}, .flags = {}, .under = container.command()});
+  Node node({.data = {}, .flags = {"--limits-memory", "auto"}, .under = container.command()});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_EQ(node.logctl({"streams", "create", "big", "--shards", "8"}).exit_code, 0);
   const std::string lines = large_lines();

@@ -7,6 +7,7 @@ import base64
 import contextlib
 import hmac
 import http.client
+import os
 import pathlib
 import re
 import secrets
@@ -118,7 +119,9 @@ class Node:
         with self.log_file.open("wb") as output:
             self.process = subprocess.Popen(
                 [PROGRAMS / "logd", "--data", self.data, "--listen", f"127.0.0.1:{self.port}",
-                 "--http", "127.0.0.1:0", *groups, *self.flags], stderr=output)
+                 "--http", "127.0.0.1:0", *groups, *self.flags], stderr=output,
+                # The default grows with the machine. A flag overrides this.
+                env={"LOGD_LIMITS_MEMORY": "512MiB"} | os.environ)
         self.case.addCleanup(self.process.wait)
         self.case.addCleanup(self.process.kill)
         wait_for(lambda: "ready: " in self.log() or self.process.poll() is not None, self.log)

@@ -28,6 +28,8 @@ persistence:
   # Default: the cluster's default class.
   storageClass: ""
 
+# logd uses 512 MiB of a memory limit of 1 or 2 GiB, and a quarter of a larger one. The rest is page
+# cache. docs/operating/install.md says how much memory the retained data needs.
 resources:
   requests:
     cpu: 500m

@@ -1,11 +1,15 @@
 """Starts a logd process for the tests in this directory."""
 
+import os
 import pathlib
 import re
 import subprocess
 import sys
 import time
 import urllib.request
+
+# The default grows with the machine, and tests must meet the same limits everywhere. A flag overrides this.
+MEMORY = {"LOGD_LIMITS_MEMORY": "512MiB"}
 
 
 class Node:
@@ -31,7 +35,7 @@ class Node:
             self.process = subprocess.Popen(
                 [*self.wrapper, self.programs / "logd", "--data", self.directory / "data",
                  "--listen", listen, "--http", f"{self.http_host}:{port}", *self.flags],
-                stdout=output, stderr=subprocess.STDOUT)
+                stdout=output, stderr=subprocess.STDOUT, env=MEMORY | os.environ)
         deadline = time.monotonic() + self.start_seconds
         while not (ready := re.search(r"HTTP on [\d.]+:(\d+)", log.read_text())):
             if self.process.poll() is not None or time.monotonic() > deadline:

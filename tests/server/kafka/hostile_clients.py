@@ -174,7 +174,7 @@ def main():
         process = subprocess.Popen([
             'env', 'LIGNUM_CORE_DUMPS=1',
             Path(sys.argv[1]) / 'logd', '--data', Path(directory) / 'data', '--listen', '127.0.0.1:0',
-            '--http', 'off', '--groups', '2', '--port-file', port_file])
+            '--http', 'off', '--groups', '2', '--limits-memory', '512MiB', '--port-file', port_file])
         try:
             while not port_file.exists():
                 assert process.poll() is None, 'the node did not start'

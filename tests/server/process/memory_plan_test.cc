@@ -124,5 +124,36 @@ TEST(MemoryPlanTest, FitsIntoTheContainerAndTakesTheLargestMessage) {
   EXPECT_EQ(plan_memory(64 * kMiB, 256 * kMiB, 8).total, 64 * kMiB);
 }
 
+constexpr std::uint64_t kMachineGiB = 1024 * kMiB;
+
+TEST(MemoryPlanTest, LargeMachineGivesAQuarterAndLargerCaches) {
+  const MemoryPlan small = plan_memory(std::nullopt, 2 * kMachineGiB, 8);
+  EXPECT_EQ(small.total, 512 * kMiB);
+  EXPECT_EQ(plan_memory(std::nullopt, 2 * kMachineGiB, 1).cache, 8 * kMiB);
+  const MemoryPlan large = plan_memory(std::nullopt, 64 * kMachineGiB, 8);
+  EXPECT_EQ(large.total, 16 * kMachineGiB);
+  EXPECT_EQ(large.planned, large.total);
+  EXPECT_EQ(large.cache, 64 * kMiB);
+  EXPECT_EQ(large.column_cache, 32 * small.column_cache);
+}
+
+TEST(MemoryPlanTest, LimitsOfReplicatedStateFollowTheSettingButNotTheMachine) {
+  const MemoryPlan small = plan_memory(std::nullopt, kMachineGiB, 8);
+  const MemoryPlan large = plan_memory(std::nullopt, 64 * kMachineGiB, 8);
+  const MemoryPlan set = plan_memory(large.total, 64 * kMachineGiB, 8);
+  for (const auto limit :
+       {&MemoryPlan::consumer_shard, &MemoryPlan::consumer_members, &MemoryPlan::alert_states}) {
+    EXPECT_EQ(large.*limit, small.*limit);
+    EXPECT_GE(set.*limit, 32 * (small.*limit));
+  }
+}
+
+TEST(MemoryPlanTest, ArenasGrowWithTheCoresIfMemoryAllows) {
+  const MemoryPlan large = plan_memory(std::nullopt, 64 * kMachineGiB, 8);
+  EXPECT_EQ(malloc_arenas(large, 2), 4U);
+  EXPECT_EQ(malloc_arenas(large, 16), 32U);
+  EXPECT_EQ(malloc_arenas(plan_memory(std::nullopt, kMachineGiB, 8), 64), 4U);
+}
+
 }  // namespace
 }  // namespace lignum::server
