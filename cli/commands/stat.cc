@@ -132,6 +132,15 @@ std::string disk_limit_line(const NodeStat& stat) {
                      grouped(stat.evicted_records));
 }
 
+// Returns no line for a node of version 1.0.0.
+std::string retained_memory_line(const NodeStat& stat) {
+  const auto& memory = stat.retained_memory;
+  if (!memory) return "";
+  return fmt::format("memory for retained data: {} for segments, {} for producers; room for {}\n",
+                     human_bytes(memory->segment_bytes), human_bytes(memory->producer_bytes),
+                     human_bytes(memory->limit_bytes));
+}
+
 json::object json_pool_with_accounts(const NodePoolStat& pool) {
   json::array largest;
   for (const NodePoolStat::Account& account : pool.largest) {
@@ -189,6 +198,11 @@ json::object json_stat(const NodeStat& stat) {
   }
   out["evicted_records"] = stat.evicted_records;
   out["resident_bytes"] = stat.resident_bytes;
+  if (const auto& memory = stat.retained_memory) {
+    out["retained_memory"] = {{"segment_bytes", memory->segment_bytes},
+                              {"producer_bytes", memory->producer_bytes},
+                              {"limit_bytes", memory->limit_bytes}};
+  }
   out["cpu_ms"] = to_millis(stat.cpu);
   out["connections"] = stat.connections;
   out["appended_records"] = stat.appended_records;
@@ -220,7 +234,7 @@ Outcome run_stat(Session& session, const StatOptions& options) {
       "since start: {} records, {} appended\n\n",
       stat.node.value(), stat.cluster_id, stat.version, human_duration(stat.uptime),
       stat.data_directory, human_bytes(stat.disk_free_bytes), disk_line(stat),
-      disk_limit_line(stat), human_bytes(stat.resident_bytes),
+      disk_limit_line(stat) + retained_memory_line(stat), human_bytes(stat.resident_bytes),
       std::chrono::duration<double>(stat.cpu).count(), stat.connections,
       stat.connections == 1 ? "" : "s", stat.appended_records, human_bytes(stat.appended_bytes));
   for (const Problem& problem : problems) out += problem.text() + "\n\n";

@@ -212,6 +212,12 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.feature_level = stored_feature_level(reply.feature_level());
   stat.max_feature_level = stored_feature_level(reply.max_feature_level());
   stat.resident_bytes = reply.resident_bytes();
+  if (reply.has_retained_memory()) {
+    const wire::RetainedMemory& memory = reply.retained_memory();
+    stat.retained_memory = {.segment_bytes = memory.segment_bytes(),
+                            .producer_bytes = memory.producer_bytes(),
+                            .limit_bytes = memory.limit_bytes()};
+  }
   stat.cpu = Duration(reply.cpu_us());
   stat.connections = reply.connections();
   stat.connections_without_login = reply.connections_without_login();

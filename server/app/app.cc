@@ -46,10 +46,12 @@
 #include "server/backup/backup_schedule.h"
 #include "server/backup/backup_tier_store.h"
 #include "server/base/env.h"
+#include "server/group/data/data_group.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
 #include "server/group/host/group_host.h"
 #include "server/group/host/hosted_group.h"
+#include "server/group/router.h"
 #include "server/group/tier_cache.h"
 #include "server/http/authenticator.h"
 #include "server/http/http_server.h"
@@ -170,12 +172,16 @@ class App::Impl {
   // Gives the HTTP requests and syslog messages in progress two seconds, and cancels the rest.
   void stop_inputs();
   [[nodiscard]] NodeInfo node_info();
+  // Charges the last measurement of the groups to the memory pool, and begins the next one.
+  void charge_retained_data();
 
   Settings settings_;
   Logging logging_;
   const std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
   const WallTime start_time_ = read_clocks().wall;
   std::unique_ptr<Resources> resources_;
+  const std::shared_ptr<std::atomic<std::uint64_t>> retained_bytes_ =
+      std::make_shared<std::atomic<std::uint64_t>>();
   std::unique_ptr<net::StallWatch> stall_watch_;
   PortFile port_file_;
   Latencies latencies_;
@@ -327,7 +333,22 @@ void App::Impl::end(const Error& why) {
   std::_Exit(exit_code(why));
 }
 
+void App::Impl::charge_retained_data() {
+  // Each group adds its share on its own reactor. The sum is complete once no task refers to it.
+  if (retained_bytes_.use_count() > 1) return;
+  resources_->charge_retained_data(retained_bytes_->exchange(0));
+  const Router& router = host_->router();
+  const auto groups = router.hosted_groups();
+  for (const auto& [id, hosted_group] : *groups) {
+    // A halted group refuses the task, and is not counted.
+    static_cast<void>(router.on_group(id, [sum = retained_bytes_](DataGroup& group) {
+      *sum += group.replica().log().usage().memory_bytes + group.state().producer_memory_bytes();
+    }));
+  }
+}
+
 void App::Impl::release_memory() {
+  charge_retained_data();
   const auto& counters = server_->counters();
   resources_->release_memory(counters.bytes_received + counters.bytes_sent);
 }
@@ -701,6 +722,7 @@ NodeInfo App::Impl::node_info() {
       .disk_free_bytes = [this] { return storage_->root().free_bytes().value_or(0); },
       .disk_use = [this] { return disk_use(settings_.options.data); },
       .resident_bytes = resident_bytes,
+      .retained_bytes_max = resources_->memory().retained_data,
       .cpu_time = process_cpu_time,
       .stalls = [this] { return stall_watch_->stalls(); },
       .connections =

@@ -50,7 +50,8 @@ class App {
   // replaced, acknowledged records would be lost, so the process exits immediately with code 7.
   // Called about once a second.
   void watch_directory();
-  // Returns memory that malloc retains after a burst to the OS. Called about once a second.
+  // Charges the memory for retained data to its pool, and returns memory that malloc retains after
+  // a burst to the OS. Called about once a second.
   void release_memory();
 
   // The port that the server listens on. Valid after start().

@@ -233,6 +233,13 @@ MemoryPlan divide_memory(std::uint64_t total, std::uint32_t groups) {
   plan.internal = std::max(rest / 8, kInternalMin);
   plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);
   plan.planned = reserved + plan.internal + plan.callers;
+  // One request may use all but an eighth of the pool. Beside retained data, that must leave room
+  // for an append of the largest size, and a large pool keeps a quarter of its size.
+  constexpr std::size_t kRequestMin = std::size_t{64} << 20;
+  const std::size_t kept = plan.callers / 8 + std::max(plan.callers / 8, kRequestMin);
+  plan.retained_data_charge = plan.callers - std::min(plan.callers, kept);
+  // A small pool has nothing to spare, but the parts of a node are rarely all full at once.
+  plan.retained_data = std::max<std::uint64_t>(plan.retained_data_charge, plan.total / 8);
   // Each is an eighth of the total if this node has all shards.
   plan.consumer_shard = plan.total / 8 / kConsumersShards;
   plan.consumer_members = plan.total / 8 / std::clamp(groups, 1U, kConsumersShards);
@@ -307,7 +314,10 @@ Resources::Resources(const Options& options, Logging& logging)
       connections_(connections_within(files_, options.connections_max)),
       cores_(usable_cores(std::thread::hardware_concurrency())),
       memory_(plan_memory(options.memory_max, memory_limit(), options.groups)),
-      budgets_(make_budgets(memory_, files_, options.connections_max, cores_)) {
+      budgets_(make_budgets(memory_, files_, options.connections_max, cores_)),
+      // No user has such a name.
+      retained_data_(*budgets_.memory.try_acquire(
+          {.name = "(retained data)", .direction = net::Account::Direction::kWrite}, 0)) {
   const std::size_t wanted = options.connections_max + kReservedFiles;
   if (files_ < wanted) {
     logging.write(Severity::kWarn,
@@ -334,6 +344,16 @@ Resources::Resources(const Options& options, Logging& logging)
   }
 }
 
+void Resources::charge_retained_data(std::uint64_t bytes) {
+  // The figure is an estimate, and MemoryPlan::kFixed covers a fraction of a MiB.
+  const std::size_t charge =
+      std::min<std::uint64_t>(bytes >> 20 << 20, memory_.retained_data_charge);
+  // The memory is in use already, so the pool cannot refuse it.
+  const std::size_t held = retained_data_.units();
+  if (charge > held) retained_data_.overdraw(charge - held);
+  if (charge < held) retained_data_.shrink(held - charge);
+}
+
 void Resources::release_memory(std::uint64_t traffic) {
   // Compression and searches cause little traffic, but need their memory again at once. Releasing
   // it every second would only block the allocations of appends.
@@ -342,7 +362,9 @@ void Resources::release_memory(std::uint64_t traffic) {
   const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.retained &&
                     cpu_time_ - earlier_cpu_time < kIdleCpuTimeMax;
   // Each arena keeps what its largest request has freed, and together they can exceed the limit.
-  if (idle || resident_bytes() > memory_.total / 3 * 2) trim_malloc(memory_, cores_);
+  const std::uint64_t permanent = retained_data_.units();
+  if (idle || resident_bytes() > permanent + (memory_.total - permanent) / 3 * 2)
+    trim_malloc(memory_, cores_);
 }
 
 }  // namespace lignum::server

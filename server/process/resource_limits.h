@@ -69,7 +69,8 @@ inline constexpr std::size_t kReservedFiles = 4096;
 //     internal      requests of internal clients (net::Budgets::internal_memory)
 //     callers       the rest: requests, replies and connection buffers (net::Budgets::memory)
 //
-// Consumer groups are charged to the callers' pool as they grow, within limits of their own.
+// Consumer groups are charged to the callers' pool as they grow, within limits of their own. So is
+// the memory for retained data: the summaries of segments, and the state of producers.
 struct MemoryPlan {
   // The total of limits.memory=auto on a machine with between 683 MiB and 2 GiB.
   static constexpr std::uint64_t kDefault = std::uint64_t{512} << 20;
@@ -88,6 +89,10 @@ struct MemoryPlan {
   std::size_t logins = 0;
   std::size_t search_index = 0;
   std::size_t column_cache = 0;
+  // The most that the callers' pool gives up for retained data; 0 if it has nothing to spare.
+  std::size_t retained_data_charge = 0;
+  // The memory for retained data above which the node may exceed `total`.
+  std::size_t retained_data = 0;
   // The size of the record cache of each group.
   std::size_t cache = 0;
   // The limit for the stored offsets and members of consumer groups in one shard.
@@ -147,9 +152,12 @@ class Resources {
   // The limits on memory and concurrent work that all connections share.
   [[nodiscard]] const net::Budgets& budgets() const { return budgets_; }
 
+  // Charges the memory pool for the `bytes` that retained data now takes, up to
+  // MemoryPlan::retained_data_charge. Called on the same thread as release_memory().
+  void charge_retained_data(std::uint64_t bytes);
   // Gives the freed memory that malloc retains back to the OS, if the node is nearly idle or uses
-  // more than two thirds of its memory limit. `traffic` is the total of bytes received and sent
-  // since startup. Called about once a second.
+  // more than two thirds of what retained data leaves of its memory limit. `traffic` is the total
+  // of bytes received and sent since startup. Called about once a second.
   void release_memory(std::uint64_t traffic);
 
  private:
@@ -158,6 +166,7 @@ class Resources {
   std::size_t cores_ = 0;
   MemoryPlan memory_;
   net::Budgets budgets_;
+  net::Grant retained_data_;
   // `traffic` and the process's CPU time at the last call of release_memory().
   std::uint64_t traffic_ = 0;
   Duration cpu_time_{};

@@ -1,5 +1,7 @@
 #include "server/service/node_handlers.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -86,6 +88,8 @@ struct Stat {
   std::atomic<std::size_t> open{0};
   std::atomic<bool> disk_full{false};
   std::atomic<std::size_t> groups_behind{0};
+  std::atomic<std::uint64_t> segment_memory_bytes{0};
+  std::atomic<std::uint64_t> producer_memory_bytes{0};
   // Per group.
   std::size_t corruption_bytes_max = 0;
   Respond respond;
@@ -98,6 +102,9 @@ struct Stat {
     wire::StatReply& reply = *result.response.mutable_stat();
     reply.set_disk_full(disk_full.load());
     check_backup_url(reply);
+    reply.mutable_retained_memory()->set_segment_bytes(segment_memory_bytes.load());
+    reply.mutable_retained_memory()->set_producer_bytes(producer_memory_bytes.load());
+    check_ceilings(reply);
     storage::SpaceAccounts sum{.temporary = reserved_bytes};
     for (const storage::SpaceAccounts& each : accounts) sum += each;
     wire::DiskAccounts& out = *reply.mutable_disk_accounts();
@@ -188,6 +195,7 @@ void encode_node(const NodeInfo& info, wire::StatReply& reply) {
   reply.set_disk_free_bytes(info.disk_free_bytes());
   if (info.disk_limit != nullptr) encode_disk_limit(*info.disk_limit, reply);
   reply.set_resident_bytes(info.resident_bytes());
+  reply.mutable_retained_memory()->set_limit_bytes(info.retained_bytes_max);
   reply.set_connections(info.connections());
   reply.set_connections_without_login(info.connections_without_login());
   reply.set_insecure(info.insecure);
@@ -332,6 +340,30 @@ void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
   group.set_error(cut_text(status.error, left));
 }
 
+void check_ceilings(wire::StatReply& reply) {
+  const auto add = [&reply](const char* code, const std::string& text) {
+    wire::NodeProblem& problem = *reply.add_problems();
+    problem.set_code(code);
+    problem.set_text(text);
+  };
+  const wire::RetainedMemory& memory = reply.retained_memory();
+  if (memory.limit_bytes() > 0 &&
+      memory.segment_bytes() + memory.producer_bytes() > memory.limit_bytes() / 5 * 4) {
+    add("memory_low",
+        fmt::format("its segments take {} MiB of memory and its producer state {} MiB, and "
+                    "limits.memory has room for {} MiB of both",
+                    memory.segment_bytes() >> 20U, memory.producer_bytes() >> 20U,
+                    memory.limit_bytes() >> 20U));
+  }
+  // Each new segment rewrites the manifest, which then has about 25 MB.
+  constexpr std::uint32_t kSegmentsMax = 100'000;
+  const auto largest = std::ranges::max_element(reply.groups(), {}, &wire::GroupStatus::segments);
+  if (largest != reply.groups().end() && largest->segments() > kSegmentsMax) {
+    add("group_too_large", fmt::format("group {} has {} segments; more than {} slow down appends",
+                                       largest->group(), largest->segments(), kSegmentsMax));
+  }
+}
+
 void serve_stat(const ServiceContext& context, const Call& call, Respond respond) {
   const Router& router = context.router;
   auto stat = std::make_shared<Stat>();
@@ -369,6 +401,8 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
         call.account.name, id, [stat, &group, &accounts](const DataGroup& data) {
           const ReplicaStatus status = data.status();
           accounts = status.usage.accounts;
+          stat->segment_memory_bytes += status.usage.memory_bytes;
+          stat->producer_memory_bytes += data.state().producer_memory_bytes();
           encode_group(status, stat->corruption_bytes_max, group);
           group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
           group.set_compaction_dirty_bytes(data.compaction_dirty_bytes());

@@ -57,6 +57,8 @@ struct NodeInfo {
     return std::pair<std::uint64_t, std::uint64_t>();
   };
   std::function<std::uint64_t()> resident_bytes;
+  // The part of limits.memory for the summaries of segments and the state of producers. 0: unknown.
+  std::uint64_t retained_bytes_max = 0;
   std::function<Duration()> cpu_time;
   // The count of net::StallWatch.
   std::function<std::uint64_t()> stalls = [] { return std::uint64_t{0}; };
@@ -103,6 +105,9 @@ inline constexpr const char* kHiddenBackupError =
 // `corruption_bytes_max`; longer ones are visibly truncated.
 void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
                   wire::GroupStatus& group);
+
+// Adds a problem for each ceiling that the node nears, according to the figures in `reply`.
+void check_ceilings(wire::StatReply& reply);
 
 // Collects the status of every group, including halted ones, and of the shared resource pools
 // (net::Budgets).

@@ -577,6 +577,8 @@ class Log {
     std::uint64_t waiting_segments = 0;
     // PurgeBacklog::segments.
     std::uint64_t unpurged_segments = 0;
+    // An estimate of the heap memory that the sealed segments occupy.
+    std::uint64_t memory_bytes = 0;
     // Their total is Log::disk_bytes().
     SpaceAccounts accounts{};
   };

@@ -688,6 +688,7 @@ Log::Usage LogCleaner::usage() const {
                    .disk_bytes = sums.disk_bytes + active.disk_bytes(),
                    .search_index_bytes = sums.search_index_bytes,
                    .waiting_segments = totals_.unconverted().size(),
+                   .memory_bytes = sums.memory_bytes,
                    .accounts = sums.accounts};
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
     const Offset start = start_in(starts_, shard);

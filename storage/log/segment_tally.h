@@ -18,6 +18,7 @@ struct SegmentSums {
   std::uint64_t wasteful_segments = 0;
   std::uint64_t disk_bytes = 0;
   std::uint64_t search_index_bytes = 0;
+  std::uint64_t memory_bytes = 0;
   SpaceAccounts accounts{};
   // An upper bound for the disk space of the internal streams (Log::overhead_bytes()).
   std::uint64_t internal_bytes = 0;

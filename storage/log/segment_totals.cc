@@ -42,12 +42,20 @@ std::map<ShardKey, std::uint64_t> count_erased(const Segment& segment,
   return counts;
 }
 
+// Includes the segment's copy in the manifest and its parts in the index by shard.
+std::uint64_t memory_of_sealed(const Segment& segment) {
+  // An allowance for the path, the terms and the headers of the allocations.
+  constexpr std::uint64_t kOtherBytes = 256;
+  return sizeof(Segment) + sizeof(SegmentRecord) + kOtherBytes + segment.shards().encoded().size() +
+         segment.shards().size() * ShardParts::part_bytes();
+}
+
 // Sets each figure of `sums` to the result of `operation` for it and the same figure of `other`.
 void combine(SegmentSums& sums, const SegmentSums& other, const auto& operation) {
   for (const auto figure :
        {&SegmentSums::bytes, &SegmentSums::live_bytes, &SegmentSums::wasteful_segments,
         &SegmentSums::disk_bytes, &SegmentSums::search_index_bytes, &SegmentSums::internal_bytes,
-        &SegmentSums::segments_with_dead}) {
+        &SegmentSums::segments_with_dead, &SegmentSums::memory_bytes}) {
     sums.*figure = operation(sums.*figure, other.*figure);
   }
   for (const auto account : {&SpaceAccounts::live, &SpaceAccounts::backlog,
@@ -265,6 +273,7 @@ SegmentTally::Share SegmentTotals::share_of(const Segment& segment) const {
                .wasteful_segments = is_wasteful(measures.live()) ? 1U : 0U,
                .disk_bytes = segment.disk_bytes(),
                .search_index_bytes = segment.extras().search_index_bytes,
+               .memory_bytes = memory_of_sealed(segment),
                .accounts = space.accounts(measures.live()),
                .internal_bytes = space.is_backlog ? 0 : segment.disk_share_max(measures.internal),
                .segments_with_dead = has_dead ? 1U : 0U},

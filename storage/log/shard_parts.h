@@ -34,6 +34,8 @@ class ShardParts {
 
   [[nodiscard]] std::size_t size() const { return parts_.size(); }
   [[nodiscard]] bool empty() const { return parts_.empty(); }
+  // The memory that one part takes.
+  [[nodiscard]] static constexpr std::size_t part_bytes() { return sizeof(Part); }
   // False if a batch begins below the end of an earlier one.
   [[nodiscard]] bool ascends() const { return ascends_; }
   [[nodiscard]] Segment& segment(std::size_t number) const { return *parts_[number].segment; }

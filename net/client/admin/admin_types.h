@@ -74,6 +74,12 @@ struct NodeDiskAccounts {
   std::uint64_t live_bytes = 0, backlog_bytes = 0, reclaimable_bytes = 0, temporary_bytes = 0;
 };
 
+// Estimates of the memory that grows with a node's retained data (docs/limits.md).
+struct NodeRetainedMemory {
+  // Segments, the state of producers and content IDs, and the part of limits.memory for both.
+  std::uint64_t segment_bytes = 0, producer_bytes = 0, limit_bytes = 0;
+};
+
 // The certificate chain that a node presents to HTTPS and Kafka clients.
 struct NodeCertificateStat {
   // Time until the first certificate in the chain expires. Negative after expiry.
@@ -151,6 +157,7 @@ struct NodeStat {
   std::optional<NodeDiskLimitStat> disk_limit{};
   // Nullopt if the node runs version 1.0.0.
   std::optional<NodeDiskAccounts> disk_accounts{};
+  std::optional<NodeRetainedMemory> retained_memory{};
   // The records that the node has evicted as a leader since it started.
   std::uint64_t evicted_records = 0;
   // The level that is in effect on the node, and the highest one that its version supports.

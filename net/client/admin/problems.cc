@@ -104,6 +104,11 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
     {"compression_behind", "warning", "",
      "Unless the backlog is shrinking, give the node more cores and limits.memory, or spread the "
      "writes over more groups and nodes."},
+    {"memory_low", "warning", "",
+     "Raise limits.memory, with the container's limit if it has one. Otherwise add nodes or "
+     "shorten the retention."},
+    {"group_too_large", "warning", "",
+     "Add groups with 'logctl groups add COUNT', or shorten the retention."},
     {"certificate_expiring", "warning", "", "Replace the certificate. No restart is needed."},
     {"clock_skew", "warning", "", "Check the time service there (timedatectl)."},
     {"no_direct_route", "warning", "",

@@ -264,6 +264,15 @@ void add_certificate(MetricsWriter& out, const wire::StatReply& stat, const Node
         certificate.error().empty() ? 0 : 1);
 }
 
+void add_retained_memory(MetricsWriter& out, const wire::RetainedMemory& memory) {
+  out.begin(MetricType::kGauge, "retained_memory_bytes",
+            "Memory that grows with the retained data");
+  out.add(static_cast<double>(memory.segment_bytes()), {{.name = "use", .value = "segments"}});
+  out.add(static_cast<double>(memory.producer_bytes()), {{.name = "use", .value = "producers"}});
+  out.gauge("retained_memory_limit_bytes", "The part of limits.memory for retained data",
+            static_cast<double>(memory.limit_bytes()));
+}
+
 // A node without a disk limit has only the counter.
 void add_disk_limit(MetricsWriter& out, const wire::StatReply& stat) {
   const auto gauge = [&](std::string_view name, std::string_view help, std::uint64_t value) {
@@ -502,6 +511,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_ingest_rules(out, backend.node.ingest_rules->counts(backend.node));
   add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
+  add_retained_memory(out, stat.retained_memory());
   out.counter("stalls_total", "Tasks that have stalled a reactor or the alert evaluator",
               static_cast<double>(backend.node.info.stalls()));
   add_cpu_limiter(out, backend.latencies.cpu_limiter);

@@ -498,6 +498,12 @@ const Shard* ShardState::find(ShardKey key) const {
   return found == shards_.end() ? nullptr : &found->second;
 }
 
+std::uint64_t ShardState::producer_memory_bytes() const {
+  std::uint64_t bytes = 0;
+  for (const auto& [key, shard] : shards_) bytes += shard.producers.memory_bytes();
+  return bytes;
+}
+
 bool ShardState::was_dropped(ShardKey key) const {
   if (find(key) != nullptr) return false;
   // The tier outlasts `dropped_` in a restore, and at its limit.

@@ -221,6 +221,8 @@ class ShardState final : public StateMachine {
   // Returns null if the shard is not open. The pointer is valid until the next apply().
   [[nodiscard]] const Shard* find(ShardKey key) const;
   [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
+  // An estimate of the memory that the producers and content ids take. Visits every shard.
+  [[nodiscard]] std::uint64_t producer_memory_bytes() const;
   // True if the shard is not open, and apply() would not open it: its drop is remembered, or the
   // tier still lists its records.
   [[nodiscard]] bool was_dropped(ShardKey key) const;

@@ -22,7 +22,7 @@ find_program(PYTHON3 python3)
 if(PYTHON3 AND TARGET logd)
   foreach(test admin certificate_expiry console console_features corruption counts isolation
       logql_inputs logql_model many_streams memory metrics mixed_requests native_port outage page pipelines proxy
-      partial push quota recipes search_limits security snippets)
+      partial push quota recipes retained_memory search_limits security snippets)
     add_test(NAME http_${test}
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 300)

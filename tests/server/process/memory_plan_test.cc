@@ -148,6 +148,18 @@ TEST(MemoryPlanTest, LimitsOfReplicatedStateFollowTheSettingButNotTheMachine) {
   }
 }
 
+TEST(MemoryPlanTest, RetainedDataLeavesRoomForTheLargestMessage) {
+  constexpr std::uint64_t kAppend = 16 * kMiB * MemoryPlan::kCopies;
+  for (const std::uint64_t total : {256 * kMiB, 512 * kMiB, kMachineGiB, 16 * kMachineGiB}) {
+    const MemoryPlan plan = plan_memory(total, 0, 8);
+    EXPECT_GT(plan.retained_data_charge, 0U);
+    EXPECT_GE(plan.callers / 8 * 7, plan.retained_data_charge + kAppend);
+  }
+  const MemoryPlan small = plan_memory(192 * kMiB, 0, 8);
+  EXPECT_EQ(small.retained_data_charge, 0U);
+  EXPECT_EQ(small.retained_data, 24 * kMiB);
+}
+
 TEST(MemoryPlanTest, ArenasGrowWithTheCoresIfMemoryAllows) {
   const MemoryPlan large = plan_memory(std::nullopt, 64 * kMachineGiB, 8);
   EXPECT_EQ(malloc_arenas(large, 2), 4U);

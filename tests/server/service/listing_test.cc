@@ -1,5 +1,5 @@
 // Tests that large replies fit into one message: lists are paginated, and per-shard and per-group
-// error texts are truncated.
+// error texts are truncated. Also tests the warnings about a node that grows too large.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -230,6 +231,27 @@ TEST(FailureText, IsTruncatedAtCharacterBoundary) {
   EXPECT_EQ(cut_text("ab\xC3\xA4\xE2\x82\xAC", 7), "ab\xC3\xA4\xE2\x82\xAC");
   EXPECT_EQ(failure(Error(Errc::kInternal, std::string(300'000, 'x'))).response.failure().message(),
             std::string(kFailureTextMax, 'x') + "...");
+}
+
+TEST(Ceilings, AreReportedOnlyWhenTheNodeNearsThem) {
+  const auto problems = [](std::uint64_t producer_mib, std::uint32_t segments) {
+    wire::StatReply reply;
+    reply.mutable_retained_memory()->set_limit_bytes(std::uint64_t{100} << 20);
+    reply.mutable_retained_memory()->set_segment_bytes(std::uint64_t{40} << 20);
+    reply.mutable_retained_memory()->set_producer_bytes(producer_mib << 20);
+    for (std::uint32_t id = 0; id < 3; ++id) {
+      wire::GroupStatus& group = *reply.add_groups();
+      group.set_group(id);
+      group.set_segments(id == 1 ? segments : 90'000);
+    }
+    check_ceilings(reply);
+    std::string all;
+    for (const wire::NodeProblem& each : reply.problems()) all += each.code() + ": " + each.text();
+    return all;
+  };
+  EXPECT_EQ(problems(40, 100'000), "");
+  EXPECT_THAT(problems(41, 100'000), StartsWith("memory_low: its segments take 40 MiB"));
+  EXPECT_THAT(problems(40, 100'001), StartsWith("group_too_large: group 1 has 100001 segments"));
 }
 
 }  // namespace

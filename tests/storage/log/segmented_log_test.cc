@@ -264,6 +264,19 @@ TEST_F(Segmented, AccountsReadNoFileAndNeverOverstateLiveBytes) {
   EXPECT_EQ(disk_.faults_injected(), 0U);
 }
 
+TEST_F(Segmented, MemoryEstimateFollowsTheSealedSegments) {
+  const auto memory = [this] { return world_.log().usage().memory_bytes; };
+  EXPECT_EQ(memory(), 0U);
+  fill_segment(shard_key(0));
+  const std::uint64_t one = memory();
+  EXPECT_GT(one, 0U);
+  for (int i = 0; i < 3; ++i) fill_segment(shard_key(0));
+  EXPECT_GT(memory(), 3 * one);
+  trim(shard_key(0), kEverything);
+  ASSERT_TRUE(clean());
+  EXPECT_LT(memory(), 2 * one);
+}
+
 TEST_F(Segmented, LookupsReadNoFileAndKeepMoreFootersThanTheCache) {
   constexpr std::size_t kSealed = FooterCache::kFootersMax + 2;
   for (std::size_t i = 0; i < kSealed; ++i) fill_segment(shard_key(0));
