@@ -66,6 +66,8 @@ inline constexpr FeatureLevel kCordonsLevel{2};
 inline constexpr FeatureLevel kFiveVotersLevel{2};
 // Since version 1.1, the log of a data group has a summary file.
 inline constexpr FeatureLevel kSummaryFileLevel{2};
+// Since version 1.1, the shards of a stream are placed in distinct groups.
+inline constexpr FeatureLevel kDistinctGroupsLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};

@@ -81,6 +81,11 @@ Result<void> check_divert_level(const Router& router, const net::StreamSettings&
   return router.require_feature_level(kDivertLevel, "the stream setting divert");
 }
 
+ShardLayout shard_layout(const Router& router) {
+  return router.feature_level() >= kDistinctGroupsLevel ? ShardLayout::kConsecutive
+                                                        : ShardLayout::kHashed;
+}
+
 // Validates the settings that a request gives for a stream with `shards` shards, and returns them
 // in canonical form. Only those can differ from an existing stream.
 Result<net::StreamSettings> requested_settings(const Router& router,
@@ -533,7 +538,8 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   }
   // The origin only labels the stream, so a cluster that cannot store it yet does without.
   const bool from_kafka = request.from_kafka && router_.feature_level() >= kStreamOriginLevel;
-  propose(encode_create_stream(request.name, settings, request.creator, pick_id(), from_kafka),
+  propose(encode_create_stream(request.name, settings, request.creator, pick_id(), from_kafka,
+                               shard_layout(router_)),
           request.deadline,
           [this, request,
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
@@ -602,7 +608,7 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
   if (allowed && settings.local_retention_ms && !was_tiered) allowed = check_can_tier();
   if (!allowed) return reply(refuse(allowed.error()));
   execute(
-      encode_change_stream(name, settings), deadline,
+      encode_change_stream(name, settings, shard_layout(router_)), deadline,
       [this, deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));

@@ -30,6 +30,7 @@
 #include "server/state/meta/document_table.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
+#include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
@@ -125,21 +126,25 @@ Payload encode_init_cluster(const InitClusterCommand& command) {
 }
 
 Payload encode_create_stream(const std::string& name, const net::StreamSettings& settings,
-                             const std::string& creator, std::uint64_t pick, bool from_kafka) {
+                             const std::string& creator, std::uint64_t pick, bool from_kafka,
+                             ShardLayout layout) {
   schema::MetaCommand out;
   schema::CreateStream& body = *out.mutable_create_stream();
   body.set_name(name);
   body.set_pick(pick);
   body.set_creator(creator);
   body.set_from_kafka(from_kafka);
+  body.set_distinct_groups(layout == ShardLayout::kConsecutive);
   // In this message an absent retention would mean 0.
   net::encode_settings(with_defaults(settings, {}, false), body);
   return payload_of(out);
 }
 
-Payload encode_change_stream(const std::string& name, const net::StreamSettings& settings) {
+Payload encode_change_stream(const std::string& name, const net::StreamSettings& settings,
+                             ShardLayout layout) {
   schema::MetaCommand out;
   out.mutable_change_stream()->set_name(name);
+  out.mutable_change_stream()->set_distinct_groups(layout == ShardLayout::kConsecutive);
   net::encode_settings(settings, *out.mutable_change_stream());
   return payload_of(out);
 }

@@ -77,6 +77,10 @@ std::vector<GroupReplicas> group_nodes(
   return out;
 }
 
+ShardLayout layout_of(const auto& command) {
+  return command.distinct_groups() ? ShardLayout::kConsecutive : ShardLayout::kHashed;
+}
+
 MetaOutcome outcome_or_error(const Result<void>& applied, MetaOutcome outcome) {
   return applied ? std::move(outcome) : MetaOutcome(applied.error());
 }
@@ -295,7 +299,7 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
   next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);
   new_stream->id = id;
-  new_stream->shards = place_stream(id, command.shards(), data_groups_);
+  new_stream->shards = place_stream(id, command.shards(), data_groups_, layout_of(command));
   new_stream->created = now;
   new_stream->creator = command.creator();
   new_stream->from_kafka = command.from_kafka();
@@ -328,21 +332,22 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", command.name()));
   }
   auto updated = apply_stream_command(*found, net::settings_of(command));
-  if (updated && command.has_shards()) updated = with_shards(*updated, command.shards());
+  if (updated && command.has_shards())
+    updated = with_shards(*updated, command.shards(), layout_of(command));
   if (!updated) return updated.error();
   replace_stream(*std::move(updated));
   return StreamChanged{.id = found->id};
 }
 
-Result<net::StreamRoute> MetaState::with_shards(net::StreamRoute stream,
-                                                std::uint32_t shards) const {
+Result<net::StreamRoute> MetaState::with_shards(net::StreamRoute stream, std::uint32_t shards,
+                                                ShardLayout layout) const {
   TRY(check_growth(stream, shards));
   const auto added = static_cast<std::uint32_t>(shards - stream.target_shards());
   if (added == 0) return stream;
   TRY(check_shard_quota(stream.creator, added));
   std::uint64_t total_shards = 0;
   for (const auto& [creator, count] : shards_by_creator_) total_shards += count;
-  return plan_growth(std::move(stream), shards, data_groups_, streams_, total_shards);
+  return plan_growth(std::move(stream), shards, data_groups_, layout, streams_, total_shards);
 }
 
 Result<void> MetaState::note_growth(StreamId id, const AnnouncedShards& announced) {

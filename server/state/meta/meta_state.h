@@ -105,9 +105,11 @@ struct InitClusterCommand {
 [[nodiscard]] Payload encode_create_stream(const std::string& name,
                                            const net::StreamSettings& settings,
                                            const std::string& creator = {}, std::uint64_t pick = 0,
-                                           bool from_kafka = false);
+                                           bool from_kafka = false,
+                                           ShardLayout layout = ShardLayout::kHashed);
 [[nodiscard]] Payload encode_change_stream(const std::string& name,
-                                           const net::StreamSettings& settings);
+                                           const net::StreamSettings& settings,
+                                           ShardLayout layout = ShardLayout::kHashed);
 // Unless `id` is 0, the command deletes the stream only if it has that ID.
 [[nodiscard]] Payload encode_delete_stream(std::string_view name, StreamId id = StreamId());
 // Reserves producer ids for `count` producers; see ProducersAllocated.
@@ -228,8 +230,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,
                                                std::uint32_t shards) const;
   [[nodiscard]] MetaOutcome change_stream(const schema::ChangeStream& command);
-  [[nodiscard]] Result<net::StreamRoute> with_shards(net::StreamRoute stream,
-                                                     std::uint32_t shards) const;
+  [[nodiscard]] Result<net::StreamRoute> with_shards(net::StreamRoute stream, std::uint32_t shards,
+                                                     ShardLayout layout) const;
   void replace_stream(net::StreamRoute stream);
   [[nodiscard]] MetaOutcome delete_stream(const std::string& name, StreamId required_id);
   [[nodiscard]] Result<void> change_moves(const schema::MetaCommand& command, WallTime now);

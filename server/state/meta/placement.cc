@@ -17,13 +17,19 @@
 namespace lignum::server {
 
 std::vector<GroupId> place_stream(StreamId stream, std::uint32_t shards,
-                                  const std::vector<GroupId>& groups) {
+                                  const std::vector<GroupId>& groups, ShardLayout layout) {
   const net::HashRing ring(groups);
   const StreamId number(stream.value() / kIdsPerStream);
+  const auto hashed = [&](std::uint32_t shard) {
+    return ring.group_of({.stream = number, .shard = ShardNumber(shard)});
+  };
+  const auto first =
+      static_cast<std::size_t>(std::ranges::find(groups, hashed(0)) - groups.begin());
   std::vector<GroupId> placement;
   placement.reserve(shards);
   for (std::uint32_t shard = 0; shard < shards; ++shard) {
-    placement.push_back(ring.group_of({.stream = number, .shard = ShardNumber(shard)}));
+    placement.push_back(layout == ShardLayout::kHashed ? hashed(shard)
+                                                       : groups[(first + shard) % groups.size()]);
   }
   return placement;
 }

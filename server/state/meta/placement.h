@@ -21,10 +21,21 @@ namespace lignum::server {
 // (docs/design/0010-ids-after-a-rollback.md).
 inline constexpr std::uint64_t kIdsPerStream = std::uint64_t{1} << 20;
 
+// How the shards of a stream are assigned to groups. State machines apply these rules, so neither
+// may ever change.
+enum class ShardLayout : std::uint8_t {
+  // The hash ring places each shard on its own, so several may share a group. Feature level 1.
+  kHashed,
+  // The ring places shard 0, and the others take the following groups in turn. Consecutive groups
+  // run on different reactors, and new ones are placed on different nodes.
+  kConsecutive,
+};
+
 // Returns the group of each shard, by shard number. `groups` must not be empty. The result does not
 // depend on which of its reserved ids the stream got.
 [[nodiscard]] std::vector<GroupId> place_stream(StreamId stream, std::uint32_t shards,
-                                                const std::vector<GroupId>& groups);
+                                                const std::vector<GroupId>& groups,
+                                                ShardLayout layout);
 
 // Replica placement. The functions are deterministic: the same arguments give the same result on
 // every node and in every build.

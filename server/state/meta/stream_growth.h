@@ -17,6 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "server/state/meta/placement.h"
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::schema {
@@ -34,7 +35,8 @@ namespace lignum::server {
 // list and plan `total_shards` together.
 [[nodiscard]] Result<net::StreamRoute> plan_growth(
     net::StreamRoute stream, std::uint32_t shards, const std::vector<GroupId>& groups,
-    const std::map<StreamId, net::StreamRoute>& streams, std::uint64_t total_shards);
+    ShardLayout layout, const std::map<StreamId, net::StreamRoute>& streams,
+    std::uint64_t total_shards);
 
 // Lists the announced shards that `stream` lacks; there must be some. They need not be planned,
 // because a recovery from a lost quorum may have lost the plan. `groups` are the data groups, and

@@ -137,6 +137,25 @@ TEST_F(MetaStateTest, StreamGetsNextIdAndHashRingPlacement) {
   }
 }
 
+TEST_F(MetaStateTest, ConsecutiveLayoutUsesEveryGroupBeforeAnyTwice) {
+  init();
+  const net::HashRing ring(state.data_groups());
+  // The ring alone puts all shards of the third stream into one group.
+  for (std::uint64_t number = 1; number <= 5; ++number) {
+    const std::string name = "s" + std::to_string(number);
+    apply(encode_create_stream(name, {.shards = 2}, {}, 0, false, ShardLayout::kConsecutive));
+    apply(encode_change_stream(name, {.shards = 6}, ShardLayout::kConsecutive));
+    const net::StreamRoute stream = *state.table()->find(name);
+    std::vector<GroupId> groups = stream.shards;
+    groups.insert(groups.end(), stream.planned_shards.begin(), stream.planned_shards.end());
+    ASSERT_EQ(groups.size(), 6U);
+    EXPECT_EQ(groups[0], ring.group_of({.stream = StreamId(number), .shard = ShardNumber(0)}));
+    for (std::size_t shard = 1; shard < groups.size(); ++shard) {
+      EXPECT_EQ(groups[shard].value(), groups[shard - 1].value() % 3 + 1) << name;
+    }
+  }
+}
+
 TEST_F(MetaStateTest, DivertSurvivesOtherChangesAndARestore) {
   init();
   for (const char* name : {"app", "orders"})
