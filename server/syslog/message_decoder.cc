@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -11,6 +13,7 @@
 #include "net/client/client.h"
 #include "net/ingest/record_parser.h"
 #include "net/ingest/rule_runner.h"
+#include "net/routing/hash_ring.h"
 #include "server/syslog/framer.h"
 #include "server/syslog/message_parser.h"
 #include "storage/query/mask.h"
@@ -61,10 +64,13 @@ void MessageDecoder::decode(const Frame& frame, const ParseOptions& options, Chu
   if (!fragments_ && (frame.continues || parts.size() > 1)) {
     fragments_ = std::make_shared<ingest::FragmentState>();
   }
+  const auto sender_hash =
+      static_cast<std::uint32_t>(net::murmur2(std::as_bytes(std::span(options.sender))));
   for (Record& part : parts) {
     chunk.messages.push_back({.stream = stream,
                               .record = std::move(part),
                               .is_last_part = false,
+                              .sender_hash = sender_hash,
                               .fragments = fragments_});
     chunk.bytes += sizeof(Message) + stream.size() + record_memory(chunk.messages.back().record);
   }

@@ -31,6 +31,9 @@ struct Message {
   bool has_fallback_rules = false;
   // The writer has left the message to a later round. Its bytes have counted against the quota.
   bool is_postponed = false;
+  // A hash of the sender's address, which selects the shard. An ingest rule may change the field
+  // `sender`, so the writer cannot use that.
+  std::uint32_t sender_hash = 0;
   // The time that the rules have taken for its sender in the writer's current round.
   std::chrono::nanoseconds* rule_time = nullptr;
   // Shared by the parts of a long message, and null otherwise. Only the writer accesses the state.

@@ -26,11 +26,13 @@
 #include "net/ingest/record_builder.h"
 #include "net/ingest/rule_runner.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
@@ -207,8 +209,12 @@ Result<void> MessageWriter::append(Messages& messages) {
   for (std::uint64_t tag = 0; tag < ready; ++tag) {
     const Record& record = messages[tag]->record;
     const std::vector<FieldView> fields = net::fields_of(record);
-    const Result<void> queued = client->append_view(destinations.at(messages[tag]->stream),
-                                                    net::borrow(record, fields), listener, tag);
+    const Destination& destination = destinations.at(messages[tag]->stream);
+    BorrowedRecord borrowed = net::borrow(record, fields);
+    // Behind a proxy, all senders have one address. The node's ID keeps the nodes apart even then.
+    borrowed.shard = ShardNumber(static_cast<std::uint32_t>(
+        (messages[tag]->sender_hash + deps_.node.info.node_id) % destination.shards));
+    const Result<void> queued = client->append_view(destination.stream, borrowed, listener, tag);
     if (queued) continue;
     listener.on_appended(std::span(&tag, 1), std::unexpected(queued.error()));
     if (!is_rejection(queued.error())) break;
@@ -270,7 +276,7 @@ Result<std::size_t> MessageWriter::apply_rules(Messages& messages,
     const Clock::time_point began = Clock::now();
     // A redirection must not bypass the masks of either stream. It may happen only in a later
     // attempt, in which no rule may run a second time.
-    const std::string& destination = destinations.at(message.stream);
+    const std::string& destination = destinations.at(message.stream).stream;
     runner.select(message.stream, [&](const ingest::IngestRule& rule) {
       if (rule.applies_to(message.stream)) return !message.has_own_rules;
       return rule.applies_to(destination) && !message.has_fallback_rules;
@@ -377,29 +383,34 @@ Result<MessageWriter::Destinations> MessageWriter::destinations_of(const Message
   return destinations;
 }
 
-Result<std::string> MessageWriter::destination_of(const Message& message, net::AsioClient& client) {
+Result<MessageWriter::Destination> MessageWriter::destination_of(const Message& message,
+                                                                 net::AsioClient& client) {
   const std::string& name = message.stream;
   if (name != deps_.fallback_stream) {
     Result<void> usable = check_writable(name);
     if (usable && deps_.node.router.table()->find(name) == nullptr) {
       usable = check_creatable(sender_address(message));
-      if (usable) usable = create(name, message, client);
     }
-    if (usable) return name;
-    const Error& error = usable.error();
+    Result<Destination> own =
+        usable ? create(name, message, client) : std::unexpected(usable.error());
+    if (own) return own;
+    const Error& error = own.error();
     if (!is_rejection(error) && error.code() != Errc::kPermissionDenied) {
       return std::unexpected(error);
     }
     warn(redirect_warning_, fmt::format("the messages for {} go to {}: {}", name,
                                         deps_.fallback_stream, error.message()));
   }
-  TRY(create(deps_.fallback_stream, message, client));
-  return deps_.fallback_stream;
+  return create(deps_.fallback_stream, message, client);
 }
 
-Result<void> MessageWriter::create(const std::string& name, const Message& cause,
-                                   net::AsioClient& client) {
-  if (deps_.node.router.table()->find(name) != nullptr) return {};
+Result<MessageWriter::Destination> MessageWriter::create(const std::string& name,
+                                                         const Message& cause,
+                                                         net::AsioClient& client) {
+  const auto table = deps_.node.router.table();
+  if (const net::StreamRoute* const stream = table->find(name)) {
+    return Destination{.stream = name, .shards = stream->shards.size()};
+  }
   wire::Request request;
   request.set_acts_for(caller_.acts_for);
   request.mutable_origin()->set_protocol(std::string(kSyslogProtocol));
@@ -411,9 +422,13 @@ Result<void> MessageWriter::create(const std::string& name, const Message& cause
     ++created_streams_;
     ++created_by_sender_[sender_address(cause)];
     deps_.access_log.note(caller_, {.action = "create stream", .name = name});
-    return {};
+    const int shards = reply->create_stream().stream().shards_size();
+    if (shards > 0) return Destination{.stream = name, .shards = static_cast<std::size_t>(shards)};
   }
-  if (reply.error().code() == Errc::kAlreadyExists) return {};
+  // The next attempt finds the stream in this node's metadata.
+  if (reply || reply.error().code() == Errc::kAlreadyExists) {
+    return fail(Errc::kUnavailable, fmt::format("the shards of '{}' are not known yet", name));
+  }
   if (is_rejection(reply.error())) creates_from_ = Clock::now() + std::chrono::seconds(10);
   return std::unexpected(reply.error());
 }

@@ -69,8 +69,12 @@ class MessageWriter {
  private:
   enum class State : std::uint8_t { kRunning, kStopping, kCancelled, kDone };
   using Messages = std::vector<Message*>;
+  struct Destination {
+    std::string stream;
+    std::size_t shards = 0;
+  };
   // Maps each stream that the messages name to its destination. The keys point into the messages.
-  using Destinations = std::map<std::string_view, std::string>;
+  using Destinations = std::map<std::string_view, Destination>;
 
   void run() EXCLUDES(mutex_);
   // Returns when no message is left, or the writer is cancelled.
@@ -88,14 +92,14 @@ class MessageWriter {
   [[nodiscard]] Result<Destinations> destinations_of(const Messages& messages,
                                                      net::AsioClient& client);
   // Returns the stream that receives the message, which exists afterwards.
-  [[nodiscard]] Result<std::string> destination_of(const Message& message, net::AsioClient& client);
+  [[nodiscard]] Result<Destination> destination_of(const Message& message, net::AsioClient& client);
   // Checks that the user may write to the stream.
   [[nodiscard]] Result<void> check_writable(const std::string& name) const;
   // Checks that a message from this address may create another stream now.
   [[nodiscard]] Result<void> check_creatable(const std::string& sender) const;
   // Creates the stream unless it exists. The audit log names the sender of `cause`.
-  [[nodiscard]] Result<void> create(const std::string& name, const Message& cause,
-                                    net::AsioClient& client);
+  [[nodiscard]] Result<Destination> create(const std::string& name, const Message& cause,
+                                           net::AsioClient& client);
   // Waits for `duration`, or until the writer has reached the state `until`. Returns the state.
   State pause(Clock::duration duration, State until) EXCLUDES(mutex_);
   // Logs a warning, unless `last` says that one of its kind was logged within a minute.

@@ -226,6 +226,18 @@ class Senders(SyslogCase):
         self.assertEqual([connection.recv(1) for connection in idle[:2]], [b"", b""])
         wait_until(lambda: "make room for another syslog sender" in self.log(), "the warning")
 
+    def test_many_senders_use_all_shards_and_each_stays_in_one(self):
+        senders = [f"127.0.1.{number}" for number in range(1, 33)]
+        for start in 0, 2:
+            for sender in senders:
+                self.send_datagrams([messages("fleet", [start]), messages("fleet", [start + 1])], source=sender)
+            records = self.wait_for_records("syslog-fleet", len(senders) * (start + 2))
+        self.assertEqual({record["shard"] for record in records}, {0, 1, 2, 3})
+        for sender in senders:
+            own = [record for record in records if record["fields"]["sender"] == sender]
+            self.assertEqual([record["msg"] for record in own], [line(number) for number in range(4)])
+            self.assertEqual(len({record["shard"] for record in own}), 1)
+
     def test_one_sender_creates_at_most_half_of_the_streams(self):
         self.connect(source="127.0.0.4").sendall(b"".join(messages(f"made-up{number}", [0]) for number in range(505)))
         self.wait_for_records("syslog-unknown", 5)
