@@ -164,6 +164,7 @@ lignum_library(lignum_service
     service/document_requests.cc
     service/documents.cc
     service/forward.cc
+    service/group_growth.cc
     service/load_measurement.cc
     service/node_handlers.cc
     service/node_ingest_rules.cc
@@ -230,7 +231,7 @@ lignum_library(lignum_syslog_formats
     syslog/message_parser.cc
     syslog/message_queue.cc
   PUBLIC lignum_client lignum_formats lignum_ingest lignum_wire
-  PRIVATE lignum_parse lignum_text fmt::fmt)
+  PRIVATE lignum_parse lignum_routing lignum_text fmt::fmt)
 
 # Receives syslog over UDP, TCP and TLS.
 lignum_library(lignum_syslog FRONT_END

@@ -45,8 +45,8 @@ Examples:
   logctl nodes rm 2                     # node 2 is stopped, or permanently lost)";
 
 constexpr const char* kGroupsHelp = R"(
-A group is replicated on three nodes. In a larger cluster, more groups spread the load better;
-two or three per node are enough. Busy shards move automatically: see 'logctl balance'.
+A group is replicated on three nodes, and cannot be removed. The cluster adds groups by itself
+unless a node has the setting 'groups'. Shards move to them automatically: see 'logctl balance'.
 
 Examples:
   logctl groups add 8)";

@@ -724,7 +724,7 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	Set a node's log level until it restarts: trace, debug, info, warn or error.
 *groups add* _COUNT_
 	Add data groups, and wait until they are ready. New streams use them, and busy shards move to them.
-	With more than three nodes, this improves load distribution.
+	The cluster does this by itself, unless a node has the setting _groups_.
 *shards ls* [_STREAM_|_STREAM/SHARD_]
 	List the shards with appends in the last ten seconds, busiest first, or all shards of a stream.
 *shards move* _STREAM/SHARD_ *--to* _GROUP_

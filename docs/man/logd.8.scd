@@ -90,7 +90,8 @@ rejected.
 	while adding users to an existing cluster.
 
 *--groups* _N_ (*LOGD_GROUPS*, _groups_)
-	Number of data groups in a new data directory. Ignored for an existing one. Default: 8.
+	Number of data groups in a new data directory. Default: 8.
+	If any node has this setting, the cluster does not add groups as it gains nodes or cores.
 
 *--search-index*=_BOOL_ (*LOGD_SEARCH_INDEX*, _search_index_)
 	Build search indexes in the background, to speed up searches and counts. Default: true.

@@ -428,6 +428,14 @@ void draw_kafka(std::uint64_t seed, RunPlan& plan) {
       plan.faults.quorum > Duration::zero();
 }
 
+void draw_group_growth(std::uint64_t seed, RunPlan& plan) {
+  // Only runs with moves have a balancer. The bounds of the space checker assume the first groups.
+  const bool can_grow = plan.faults.placement > Duration::zero() && plan.moves > Duration::zero() &&
+                        plan.node.disk_limit == 0;
+  if (can_grow && Random(seed, "grows groups").chance(1, 2))
+    plan.node.replicas_wanted = plan.node.data_groups + 1;
+}
+
 void draw_feature_level(std::uint64_t seed, RunPlan& plan) {
   plan.upgrades =
       plan.faults.placement > Duration::zero() && Random(seed, "makes upgrades").chance(2, 3);
@@ -546,6 +554,7 @@ RunPlan draw_plan(std::uint64_t seed, bool tier) {
   draw_feature_level(seed, plan);
   draw_tier(seed, tier, plan);
   draw_fitness(seed, plan);
+  draw_group_growth(seed, plan);
   return plan;
 }
 

@@ -73,6 +73,7 @@
 #include "server/service/authorization.h"
 #include "server/service/catch_up_monitor.h"
 #include "server/service/dispatch.h"
+#include "server/service/group_growth.h"
 #include "server/service/node_handlers.h"
 #include "server/service/node_ingest_rules.h"
 #include "server/service/removal_monitor.h"
@@ -174,6 +175,8 @@ class App::Impl {
   [[nodiscard]] NodeInfo node_info();
   // Charges the last measurement of the groups to the memory pool, and begins the next one.
   void charge_retained_data();
+  // Thread-safe.
+  [[nodiscard]] GrowthPolicy growth_policy() const;
 
   Settings settings_;
   Logging logging_;
@@ -703,6 +706,17 @@ AuditLog::Options App::Impl::audit_options() {
           .warn = [this](const std::string& text) { logging_.write(Severity::kWarn, text); }};
 }
 
+GrowthPolicy App::Impl::growth_policy() const {
+  const Options& options = settings_.options;
+  const auto [used, capacity] = disk_use(options.data);
+  const std::uint64_t limit =
+      options.disk_max ? disk_limit_size(*options.disk_max, capacity).limit : capacity;
+  const std::uint64_t replicas = std::min<std::uint64_t>(
+      replicas_for(resources_->cores(), resources_->memory().total),
+      replicas_within(limit, capacity - used, host_->router().hosted_groups()->size()));
+  return {.replicas = static_cast<std::uint32_t>(replicas), .fixed = options.groups_fixed};
+}
+
 NodeInfo App::Impl::node_info() {
   const storage::NodeIdentity& identity = host_->identity();
   std::string cluster(identity.cluster.bytes.size(), '\0');
@@ -746,6 +760,7 @@ NodeInfo App::Impl::node_info() {
       .certificate = [this] { return certificate_->status(); },
       .certificate_expiration = [this] { return certificate_->expiration(); },
       .disk_limit = &host_->disk_limit(),
+      .growth_policy = [this] { return growth_policy(); },
       .problems =
           [this] {
             auto problems = alerts_->problems();
@@ -812,8 +827,7 @@ Result<void> App::Impl::announce() {
                   .files_max = resources_->files()}));
   // Any other node learns the users from the metadata group first.
   if (report_.made && options.join.empty() && options.peers.empty()) warn_if_no_users();
-  if (!report_.made && report_.groups != options.groups + 1 &&
-      settings_.sources.contains("groups")) {
+  if (!report_.made && report_.groups != options.groups + 1 && options.groups_fixed) {
     logging_.write(Severity::kWarn,
                    fmt::format("groups = {} applies only to a new data directory; this one has {}",
                                options.groups, report_.groups - 1));

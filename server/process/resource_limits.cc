@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <limits>
 #include <map>
 #include <optional>
@@ -31,6 +32,7 @@
 #include "server/process/logging.h"
 #include "server/settings/options.h"
 #include "server/state/shard/consumer_table.h"
+#include "storage/io/data_layout.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -266,6 +268,36 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t lim
   return plan;
 }
 
+std::uint32_t replicas_for(std::size_t cores, std::uint64_t memory_bytes) {
+  // What each of eight groups has with the default of a small machine.
+  constexpr std::uint64_t kBytesPerReplica = std::uint64_t{64} << 20;
+  const auto replicas = std::min<std::uint64_t>(cores, memory_bytes / kBytesPerReplica);
+  return static_cast<std::uint32_t>(std::clamp<std::uint64_t>(replicas, 8, 64));
+}
+
+std::uint64_t replicas_within(std::uint64_t limit_bytes, std::uint64_t free_bytes,
+                              std::size_t hosted) {
+  // A busy group needs about this much besides its records, which may be a quarter of the limit.
+  // That is 64 times DiskLimit::kBytesPerGroupMin, so the nodes still start if the cluster shrinks.
+  constexpr std::uint64_t kOverheadBytes = std::uint64_t{256} << 20;
+  return std::min(limit_bytes / (4 * kOverheadBytes), hosted + free_bytes / kOverheadBytes);
+}
+
+namespace {
+
+// The caches cannot be resized, so the plan covers the groups that the node may get while it runs.
+std::uint32_t groups_to_plan_for(const Options& options, std::size_t cores) {
+  const std::uint64_t total = plan_memory(options.memory_max, memory_limit(), options.groups).total;
+  std::error_code missing;
+  const auto directories = std::distance(
+      fs::directory_iterator(fs::path(options.data) / storage::kGroupsDirectoryName, missing), {});
+  // One of the directories belongs to the metadata group.
+  const auto hosted = static_cast<std::uint32_t>(std::max<std::ptrdiff_t>(directories - 1, 0));
+  return std::max(hosted, options.groups_fixed ? options.groups : replicas_for(cores, total));
+}
+
+}  // namespace
+
 std::size_t compression_threads(std::optional<std::uint32_t> requested, std::size_t cores,
                                 const MemoryPlan& plan) {
   // With less, a job writes smaller blocks and dictionaries.
@@ -313,7 +345,7 @@ Resources::Resources(const Options& options, Logging& logging)
     : files_(raise_file_limit().now),
       connections_(connections_within(files_, options.connections_max)),
       cores_(usable_cores(std::thread::hardware_concurrency())),
-      memory_(plan_memory(options.memory_max, memory_limit(), options.groups)),
+      memory_(plan_memory(options.memory_max, memory_limit(), groups_to_plan_for(options, cores_))),
       budgets_(make_budgets(memory_, files_, options.connections_max, cores_)),
       // No user has such a name.
       retained_data_(*budgets_.memory.try_acquire(

@@ -119,6 +119,15 @@ struct MemoryPlan {
 
 // Returns the number of malloc arenas for a process that may use `cores` cores.
 [[nodiscard]] std::size_t malloc_arenas(const MemoryPlan& plan, std::size_t cores);
+
+// Returns the number of data replicas that suits a node: one for each core if `memory_bytes`, the
+// total of its plan, allows that, but at least eight.
+[[nodiscard]] std::uint32_t replicas_for(std::size_t cores, std::uint64_t memory_bytes);
+// Returns the number of data replicas for which a node has disk space. It hosts `hosted` now.
+// `limit_bytes` is limits.disk, or the size of the disk.
+[[nodiscard]] std::uint64_t replicas_within(std::uint64_t limit_bytes, std::uint64_t free_bytes,
+                                            std::size_t hosted);
+
 // Configures malloc to keep no more than the plan allows. Called before any thread starts.
 void tune_malloc(const MemoryPlan& plan, std::size_t cores);
 // Returns freed memory to the OS if malloc retains a lot. Allocations on other threads may block

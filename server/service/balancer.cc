@@ -9,15 +9,18 @@
 #include <cstdint>
 #include <expected>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/admin_types.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -108,16 +111,23 @@ void Balancer::on_tick(const ServiceContext& context) {
 void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
   meta.allocator().expect_disks();
   const Term term = meta.replica().admitting() ? meta.replica().core().term() : Term();
-  if (term != state_.term) state_ = {.term = term};
-  if (term == Term()) return;
+  if (term != state_.term) {
+    state_ = {.term = term};
+    const MutexLock lock(mutex_);
+    advice_.reset();
+  }
   const Now now = context.router.now();
   const auto table = context.router.table();
+  const std::size_t before = std::exchange(groups_, table->groups().size());
+  if (before != 0 && before < groups_) spread_until_ = now.monotonic + kSpreadPeriod;
+  load_min_ = now.monotonic < spread_until_ ? 0 : kLoadMin;
+  if (term == Term()) return;
   if (now.monotonic >= state_.next_measure) {
     // Ticks may come a little early.
     state_.next_measure = now.monotonic + kMeasureInterval - kMeasureInterval / 20;
     measure_cluster(context, {}, {}, [this, &context, term](ClusterLoad load) {
       context.router.on_meta([this, &context, term, load = std::move(load)](MetaGroup& leader) {
-        if (term == state_.term) note(load, context.router.fitness(), leader);
+        if (term == state_.term) note(load, context, leader);
       });
     });
   }
@@ -152,12 +162,12 @@ bool Balancer::expire_plans(const net::RoutingTable& table, const Now& now, Meta
   return planned;
 }
 
-void Balancer::note(ClusterLoad load, const NodeFitness& fitness, MetaGroup& meta) {
+void Balancer::note(ClusterLoad load, const ServiceContext& context, MetaGroup& meta) {
   meta.allocator().set_disks(disks_of(load, meta.moves().balance_on() && load.missing.empty()));
   // An unfit leader throttles its groups, which would then look idle and receive more shards. This
   // comes after the disks are reported, because replicas must still leave a full one.
   for (const auto& [group, leader] : load.leaders()) {
-    if (fitness.rank_of(leader) == kRankFit) continue;
+    if (context.router.fitness().rank_of(leader) == kRankFit) continue;
     load.missing.push_back(fmt::format("node {} is unhealthy or cordoned, but still leads group {}",
                                        leader.value(), group.value()));
     break;
@@ -165,6 +175,17 @@ void Balancer::note(ClusterLoad load, const NodeFitness& fitness, MetaGroup& met
   if (load.missing.empty()) average(load);
   state_.last = std::move(load);
   state_.next_move = {};
+  const bool busy =
+      std::ranges::any_of(group_weights(*context.router.table()),
+                          [](const GroupWeight& group) { return group.load >= kLoadMin; });
+  auto advice = state_.growth.on_load(context, state_.last, busy, meta);
+  const MutexLock lock(mutex_);
+  advice_ = std::move(advice);
+}
+
+std::optional<NodeProblem> Balancer::advice() const {
+  const MutexLock lock(mutex_);
+  return advice_;
 }
 
 void Balancer::average(const ClusterLoad& load) {
@@ -225,7 +246,7 @@ std::vector<BalanceStep> Balancer::plan(const net::RoutingTable& table, WallTime
     if (!group || !may_move(table, shard, now)) continue;
     movable.push_back({.shard = shard, .group = *group, .load = sum / state_.weight});
   }
-  return plan_balance(group_weights(table), movable, state_.in_progress, steps_max);
+  return plan_balance(group_weights(table), movable, state_.in_progress, steps_max, load_min_);
 }
 
 std::string Balancer::why_no_move(const net::RoutingTable& table) const {
@@ -234,7 +255,7 @@ std::string Balancer::why_no_move(const net::RoutingTable& table) const {
   double sum = 0;
   for (const GroupWeight& group : groups) sum += group.load;
   const auto [idlest, busiest] = std::ranges::minmax(groups, {}, &GroupWeight::load);
-  if (busiest.load < kLoadMin) {
+  if (busiest.load < load_min_ || sum == 0) {
     return fmt::format(
         "nothing needs to move: the busiest group takes {}, and rebalancing starts at {}",
         rate_text(busiest.load), rate_text(kLoadMin));

@@ -9,26 +9,29 @@
 #include <string>
 #include <vector>
 
+#include "net/client/admin/admin_types.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/service/group_growth.h"
 #include "server/service/load_measurement.h"
 #include "server/state/meta/shard_balance.h"
 
 namespace lignum::server {
 
 class MetaGroup;
-class NodeFitness;
 struct ServiceContext;
 
 // Balances the cluster's load while this node is the metadata leader.
 //
 // It measures all nodes every kMeasureInterval and keeps a moving average per shard. It plans one
 // move at a time, using shard_balance.h, and reports disk usage to the ReplicaAllocator, which
-// assigns the replicas of groups to nodes. A new leader starts with no measurements. Part of the
-// ServiceContext; its state is confined to the metadata group's reactor.
+// assigns the replicas of groups to nodes. GroupGrowth gets the same measurements. A new leader
+// starts with none. Part of the ServiceContext; its state is confined to the metadata group's
+// reactor.
 class Balancer {
  public:
   // The interval between two measurements.
@@ -46,6 +49,9 @@ class Balancer {
   static constexpr Duration kCooldown = kHour;
   // A group receives no shards while any of its disks is fuller than this fraction.
   static constexpr double kDiskFillMax = 0.8;
+  // For this long after groups were added, shards move however low the load is. Otherwise the
+  // streams of a quiet cluster would never reach its new groups.
+  static constexpr Duration kSpreadPeriod = kHour;
 
   // Call this once a second, from any thread. `context` owns this object.
   void on_tick(const ServiceContext& context);
@@ -53,10 +59,12 @@ class Balancer {
   // moves. Must be called on the reactor of `meta`, which must be the leader.
   [[nodiscard]] wire::BalanceState describe(const ServiceContext& context,
                                             const MetaGroup& meta) const;
+  // Returns the warning about too few groups, if this node is the leader. Thread-safe.
+  [[nodiscard]] std::optional<NodeProblem> advice() const EXCLUDES(mutex_);
 
  private:
   void tick(const ServiceContext& context, MetaGroup& meta);
-  void note(ClusterLoad load, const NodeFitness& fitness, MetaGroup& meta);
+  void note(ClusterLoad load, const ServiceContext& context, MetaGroup& meta) EXCLUDES(mutex_);
   void average(const ClusterLoad& load);
   // Withdraws plans that are too old. Returns true if a move is planned.
   static bool expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta);
@@ -80,8 +88,15 @@ class Balancer {
     double weight = 0;
     ClusterLoad last{};
     bool in_progress = false;
+    GroupGrowth growth{};
   };
   LeaderState state_;
+  // Every node watches the number of groups, so that a new leader continues to spread the shards.
+  std::size_t groups_ = 0;
+  MonotonicTime spread_until_;
+  double load_min_ = kLoadMin;
+  mutable Mutex mutex_;
+  std::optional<NodeProblem> advice_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

@@ -25,6 +25,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
+#include "server/service/group_growth.h"
 #include "server/state/meta/shard_balance.h"
 
 namespace lignum::server {
@@ -132,6 +133,9 @@ void measure_node(const ServiceContext& context, const net::Account& account,
   const auto [used, all] = context.info.disk_use();
   load.set_disk_used_bytes(used);
   load.set_disk_bytes(all);
+  const GrowthPolicy policy = context.info.growth_policy();
+  load.set_replicas_wanted(policy.replicas);
+  load.set_groups_fixed(policy.fixed);
   const auto hosted_groups = context.router.hosted_groups();
   const auto groups = std::make_shared<Deps<GroupPart>>(
       hosted_groups->size(),

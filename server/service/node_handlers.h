@@ -21,6 +21,7 @@
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
+#include "server/service/group_growth.h"
 
 namespace lignum::server {
 
@@ -89,6 +90,7 @@ struct NodeInfo {
   std::function<std::optional<WallTime>()> certificate_expiration = [] { return std::nullopt; };
   // Outlives the handlers. May be null.
   const DiskLimit* disk_limit = nullptr;
+  std::function<GrowthPolicy()> growth_policy = [] { return GrowthPolicy(); };
   // The problems of alerting, and the refused clients, with all details. At most one for each code.
   std::function<std::vector<NodeProblem>()> problems = [] { return std::vector<NodeProblem>(); };
 };

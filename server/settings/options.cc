@@ -377,7 +377,8 @@ std::vector<Setting> top_level_settings() {
       {"insecure", yes_or_no(&Options::insecure),
        "allow access without encryption or authentication; for trusted networks only"},
       {"groups", count(&Options::groups, 1, 1024),
-       "number of data groups in a new data directory (1-1024)"},
+       "number of data groups in a new data directory (1-1024); if set, no groups are added "
+       "automatically"},
       {"reactor_threads", value_or("auto", &Options::reactors, parse_thread_count, print_count),
        "threads that run connections and groups (1-256, or auto: number of cores minus one)"},
       {"flush_threads", count(&Options::flush_threads, 1, 256),
@@ -590,6 +591,7 @@ Result<void> apply_setting(Settings& settings, std::string_view name, std::strin
                 fmt::format("{}: {}: {}", source, name, parsed.error().message()));
   }
   settings.sources.insert_or_assign(std::string(name), source);
+  settings.options.groups_fixed = settings.sources.contains("groups");
   return {};
 }
 

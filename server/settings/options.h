@@ -90,6 +90,8 @@ struct Options {
   std::optional<std::chrono::milliseconds> tls_hsts = std::chrono::days(365);
   // Number of data groups in a new data directory; an existing one keeps its number.
   std::uint32_t groups = 8;
+  // True if the operator has set `groups`, which keeps the cluster from adding any by itself.
+  bool groups_fixed = false;
   // Number of reactors, which run connections and groups. If unset, one fewer than there are CPU
   // cores, but at least one.
   std::optional<std::uint32_t> reactors;

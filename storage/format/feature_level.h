@@ -68,6 +68,8 @@ inline constexpr FeatureLevel kFiveVotersLevel{2};
 inline constexpr FeatureLevel kSummaryFileLevel{2};
 // Since version 1.1, the shards of a stream are placed in distinct groups.
 inline constexpr FeatureLevel kDistinctGroupsLevel{2};
+// Since version 1.1, the cluster adds data groups by itself, which a rollback could not undo.
+inline constexpr FeatureLevel kGroupGrowthLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};

@@ -34,6 +34,7 @@
 #include "server/replica/snapshot/snapshot_sender.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/service/group_growth.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
@@ -211,6 +212,7 @@ class SimNode {
   bool has_token = false;
   // See NodeInfo.
   std::pair<std::uint64_t, std::uint64_t> disk_use{};
+  GrowthPolicy growth_policy{};
 
  private:
   [[nodiscard]] NodeInfo info() const {
@@ -228,7 +230,8 @@ class SimNode {
             .make_user_key = [number = 0]() mutable { return fmt::format("lgn_{}", ++number); },
             .cluster_key = [] { return keys_of_sim_cluster().public_key(); },
             .sign_backup =
-                [](std::string_view digest) { return keys_of_sim_cluster().sign_backup(digest); }};
+                [](std::string_view digest) { return keys_of_sim_cluster().sign_backup(digest); },
+            .growth_policy = [this] { return growth_policy; }};
   }
 
   std::unique_ptr<storage::Directory> root_;

@@ -51,6 +51,7 @@
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/service/dispatch.h"
+#include "server/service/group_growth.h"
 #include "server/service/node_handlers.h"
 #include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
@@ -316,6 +317,11 @@ void SimNode::boot() {
                                         .insecure = !plan_.max_staleness,
                                         .staleness_max = plan_.max_staleness},
                              .budgets = budgets});
+  life.services->info.growth_policy = [this] {
+    // A run is too short to wait for confirmations.
+    return server::GrowthPolicy{
+        .replicas = grows_ ? plan_.replicas_wanted : 0, .step = 1, .confirmations = 0};
+  };
   // A node whose cluster metadata needs repair talks to its peers before it serves clients.
   if (opened->repairing > 0) network_.join(number_, *this);
   life.host->start([this] { serve(); });

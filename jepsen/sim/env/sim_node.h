@@ -63,6 +63,8 @@ inline constexpr const char* kSimulatedUser = "client";
 struct NodePlan {
   // The number of Raft groups that store records, in addition to the metadata group.
   std::uint32_t data_groups = 2;
+  // If not 0, the cluster adds groups by itself until each node has about this many replicas.
+  std::uint32_t replicas_wanted = 0;
   // The default number of shards of a new stream.
   std::uint32_t shards = 2;
   server::SegmentStoreOptions segments;
@@ -196,6 +198,9 @@ class SimNode final : public StreamHandler {
   // The number of times that the node has been started.
   [[nodiscard]] std::uint64_t lives() const { return boot_count_; }
 
+  // From now on, the node keeps the cluster from adding groups by itself.
+  void stop_growth() { grows_ = false; }
+
   // Records that snapshot files on the disk were corrupted.
   void note_snapshot_files_corrupted() { snapshot_files_corrupted_ = true; }
   [[nodiscard]] bool snapshot_files_corrupted() const { return snapshot_files_corrupted_; }
@@ -326,6 +331,7 @@ class SimNode final : public StreamHandler {
   net::MessageReader reader_{net::kPeerLimits};
   State state_ = State::kDown;
   bool paused_ = false;
+  bool grows_ = true;
   std::deque<EventQueue::Action> deferred_;
   std::uint64_t boot_count_ = 0;
   server::Router::InternalClient internal_client_;

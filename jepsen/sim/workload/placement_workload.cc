@@ -121,6 +121,11 @@ void PlacementWorkload::greet() {
   }
   check_voters();
   check_deleted();
+  const NodePlan& plan = nodes_.front()->plan();
+  const Table newest = plan.replicas_wanted > 0 ? table() : nullptr;
+  if (newest && newest->groups().size() > plan.data_groups) {
+    world_.faults["group added automatically"] = newest->groups().size() - plan.data_groups;
+  }
   world_.queue.after(kGreetEvery, [this] { greet(); });
 }
 
@@ -218,6 +223,7 @@ void PlacementWorkload::join(SimNode& node) {
 }
 
 void PlacementWorkload::add_group(SimNode& leader) const {
+  if (leader.plan().replicas_wanted > 0) return;
   if (leader.host()->router().table()->groups().size() >= kGroupsMax) return;
   server::Call call{
       .request = {}, .payload = {}, .deadline = leader.clocks().monotonic + kPlacementTimeout};
@@ -256,7 +262,7 @@ void PlacementWorkload::change(SimNode& node, Random& random) {
   if (!is_responsive(node)) return;
   // A new group needs two of its three initial voters to start. A run therefore has either new
   // groups or lost disks, because the group could not survive two simultaneous disk losses.
-  const bool loses_disks = world_.seed() % 4 < 2;
+  const bool loses_disks = world_.seed() % 4 < 2 && node.plan().replicas_wanted == 0;
   if (way == 0 && loses_disks) return wipe(node, wait);
   if (way == 1) {
     ++world_.faults["long node outage"];

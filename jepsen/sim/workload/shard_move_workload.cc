@@ -173,6 +173,8 @@ void ShardMoveWorkload::balance() {
 void ShardMoveWorkload::end() {
   running_ = false;
   internal_client_.stop_duplicating();
+  // The final checks need a fixed set of groups.
+  for (SimNode* const node : nodes_) node->stop_growth();
 }
 
 SimNode* ShardMoveWorkload::leader() const {

@@ -124,6 +124,8 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "No action is needed. If this keeps coming back, the node's log names the fault."},
     {"replica_moving", "warning", "",
      "Keep all nodes running. If no node can take over, add one with 'logd --join HOST:PORT'."},
+    {"too_few_groups", "warning", "",
+     "Remove that setting from all nodes, or run 'logctl groups add COUNT'."},
     {"upgrade_pending", "warning", "",
      "Upgrade the nodes one at a time. Finalize only when you no longer need to roll back."},
     {"insecure_node", "warning", "", "Give every client a login, then restart without --insecure."},
@@ -311,8 +313,9 @@ class ProblemList {
       const bool is_symptom =
           code == "metadata_stale" || code == "node_slow" || code == "node_recovering";
       if (has(code, node) || (is_symptom && has_network_fault(node))) continue;
-      // The node that evaluates the rules is not at fault for them.
-      const bool of_cluster = code == "alerts_stopped" || code == "rule_failing";
+      // The node that evaluates the rules or measures the load is not at fault for them.
+      const bool of_cluster =
+          code == "alerts_stopped" || code == "rule_failing" || code == "too_few_groups";
       add(code, of_cluster ? std::vector<ClusterMember>() : std::vector{node.member},
           reported.text + (reported.detail.empty() ? "" : ": ") + reported.detail)
           .duration = reported.duration;

@@ -34,6 +34,21 @@ std::vector<GroupId> place_stream(StreamId stream, std::uint32_t shards,
   return placement;
 }
 
+std::size_t groups_that_fit(std::span<const PlacementNode> nodes, std::size_t replicas) {
+  if (nodes.empty()) return 0;
+  std::map<std::pair<std::string, NodeId>, std::size_t> room;
+  for (const PlacementNode& node : nodes)
+    room[{node.zone, node.zone.empty() ? node.node : NodeId()}] += replicas;
+  const std::size_t copies = std::min(nodes.size(), kReplicasPerGroup);
+  // A zone holds only this many replicas of a group, so a large one cannot relieve a small one.
+  const std::size_t per_zone = (copies + room.size() - 1) / room.size();
+  for (std::size_t groups = nodes.size() * replicas / copies;; --groups) {
+    std::size_t usable = 0;
+    for (const auto& [zone, slots] : room) usable += std::min(slots, per_zone * groups);
+    if (usable >= copies * groups) return groups;
+  }
+}
+
 namespace {
 
 struct Group;

@@ -76,6 +76,11 @@ struct GroupReplicas {
   std::size_t nodes_max = kReplicasPerGroup;
 };
 
+// Returns the highest number of data groups that `nodes` can hold with about `replicas` replicas
+// each, given that the replicas of a group are spread over the zones. Uses only their zones.
+[[nodiscard]] std::size_t groups_that_fit(std::span<const PlacementNode> nodes,
+                                          std::size_t replicas);
+
 // Disk usage watermarks. A node above kDiskHigh moves replicas to nodes that stay below kDiskLow.
 inline constexpr double kDiskHigh = 0.85;
 inline constexpr double kDiskLow = 0.75;

@@ -17,15 +17,15 @@ namespace lignum::server {
 
 namespace {
 
-// Multiples of the average load, except for `least`.
+// Multiples of the average load, except for `least`, which is one of the minimum load.
 struct Limits {
   double high;
   double low;
   double least;
 };
-constexpr Limits kToBegin{.high = 1.5, .low = 0.5, .least = kLoadMin};
+constexpr Limits kToBegin{.high = 1.5, .low = 0.5, .least = 1};
 // Loads fall while they are spread.
-constexpr Limits kToGoOn{.high = 1.2, .low = 0.8, .least = kLoadMin / 4};
+constexpr Limits kToGoOn{.high = 1.2, .low = 0.8, .least = 0.25};
 // Fractions of the source group's load. A smaller shard is not worth moving. The target group must
 // stay below that load by the margin, or measurement noise would move the shard back.
 constexpr double kShardLoadMin = 0.001;
@@ -53,7 +53,8 @@ std::string reason_for(const GroupWeight& group, double average, bool beside_oth
 
 // Updates the arguments to reflect the move.
 std::optional<BalanceStep> next_step(std::vector<GroupWeight>& groups,
-                                     std::map<GroupId, Shards>& shards, const Limits& limits) {
+                                     std::map<GroupId, Shards>& shards, const Limits& limits,
+                                     double load_min) {
   std::ranges::sort(groups, {}, [](const GroupWeight& each) {
     return std::pair(-each.load, each.group.value());
   });
@@ -67,7 +68,8 @@ std::optional<BalanceStep> next_step(std::vector<GroupWeight>& groups,
     GroupWeight& busiest = groups[i];
     const double average = sum / static_cast<double>(groups.size() - i);
     const bool high = busiest.load >= limits.high * average;
-    if (busiest.load < limits.least || (!high && idlest->load >= limits.low * average)) break;
+    if (busiest.load < limits.least * load_min || (!high && idlest->load >= limits.low * average))
+      break;
     Shards& own = shards[busiest.group];
     const auto best = busiest.may_give ? best_of(own, busiest, *idlest) : own.end();
     if (best == own.end()) continue;
@@ -96,12 +98,13 @@ bool is_even(const std::vector<GroupWeight>& groups) {
 
 std::vector<BalanceStep> plan_balance(std::vector<GroupWeight> groups,
                                       const std::vector<ShardWeight>& movable, bool in_progress,
-                                      std::size_t steps_max) {
+                                      std::size_t steps_max, double load_min) {
   std::map<GroupId, Shards> shards;
   for (const ShardWeight& shard : movable) shards[shard.group].push_back(shard);
   std::vector<BalanceStep> steps;
   while (steps.size() < steps_max) {
-    auto step = next_step(groups, shards, in_progress || !steps.empty() ? kToGoOn : kToBegin);
+    auto step =
+        next_step(groups, shards, in_progress || !steps.empty() ? kToGoOn : kToBegin, load_min);
     if (!step) break;
     steps.push_back(*std::move(step));
   }

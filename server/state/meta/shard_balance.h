@@ -52,9 +52,10 @@ struct BalanceStep {
 // than half of it. Once `in_progress`, it continues until all groups are between 0.8 and 1.2 times
 // the average. Each move goes from the busiest group to the idlest one, and leaves both less busy
 // than the source was. A group without a useful move is excluded, and the thresholds apply to the
-// others.
+// others. Nothing starts to move while every group has less than `load_min`.
 [[nodiscard]] std::vector<BalanceStep> plan_balance(std::vector<GroupWeight> groups,
                                                     const std::vector<ShardWeight>& movable,
-                                                    bool in_progress, std::size_t steps_max);
+                                                    bool in_progress, std::size_t steps_max,
+                                                    double load_min = kLoadMin);
 
 }  // namespace lignum::server

@@ -26,6 +26,7 @@ RunPlan quiet_plan(std::uint64_t seed, std::uint32_t nodes) {
   RunPlan plan = draw_plan(seed);
   plan.nodes = nodes;
   plan.node.members = nodes;
+  plan.node.replicas_wanted = 0;
   plan.node.pace = {};
   plan.faults = {};
   plan.link_conditions = {};
@@ -163,6 +164,26 @@ TEST(Simulator, GrowingClusterReachesTargetPlacement) {
     EXPECT_TRUE(report.faults.contains(change)) << change;
   }
   EXPECT_GT(report.faults.at("node joined"), 3U);
+}
+
+TEST(Simulator, ClusterAddsGroupsForItsNodesUnderLoad) {
+  RunPlan plan = quiet_plan(7, 5);
+  plan.node.members = 1;
+  plan.node.data_groups = 2;
+  plan.node.replicas_wanted = 3;
+  plan.node.feature_level = kMaxFeatureLevel;
+  plan.node.raft.pre_vote = true;
+  plan.node.raft.check_quorum = true;
+  plan.upgrades = false;
+  plan.held_down = 0;
+  plan.fault_duration = 60 * kSecond;
+  plan.moves = 500 * kMillisecond;
+  // The nodes join, but nothing else happens to them.
+  plan.faults.placement = 1000 * kHour;
+  const RunReport report = run_plan(plan, nullptr);
+  EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
+  ASSERT_TRUE(report.faults.contains("group added automatically"));
+  EXPECT_EQ(report.faults.at("group added automatically"), 3U);
 }
 
 TEST(Simulator, PermanentLossOfHalfTheVotersLosesNoData) {

@@ -108,6 +108,20 @@ TEST_F(CpuLimitTest, CgroupV1UsesCpuController) {
   EXPECT_EQ(usable_cores(64, root_), 1U);
 }
 
+TEST(ReplicasTest, FollowTheCoresAsFarAsMemoryAllows) {
+  EXPECT_EQ(replicas_for(2, 8192 * kMiB), 8U);
+  EXPECT_EQ(replicas_for(16, 8192 * kMiB), 16U);
+  EXPECT_EQ(replicas_for(64, 1024 * kMiB), 16U);
+  EXPECT_EQ(replicas_for(64, 128 * kMiB), 8U);
+  EXPECT_EQ(replicas_for(256, 65536 * kMiB), 64U);
+}
+
+TEST(ReplicasTest, NeedRoomWithinTheDiskLimitAndOnTheDisk) {
+  EXPECT_EQ(replicas_within(200 * kMiB, 65536 * kMiB, 8), 0U);
+  EXPECT_EQ(replicas_within(10240 * kMiB, 65536 * kMiB, 8), 10U);
+  EXPECT_EQ(replicas_within(65536 * kMiB, 600 * kMiB, 8), 10U);
+}
+
 TEST(MemoryPlanTest, FitsIntoTheContainerAndTakesTheLargestMessage) {
   constexpr std::uint64_t kMessage = 16 * kMiB;
   for (const std::uint64_t container : {128 * kMiB, 256 * kMiB, 1024 * kMiB, std::uint64_t{0}}) {

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <memory>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "net/peer/fitness_report.h"
@@ -20,6 +21,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/router.h"
 #include "server/replica/node_fitness.h"
+#include "storage/format/feature_level.h"
 #include "tests/server/batches.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
@@ -30,6 +32,7 @@ namespace {
 
 using ::testing::Contains;
 using ::testing::HasSubstr;
+using ::testing::Not;
 
 constexpr std::size_t kNodes = 4;
 // Enough for one measurement.
@@ -59,7 +62,7 @@ class BalancerClusterTest : public ::testing::Test {
       }
       for (const ShardKey shard : busy) {
         const std::size_t to = cluster.leader(table()->group_of(shard).value_or(kOne)).value_or(0);
-        for (int i = 0; i < 160; ++i) {
+        for (int i = 0; i < batches_per_second; ++i) {
           cluster.node(to).send(testing::append_request(shard.stream.value(), shard.shard.value()),
                                 batch);
         }
@@ -122,6 +125,21 @@ class BalancerClusterTest : public ::testing::Test {
     run(5 * kMeasureSeconds);
   }
 
+  void want_replicas(std::uint32_t replicas) {
+    for (std::size_t i = 0; i < kNodes; ++i) cluster.node(i).growth_policy.replicas = replicas;
+  }
+  // The problems that the metadata leader reports, as "code: text: detail".
+  std::vector<std::string> problems() {
+    wire::Request request;
+    request.mutable_stat();
+    const wire::Response response = ask(request);
+    std::vector<std::string> found;
+    for (const wire::NodeProblem& each : response.stat().problems()) {
+      found.push_back(each.code() + ": " + each.text() + ": " + each.detail());
+    }
+    return found;
+  }
+
   static constexpr GroupId kOne{1};
   static constexpr GroupId kTwo{2};
   testing::SimCluster cluster{kNodes};
@@ -130,6 +148,8 @@ class BalancerClusterTest : public ::testing::Test {
   std::uint64_t percent = 0;
   std::array<std::uint64_t, kNodes> other{};
   std::vector<ShardKey> busy;
+  // For each of those shards.
+  int batches_per_second = 160;
 };
 
 TEST_F(BalancerClusterTest, GroupWithNearlyFullDiskReceivesNoShard) {
@@ -238,6 +258,88 @@ TEST_F(BalancerClusterTest, UnreportedFullDiskDoesNotRegainReplicas) {
   clients->advance(10 * kSecond);
   run(3 * kMeasureSeconds);
   EXPECT_EQ(groups_on(full), relieved);
+}
+
+// Six confirmations take a minute, and the first measurement up to 11 s more.
+constexpr int kGrowSeconds = 80;
+
+TEST_F(BalancerClusterTest, GroupsGrowOnceAsFarAsTheSmallestNodeAllows) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  want_replicas(64);
+  const std::size_t small = (meta_leader() + 1) % kNodes;
+  // Four nodes with seven replicas can hold nine groups, which is rounded down.
+  cluster.node(small).growth_policy.replicas = 7;
+  run(50);
+  EXPECT_EQ(table()->groups().size(), 2U);
+  run(kGrowSeconds - 50);
+  EXPECT_EQ(table()->groups().size(), 8U);
+  run(kGrowSeconds);
+  EXPECT_EQ(table()->groups().size(), 8U);
+  for (const GroupId group : table()->groups()) EXPECT_TRUE(cluster.leader(group).has_value());
+  EXPECT_LE(groups_on(small).size(), 7U);
+}
+
+TEST_F(BalancerClusterTest, GroupsDoNotGrowWhileANodeIsUnknown) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  want_replicas(6);
+  const std::size_t follower = (meta_leader() + 1) % kNodes;
+  cluster.node(follower).growth_policy = {};
+  run(kGrowSeconds);
+  EXPECT_EQ(table()->groups().size(), 2U) << "it reports nothing, like version 1.0";
+  want_replicas(6);
+  run(40);
+  clients->loses = [](const wire::Request& request) { return request.section().has_load(); };
+  run(kMeasureSeconds);
+  clients->loses = [](const wire::Request& /*request*/) { return false; };
+  run(40);
+  EXPECT_EQ(table()->groups().size(), 2U) << "a missing reply restarts the wait";
+  run(40);
+  EXPECT_EQ(table()->groups().size(), 8U);
+}
+
+TEST_F(BalancerClusterTest, GroupsDoNotGrowBeforeTheUpgradeIsFinal) {
+  for (std::size_t i = 0; i < kNodes; ++i) cluster.cell(i).feature_level = kFirstFeatureLevel;
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  want_replicas(6);
+  run(kGrowSeconds);
+  EXPECT_EQ(table()->groups().size(), 2U);
+}
+
+TEST_F(BalancerClusterTest, DrainedNodeDoesNotCountTowardGrowth) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  wire::Request drain;
+  drain.mutable_drain_node()->set_node(4);
+  drain.mutable_drain_node()->set_draining(true);
+  ask(drain);
+  run(30);
+  want_replicas(12);
+  run(kGrowSeconds);
+  EXPECT_EQ(table()->groups().size(), 8U);
+}
+
+TEST_F(BalancerClusterTest, FixedGroupsOnOneNodeTurnGrowthIntoAdvice) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  cluster.node((meta_leader() + 1) % kNodes).growth_policy.fixed = true;
+  want_replicas(8);
+  run(kGrowSeconds);
+  EXPECT_THAT(problems(), Not(Contains(HasSubstr("too_few_groups"))));
+  want_replicas(12);
+  run(kGrowSeconds);
+  EXPECT_THAT(problems(), Contains(HasSubstr("too_few_groups: 16 groups suit")));
+  EXPECT_EQ(table()->groups().size(), 2U);
+}
+
+TEST_F(BalancerClusterTest, QuietShardsMoveOnlyAfterGroupsWereAdded) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  batches_per_second = 1;
+  load_group_one();
+  run(80);
+  EXPECT_TRUE(state().done().empty());
+  want_replicas(6);
+  run(kGrowSeconds + 60);
+  std::set<GroupId> groups;
+  for (const ShardKey shard : busy) groups.insert(table()->group_of(shard).value_or(kOne));
+  EXPECT_EQ(groups.size(), 4U);
 }
 
 }  // namespace

@@ -370,5 +370,31 @@ TEST(ReplicaPlacement, NodesOfDifferentZonesHaveAboutAsManyReplicas) {
   }
 }
 
+TEST(GroupsThatFit, FollowNodesAndReplicas) {
+  Nodes nodes;
+  std::vector<std::size_t> groups;
+  for (std::uint32_t number = 1; number <= 12; ++number) {
+    nodes.push_back(node(number));
+    groups.push_back(groups_that_fit(nodes, 8));
+  }
+  EXPECT_EQ(groups, (std::vector<std::size_t>{8, 8, 8, 10, 13, 16, 18, 21, 24, 26, 29, 32}));
+  EXPECT_EQ(groups_that_fit(nodes, 0), 0U);
+  EXPECT_EQ(groups_that_fit({}, 8), 0U);
+}
+
+TEST(GroupsThatFit, AreLimitedByTheSmallZones) {
+  Nodes nodes;
+  for (std::uint32_t number = 1; number <= 10; ++number) nodes.push_back(node(number, "a"));
+  EXPECT_EQ(groups_that_fit(nodes, 9), 30U);
+  // This node gets a replica of every group.
+  nodes.push_back(node(11, "b"));
+  EXPECT_EQ(groups_that_fit(nodes, 9), 9U);
+  nodes.push_back(node(12, "c"));
+  EXPECT_EQ(groups_that_fit(nodes, 9), 9U);
+  // Three nodes now share two replicas of every group.
+  nodes.push_back(node(13, "d"));
+  EXPECT_EQ(groups_that_fit(nodes, 9), 13U);
+}
+
 }  // namespace
 }  // namespace lignum::server
