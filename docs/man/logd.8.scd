@@ -111,7 +111,7 @@ rejected.
 
 *--reactor-threads* _N_ (*LOGD_REACTOR_THREADS*, _reactor_threads_)
 	Number of threads that run connections and groups. Default: auto, which is the number of cores
-	minus one.
+	minus one. Each stage of the HTTP and syslog inputs gets half as many, rounded up, but at most 16.
 
 *--flush-threads* _N_ (*LOGD_FLUSH_THREADS*, _flush_threads_)
 	Number of threads that write and sync logs. Default: 8.

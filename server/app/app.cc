@@ -170,6 +170,12 @@ class App::Impl {
   void start_idle_pool();
   // Returns the pools for an Env of `group`. May be called from any thread.
   [[nodiscard]] Pools pools_for(GroupId group) EXCLUDES(idle_mutex_);
+  // The number of threads in each stage of the HTTP and syslog inputs. With small requests, such a
+  // stage costs less than the reactors do for the same records, so half as many threads keep up.
+  // The upper limit exists because each internal client connects to every node.
+  [[nodiscard]] std::size_t front_end_threads() const {
+    return std::min<std::size_t>((reactors_->count() + 1) / 2, 16);
+  }
   // Gives the HTTP requests and syslog messages in progress two seconds, and cancels the rest.
   void stop_inputs();
   [[nodiscard]] NodeInfo node_info();
@@ -607,7 +613,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   server_ =
       std::make_unique<net::RpcServer>(options, reactors_->contexts(), front_ends_->handler());
   TRY(server_->bind());
-  front_ends_->set_endpoint(bound_address());
+  front_ends_->set_endpoint(bound_address(), front_end_threads());
   create_alert_service();
   host_->router().set_internal_client(std::bind_front(&FrontEnds::call_cluster, front_ends_.get()));
   const std::vector<boost::asio::io_context*> reactors = reactors_->contexts();
@@ -778,7 +784,8 @@ Result<void> App::Impl::open_syslog() {
                                   .clients = front_ends_->clients(),
                                   .tls = *keys_.server(),
                                   .access_log = front_ends_->access_log(),
-                                  .logging = logging_});
+                                  .logging = logging_,
+                                  .threads = front_end_threads()});
   return syslog_->start();
 }
 
@@ -787,8 +794,10 @@ Result<void> App::Impl::open_http() {
   const auto address = http_address(settings_.options);
   if (!address) return {};
   CHECK(services_ != nullptr);
+  http::HttpServerOptions server = http_options(*address);
+  server.threads = front_end_threads();
   http_ = std::make_unique<http::HttpService>(
-      http::HttpService::Deps{.server = http_options(*address),
+      http::HttpService::Deps{.server = std::move(server),
                               .clients = front_ends_->clients(),
                               .node = *services_,
                               .latencies = latencies_,

@@ -1,5 +1,6 @@
 #include "server/app/front_ends.h"
 
+#include <cstddef>
 #include <functional>
 #include <memory>
 #include <string>
@@ -74,8 +75,8 @@ void FrontEnds::serve_kafka(net::RpcServerOptions& options) {
   };
 }
 
-void FrontEnds::set_endpoint(std::string endpoint) {
-  clients_ = std::make_unique<InternalClients>(broker_.node, std::move(endpoint));
+void FrontEnds::set_endpoint(std::string endpoint, std::size_t clients) {
+  clients_ = std::make_unique<InternalClients>(broker_.node, std::move(endpoint), clients);
 }
 
 void FrontEnds::call_cluster(net::Call call, Duration time_limit) {

@@ -4,6 +4,7 @@
 // requests to the services. The internal client is a cluster client inside the node, through which
 // the node itself sends requests to any node.
 
+#include <cstddef>
 #include <memory>
 #include <string>
 
@@ -47,7 +48,8 @@ class FrontEnds {
   // Makes a server with these options accept Kafka clients.
   void serve_kafka(net::RpcServerOptions& options);
   // `endpoint` is the host:port of that server. Called once, before it accepts connections.
-  void set_endpoint(std::string endpoint);
+  // `clients` is the number of internal clients.
+  void set_endpoint(std::string endpoint, std::size_t clients);
 
   [[nodiscard]] ServiceHandler& handler() { return handler_; }
   [[nodiscard]] AccessLog& access_log() { return access_log_; }

@@ -31,7 +31,7 @@
 
 namespace lignum::server::http {
 
-// Posts tasks to the I/O thread. The resource pools outlive the server, and may call back after it
+// Posts tasks to one I/O thread. The resource pools outlive the server, and may call back after it
 // has stopped; such tasks are dropped. Thread-safe.
 class TaskQueue {
  public:
@@ -47,7 +47,7 @@ class TaskQueue {
 };
 
 // A client's socket with its TLS state and input buffer. Owned through a shared_ptr by the
-// coroutine that serves it. Used on the I/O thread only.
+// coroutine that serves it. Used on its I/O thread only.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   using Clock = std::chrono::steady_clock;

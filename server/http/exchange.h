@@ -61,6 +61,8 @@ class Exchange {
     std::optional<std::chrono::milliseconds> hsts = std::nullopt;
     // Who sent the request.
     Caller caller = {};
+    // The number of the connection's I/O thread, below HttpServerOptions::threads.
+    std::size_t io_thread = 0;
   };
   // `socket` must be connected and non-blocking. `stopping` must outlive the exchange.
   Exchange(int socket, Request request, const Options& options, const std::atomic<bool>& stopping)

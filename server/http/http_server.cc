@@ -9,7 +9,7 @@
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
-#include <boost/asio/io_context.hpp>
+#include <boost/asio/dispatch.hpp>
 #include <boost/asio/ip/address.hpp>
 #include <boost/asio/ip/address_v4.hpp>
 #include <boost/asio/ip/address_v6.hpp>
@@ -35,15 +35,16 @@
 #include <set>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 
+#include "net/rpc/event_loop_pool.h"
 #include "net/rpc/fair_cpu_scheduler.h"
 #include "net/tls/tls_server.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "server/access/caller.h"
 #include "server/http/connection.h"
 #include "server/http/exchange.h"
@@ -51,7 +52,6 @@
 #include "server/http/transport.h"
 #include "server/http/worker_pool.h"
 #include "server/settings/options.h"
-#include "storage/io/thread_name.h"
 #include "storage/text/encoding.h"
 
 namespace lignum::server::http {
@@ -223,35 +223,41 @@ std::string http2_refusal() {
 
 class HttpSession;
 
-// What the connections of a server share.
+// What the connections of one I/O thread share.
+struct LoopState {
+  std::size_t number = 0;
+  std::shared_ptr<TaskQueue> tasks;
+  // Used on that thread.
+  std::set<HttpSession*> sessions{};
+};
+
+// What all connections of a server share. Thread-safe.
 struct ServerState {
   const HttpServerOptions options;
   const net::Budgets budgets;
   Application& application;
   const bool loopback = is_loopback(options.host);
-  std::shared_ptr<TaskQueue> tasks{};
-  // Used on the I/O thread.
-  std::set<HttpSession*> sessions{};
   std::atomic<bool> draining = false;
   std::atomic<bool> stopping = false;
   std::atomic<std::size_t> connections = 0;
   WorkerPool workers{budgets.http_workers.options().units + budgets.live_tails.options().units};
 };
 
-// Serves the requests of one connection, one after the other, on the I/O thread.
+// Serves the requests of one connection, one after the other, on its I/O thread.
 class HttpSession {
  public:
-  HttpSession(ServerState& server, std::shared_ptr<Connection> connection, Caller caller,
-              std::string reached_at)
+  HttpSession(ServerState& server, LoopState& loop, std::shared_ptr<Connection> connection,
+              Caller caller, std::string reached_at)
       : server_(server),
+        loop_(loop),
         connection_(std::move(connection)),
         caller_(std::move(caller)),
         reached_at_(std::move(reached_at)) {
-    server_.sessions.insert(this);
+    loop_.sessions.insert(this);
     ++server_.connections;
   }
   ~HttpSession() {
-    server_.sessions.erase(this);
+    loop_.sessions.erase(this);
     --server_.connections;
   }
   HttpSession(const HttpSession&) = delete;
@@ -388,6 +394,7 @@ class HttpSession {
     options.tls = connection_->tls();
     options.hsts = server_.options.hsts;
     options.caller = caller_;
+    options.io_thread = loop_.number;
     if (parser_) {
       options.caller.name = view_of(parser_->get()["User-Agent"]).substr(0, kCallerNameMax);
     }
@@ -424,7 +431,7 @@ class HttpSession {
     const auto result = std::make_shared<std::optional<Result<void>>>();
     application.confirm(
         *exchange_, admitted.error(),
-        [result, tasks = server_.tasks, wake = connection_->waker()](Result<void> current) {
+        [result, tasks = loop_.tasks, wake = connection_->waker()](Result<void> current) {
           tasks->post([result, current = std::move(current)] { *result = current; });
           wake();
         });
@@ -448,7 +455,7 @@ class HttpSession {
     exchange_->request().body = std::move(parser_->get().body());
     const auto reply = std::make_shared<std::optional<Reply>>();
     server_.application.start_login(
-        *exchange_, [reply, tasks = server_.tasks, wake = connection_->waker()](Reply made) {
+        *exchange_, [reply, tasks = loop_.tasks, wake = connection_->waker()](Reply made) {
           tasks->post([reply, made = std::move(made)] { *reply = made; });
           wake();
         });
@@ -593,6 +600,7 @@ class HttpSession {
   }
 
   ServerState& server_;
+  LoopState& loop_;
   const std::shared_ptr<Connection> connection_;
   Caller caller_;
   const std::string reached_at_;
@@ -614,15 +622,20 @@ class HttpServer::Impl {
       : server_{.options = std::move(options),
                 .budgets = std::move(budgets),
                 .application = application} {
-    server_.tasks = std::make_shared<TaskQueue>(io_);
+    for (std::size_t i = 0; i < threads_.count(); ++i) {
+      const auto tasks = std::make_shared<TaskQueue>(threads_.context(i));
+      loops_.push_back({.number = i, .tasks = tasks});
+      schedulers_.emplace_back(
+          [tasks](net::FairCpuScheduler::Task round) { tasks->post(std::move(round)); });
+    }
   }
 
   Result<void> start() {
     const HttpServerOptions& options = server_.options;
     boost::system::error_code error;
-    const auto found =
-        tcp::resolver(io_).resolve(options.host == "localhost" ? "127.0.0.1" : options.host,
-                                   std::to_string(options.port), tcp::resolver::passive, error);
+    const auto found = tcp::resolver(acceptor_.get_executor())
+                           .resolve(options.host == "localhost" ? "127.0.0.1" : options.host,
+                                    std::to_string(options.port), tcp::resolver::passive, error);
     const tcp::endpoint endpoint = error ? tcp::endpoint() : found.begin()->endpoint();
     if (!error) acceptor_.open(endpoint.protocol(), error);
     if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
@@ -635,15 +648,11 @@ class HttpServer::Impl {
                                                   options.port, error.message()));
     }
     port_ = acceptor_.local_endpoint().port();
-    asio::co_spawn(io_, accept(), asio::detached);
-    thread_ = std::thread([this] {
-      set_thread_name("http");
-      io_.run();
-    });
+    asio::co_spawn(acceptor_.get_executor(), accept(), asio::detached);
     return {};
   }
 
-  void drain() { asio::co_spawn(io_, run_drain(), asio::detached); }
+  void drain() { asio::co_spawn(acceptor_.get_executor(), run_drain(), asio::detached); }
   void wait_drained(Clock::time_point deadline) { drained_.get_future().wait_until(deadline); }
 
   void begin_stop() { server_.stopping = server_.draining = true; }
@@ -651,15 +660,18 @@ class HttpServer::Impl {
   void stop() {
     begin_stop();
     server_.workers.stop();
-    server_.tasks->close();
-    io_.stop();
-    if (thread_.joinable()) thread_.join();
+    for (const LoopState& loop : loops_) loop.tasks->close();
+    threads_.stop();
   }
 
   [[nodiscard]] std::uint16_t port() const { return port_; }
   [[nodiscard]] std::size_t connections() const { return server_.connections; }
 
  private:
+  // The number of a loop, and an origin.
+  using BacklogKey = std::pair<std::size_t, std::string>;
+
+  // The connections that an origin may start in one turn on each loop, summed over the loops.
   static constexpr std::size_t kServedAtOnceMax = 16;
 
   // A burst of all the connections that one user may have should fit into the backlogs. Resources
@@ -673,12 +685,18 @@ class HttpServer::Impl {
     server_.draining = true;
     // Closing the port resets the connections in the kernel's backlog, whose requests were sent.
     boost::system::error_code error;
-    while (!error && waiting_ < waiting_max()) enqueue(acceptor_.accept(error));
+    while (!error && waiting_ < waiting_max())
+      enqueue(next_loop_, acceptor_.accept(threads_.context(next_loop_), error));
     acceptor_.close(error);
     // The pause comes first, because accept() may have yet to receive its last connection.
-    for (bool open = true; open; open = waiting_ + server_.connections > 0) {
-      for (HttpSession* const session : server_.sessions) session->end_if_idle();
-      asio::steady_timer pause(io_, std::chrono::milliseconds(10));
+    // A connection gets its session before it leaves waiting_, so this order of reads misses none.
+    for (bool open = true; open; open = waiting_ > 0 || server_.connections > 0) {
+      for (LoopState& loop : loops_) {
+        loop.tasks->post([&loop] {
+          for (HttpSession* const session : loop.sessions) session->end_if_idle();
+        });
+      }
+      asio::steady_timer pause(acceptor_.get_executor(), std::chrono::milliseconds(10));
       co_await pause.async_wait(kAwait);
     }
     drained_.set_value();
@@ -687,16 +705,17 @@ class HttpServer::Impl {
   // Every connection is accepted, because the kernel's backlog is one queue for all clients.
   asio::awaitable<void> accept() {
     if (server_.options.listen_delay.count() > 0) {
-      asio::steady_timer delay(io_, server_.options.listen_delay);
+      asio::steady_timer delay(acceptor_.get_executor(), server_.options.listen_delay);
       co_await delay.async_wait(kAwait);
       boost::system::error_code ignored;
       acceptor_.listen(asio::socket_base::max_listen_connections, ignored);
     }
     while (acceptor_.is_open()) {
-      auto [error, socket] = co_await acceptor_.async_accept(kAwait);
+      std::size_t loop = next_loop_;
+      auto [error, socket] = co_await acceptor_.async_accept(threads_.context(loop), kAwait);
       if (error) {
         // Out of descriptors. Clients wait in the backlog until others have left.
-        asio::steady_timer pause(io_, std::chrono::milliseconds(100));
+        asio::steady_timer pause(acceptor_.get_executor(), std::chrono::milliseconds(100));
         co_await pause.async_wait(kAwait);
         continue;
       }
@@ -704,66 +723,91 @@ class HttpServer::Impl {
       // rounds to get through the kernel's backlog.
       const std::size_t accepted_max = std::max(kServedAtOnceMax, waiting_max() / 32);
       for (std::size_t accepted = 1; !error; ++accepted) {
-        enqueue(std::move(socket));
+        enqueue(loop, std::move(socket));
         if (accepted == accepted_max) break;
-        socket = acceptor_.accept(error);
+        loop = next_loop_;
+        socket = acceptor_.accept(threads_.context(loop), error);
       }
     }
   }
 
-  // Adds a connection to the backlog of its origin. If too many wait, the longest loses its newest.
-  void enqueue(tcp::socket socket) {
-    const std::string origin = origin_of(socket);
-    if (origin.empty()) return;
-    const auto [backlog, is_new] = backlogs_.try_emplace(origin);
-    backlog->second.push_back(std::move(socket));
-    if (is_new) serve_backlog(origin);
-    if (++waiting_ <= waiting_max()) return;
-    const auto length = [](const auto& each) { return each.second.size(); };
-    std::ranges::max_element(backlogs_, {}, length)->second.pop_back();
-    --waiting_;
+  // Adds a connection to its origin's backlog on `loop`, to whose context the socket belongs. If
+  // too many wait, the longest backlog loses its newest.
+  void enqueue(std::size_t loop, tcp::socket socket) EXCLUDES(mutex_) {
+    const BacklogKey key(loop, origin_of(socket));
+    if (key.second.empty()) return;
+    next_loop_ = (loop + 1) % loops_.size();
+    {
+      const MutexLock lock(mutex_);
+      const auto [backlog, is_new] = backlogs_.try_emplace(key);
+      backlog->second.push_back(std::move(socket));
+      if (++waiting_ > waiting_max()) {
+        const auto length = [](const auto& each) { return each.second.size(); };
+        std::ranges::max_element(backlogs_, {}, length)->second.pop_back();
+        --waiting_;
+      }
+      if (!is_new) return;
+    }
+    asio::dispatch(threads_.context(loop), [this, key] { serve_backlog(key); });
+  }
+
+  // Removes the oldest connection of a backlog, or the backlog itself if it is empty.
+  std::optional<tcp::socket> dequeue(const BacklogKey& key) EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    std::deque<tcp::socket>& backlog = backlogs_.at(key);
+    if (backlog.empty()) {
+      backlogs_.erase(key);
+      return std::nullopt;
+    }
+    tcp::socket socket = std::move(backlog.front());
+    backlog.pop_front();
+    return socket;
   }
 
   // Waits behind the origin's new connections. If they started faster than their time slice lets
   // them finish, they would evict each other from the login slots, and those of other origins too.
-  void serve_backlog(const std::string& origin) {
-    scheduler_.wait(origin, [this, origin] {
-      std::deque<tcp::socket>& backlog = backlogs_.at(origin);
-      for (std::size_t served = 0; served < kServedAtOnceMax && !backlog.empty(); ++served) {
-        serve(std::move(backlog.front()), origin);
-        backlog.pop_front();
+  // Runs on the backlog's loop.
+  void serve_backlog(const BacklogKey& key) {
+    schedulers_[key.first].wait(key.second, [this, key] {
+      for (std::size_t served = 0; served < kServedAtOnceMax; served += loops_.size()) {
+        std::optional<tcp::socket> socket = dequeue(key);
+        if (!socket) return;
+        serve(loops_[key.first], *std::move(socket), key.second);
         --waiting_;
       }
-      if (!backlog.empty()) return serve_backlog(origin);
-      backlogs_.erase(origin);
+      serve_backlog(key);
     });
   }
 
-  void serve(tcp::socket socket, const std::string& origin) {
+  void serve(LoopState& loop, tcp::socket socket, const std::string& origin) {
     Caller caller = caller_of(socket);
     std::string reached_at = reached_address(socket);
     if (caller.address.empty()) return;
     auto connection = std::make_shared<Connection>(std::move(socket), origin, server_.budgets,
-                                                   scheduler_, server_.tasks);
-    auto session = std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller),
-                                                 std::move(reached_at));
-    asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
+                                                   schedulers_[loop.number], loop.tasks);
+    auto session = std::make_unique<HttpSession>(server_, loop, std::move(connection),
+                                                 std::move(caller), std::move(reached_at));
+    asio::co_spawn(threads_.context(loop.number), HttpSession::run(std::move(session)),
+                   asio::detached);
   }
 
-  // Outlives io_, whose destructor destroys the sessions.
+  // These two outlive threads_, whose destructor destroys the sessions.
   ServerState server_;
+  std::deque<LoopState> loops_;
   std::uint16_t port_ = 0;
-  asio::io_context io_{1};
-  // Destroyed before io_, to which it then hands the sessions that wait for a turn.
-  net::FairCpuScheduler scheduler_{
-      [this](net::FairCpuScheduler::Task round) { server_.tasks->post(std::move(round)); }};
-  // Accepted connections that have no session yet, by origin, and their number. Each entry has one
-  // turn of serve_backlog() waiting.
-  std::map<std::string, std::deque<tcp::socket>> backlogs_;
-  std::size_t waiting_ = 0;
-  tcp::acceptor acceptor_{io_};
+  net::EventLoopPool threads_{{.count = server_.options.threads, .name = "http"}};
+  // One for each loop. Destroyed before threads_, to which they then hand the sessions that wait
+  // for a turn.
+  std::deque<net::FairCpuScheduler> schedulers_;
+  // Accepted connections that have no session yet, and their number. Each entry has one turn of
+  // serve_backlog() waiting. The loops share them, so that one limit covers all their descriptors.
+  Mutex mutex_;
+  std::map<BacklogKey, std::deque<tcp::socket>> backlogs_ GUARDED_BY(mutex_);
+  std::atomic<std::size_t> waiting_ = 0;
+  // These two are used on the first loop.
+  tcp::acceptor acceptor_{threads_.context(0)};
+  std::size_t next_loop_ = 0;
   std::promise<void> drained_;
-  std::thread thread_;
 };
 
 HttpServer::HttpServer(HttpServerOptions options, net::Budgets budgets, Application& application)

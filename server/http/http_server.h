@@ -35,6 +35,8 @@ struct HttpServerOptions {
   std::string public_url{};
   // Connections are refused for this long after start().
   std::chrono::milliseconds listen_delay{0};
+  // The number of I/O threads; at least 1.
+  std::size_t threads = 1;
 };
 
 // Most clients that begin with HTTP/2 are OpenTelemetry exporters, whose default may be gRPC.
@@ -42,8 +44,8 @@ inline constexpr std::string_view kHttp2Advice =
     "HTTP/2 and gRPC are not supported; for OpenTelemetry, set "
     "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf";
 
-// The server's interface to the application. All functions except serve() run on the I/O thread and
-// must not block.
+// The server's interface to the application. All functions except serve() run on the I/O threads,
+// concurrently for different connections, and must not block.
 class Application {
  public:
   using Confirmed = std::move_only_function<void(Result<void>)>;
@@ -77,7 +79,8 @@ class Application {
 
 // Listens for HTTP/1.1, encrypted or not. Owned by HttpService.
 //
-// One I/O thread takes each request through these steps, and blocks for no client and no pool:
+// New connections go to the I/O threads in turn, and stay there. That thread takes each request
+// through these steps, and blocks for no client and no pool:
 //
 //     read the head -> admit -> acquire memory -> read the body -> acquire a worker -> serve
 //

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <expected>
 #include <functional>
 #include <future>
@@ -114,7 +115,9 @@ Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::M
 class HttpService::Impl final : public Application {
  public:
   explicit Impl(Deps deps)
-      : deps_(std::move(deps)), server_(deps_.server, deps_.node.budgets, *this) {}
+      : deps_(std::move(deps)), server_(deps_.server, deps_.node.budgets, *this) {
+    while (streams_.size() < clients_.count()) streams_.emplace_back(deps_.log);
+  }
 
   Result<void> start() {
     // Connects, and learns the node's state, before the first request comes.
@@ -132,7 +135,7 @@ class HttpService::Impl final : public Application {
   }
   [[nodiscard]] HttpServer& server() { return server_; }
   void on_tick() {
-    static_cast<void>(clients_.now());
+    for (std::size_t i = 0; i < clients_.count(); ++i) static_cast<void>(clients_.now(i));
     refresh_readiness();
   }
 
@@ -238,6 +241,18 @@ class HttpService::Impl final : public Application {
     return std::nullopt;
   }
 
+  // Returns the number of the internal client that serves a request. Only appends to a stream in
+  // the URL can have keys. They share one producer, so that the records of a key stay in order even
+  // if they arrive on different connections, or while the stream grows (invariants A5 and F6).
+  [[nodiscard]] std::size_t client_number(const Exchange& exchange) const {
+    const Request& request = exchange.request();
+    const bool may_have_keys = exchange.account().direction == net::Account::Direction::kWrite &&
+                               request.path.size() > 2 && request.path[1] == "streams";
+    return (may_have_keys ? std::hash<std::string>()(request.path[2])
+                          : exchange.options().io_thread) %
+           clients_.count();
+  }
+
   void serve_caller(Exchange& exchange) {
     const Router& router = deps_.node.router;
     const auto& login = exchange.caller().login;
@@ -245,7 +260,8 @@ class HttpService::Impl final : public Application {
     const UnauthenticatedClients::ActiveRequest visit(deps_.unauthenticated,
                                                       login ? "" : exchange.caller().address);
     if (!retries_only_items(exchange.request()) && !is_within_rate(exchange)) return;
-    const auto internal = clients_.now();
+    const std::size_t number = client_number(exchange);
+    const auto internal = clients_.now(number);
     if (!internal) return exchange.reply(exchange.error_reply(internal.error()));
     const net::Budget& pool = deps_.node.budgets.memory;
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
@@ -255,7 +271,7 @@ class HttpService::Impl final : public Application {
     AuthorizedClient client(*internal, authenticator_, exchange.caller(), memory, watchdog);
     http::serve(
         {.client = client,
-         .streams = streams_,
+         .streams = streams_[number],
          .recent_lines = recent_lines_,
          .append_buffer = append_buffer_,
          .elasticsearch_version = deps_.elasticsearch_version,
@@ -282,8 +298,11 @@ class HttpService::Impl final : public Application {
   const Deps deps_;
   InternalClients& clients_{deps_.clients};
   const Authenticator authenticator_{deps_.node, deps_.host_names, &deps_.sso};
-  KnownStreams streams_{deps_.log};
+  // One for each client, because the lookup after a cache miss is also what tells that client's
+  // producer that a name now belongs to a new stream.
+  std::deque<KnownStreams> streams_;
   RecentLines recent_lines_;
+  // Shared by all clients, so that their number does not multiply the memory or a user's share.
   const net::Budget append_buffer_ = net::Budget(
       {.name = "append buffer", .units = ClientOptions().buffer_bytes_max, .bytes = true});
   // As with searches, one user can keep all cores busy.

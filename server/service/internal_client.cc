@@ -1,5 +1,6 @@
 #include "server/service/internal_client.h"
 
+#include <cstddef>
 #include <memory>
 #include <string>
 #include <utility>
@@ -28,22 +29,22 @@ ClientOptions InternalClients::options() const {
           .connect_later = true};
 }
 
-Result<std::shared_ptr<net::AsioClient>> InternalClients::now() {
+Result<std::shared_ptr<net::AsioClient>> InternalClients::now(std::size_t number) {
   ClientOptions wanted = options();
   const bool acts = !wanted.token.empty();
   const MutexLock lock(mutex_);
-  if (client_ == nullptr || acts != acts_) {
+  Current& current = clients_.at(number);
+  if (current.client == nullptr || acts != current.acts) {
     auto client = std::make_shared<net::AsioClient>(std::move(wanted), acts ? Caller::kNode : "");
     // Only HTTP requests append through this client, and they promise no order without a key.
     client->avoid_shards(
         [&router = node_.router](ShardKey shard) { return should_avoid(router, shard); });
     TRY(client->start());
-    if (client_) former_.push_back(client_);
-    client_ = std::move(client);
-    acts_ = acts;
-    if (cancelled_) client_->cancel();
+    if (current.client) former_.push_back(current.client);
+    current = {.client = std::move(client), .acts = acts};
+    if (cancelled_) current.client->cancel();
   }
-  return client_;
+  return current.client;
 }
 
 void InternalClients::on_tick() {
@@ -59,7 +60,9 @@ void InternalClients::on_tick() {
 void InternalClients::cancel() {
   const MutexLock lock(mutex_);
   cancelled_ = true;
-  if (client_) client_->cancel();
+  for (const Current& current : clients_) {
+    if (current.client) current.client->cancel();
+  }
   for (const auto& former : former_) former->cancel();
 }
 

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "net/wire/resource_budget.h"
+#include "raft/base/mutex.h"
 
 namespace lignum::server::syslog {
 
@@ -24,11 +25,13 @@ ConnectionTable::Lease::Lease(ConnectionTable& table, std::string sender,
                                  .direction = net::Account::Direction::kConnection},
                                 0)
                    .value()) {
+  const MutexLock lock(table_.mutex_);
   table_.senders_[sender_].push_back(this);
   touch();
 }
 
 ConnectionTable::Lease::~Lease() {
+  const MutexLock lock(table_.mutex_);
   const auto sender = table_.senders_.find(sender_);
   std::erase(sender->second, this);
   if (sender->second.empty()) table_.senders_.erase(sender);
@@ -36,6 +39,7 @@ ConnectionTable::Lease::~Lease() {
 }
 
 bool ConnectionTable::Lease::charge_buffers(std::size_t bytes) {
+  const MutexLock lock(table_.mutex_);
   if (evicted_) return false;
   if (bytes > buffers_.units())
     return table_.grow(*this, &Lease::buffers_, bytes - buffers_.units());
@@ -43,17 +47,19 @@ bool ConnectionTable::Lease::charge_buffers(std::size_t bytes) {
   return true;
 }
 
-void ConnectionTable::Lease::evict() {
-  evicted_ = true;
-  ++table_.closing_;
-  connection_ = {};
-  buffers_ = {};
-  on_evicted_();
+void ConnectionTable::evict(Lease& victim) {
+  victim.evicted_ = true;
+  ++closing_;
+  victim.connection_ = {};
+  victim.buffers_ = {};
+  victim.on_evicted_();
 }
 
 std::unique_ptr<ConnectionTable::Lease> ConnectionTable::admit(const std::string& sender,
                                                                std::function<void()> on_evicted) {
   auto lease = std::make_unique<Lease>(*this, sender, std::move(on_evicted));
+  // Declared after the lease, whose destructor needs the lock.
+  const MutexLock lock(mutex_);
   if (!grow(*lease, &Lease::connection_, 1)) return nullptr;
   return lease;
 }
@@ -75,7 +81,7 @@ bool ConnectionTable::grow(Lease& lease, Resource resource, std::size_t units) {
     Lease* const victim = closing_ < kClosingMax ? find_victim(resource, floor) : nullptr;
     if (victim == nullptr) return false;
     freed += (victim->*resource).units();
-    victim->evict();
+    evict(*victim);
   }
   // The pool might still refuse, if users have taken more of it since the victims were admitted.
   (lease.*resource).overdraw(units);
@@ -89,7 +95,8 @@ ConnectionTable::Lease* ConnectionTable::find_victim(Resource resource, std::siz
     const std::size_t held = held_by(leases, resource);
     if (held <= floor) continue;
     for (Lease* const lease : leases) {
-      const std::tuple rank(held, (lease->*resource).units(), uses_ - lease->last_use_);
+      // The complement ranks an earlier use higher.
+      const std::tuple rank(held, (lease->*resource).units(), ~lease->last_use_.load());
       if (rank <= highest) continue;
       highest = rank;
       victim = lease;

@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <deque>
+#include <functional>
 #include <list>
 #include <ranges>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -14,23 +17,30 @@
 
 namespace lignum::server::syslog {
 
-MessageQueue::MessageQueue(std::size_t bytes, Counters& counters)
+MessageQueue::MessageQueue(std::size_t bytes, Counters& counters, std::size_t writers)
     : pool_({.name = "syslog", .units = bytes, .bytes = true, .setting = "limits.memory"}),
       reserve_({.name = "syslog reserve",
                 .units = bytes / 4,
                 .bytes = true,
                 .setting = "limits.memory"}),
-      counters_(counters) {}
+      counters_(counters),
+      changed_(writers),
+      turns_(writers) {}
+
+std::size_t MessageQueue::writer_of(const net::Account& sender) const {
+  return std::hash<std::string>()(sender.name) % writers();
+}
 
 void MessageQueue::push(const net::Account& sender, Entry entry) {
   entry.sender = sender;
   counters_.queued += entry.chunk.count;
   counters_.malformed += entry.chunk.malformed;
+  const std::size_t writer = writer_of(sender);
   const MutexLock lock(mutex_);
   std::list<Entry>& waiting = entries_[sender];
-  if (waiting.empty()) turns_.push_back(sender);
+  if (waiting.empty()) turns_[writer].push_back(sender);
   waiting.push_back(std::move(entry));
-  changed_.notify_one();
+  changed_[writer].notify_one();
 }
 
 void MessageQueue::offer(const net::Account& sender, Chunk chunk) {
@@ -46,16 +56,18 @@ void MessageQueue::force(const net::Account& sender, Chunk chunk) {
   counters_.dropped_for_overload += chunk.count;
 }
 
-std::vector<MessageQueue::Entry> MessageQueue::take(std::size_t bytes_max) {
+std::vector<MessageQueue::Entry> MessageQueue::take(std::size_t bytes_max, std::size_t writer) {
   // Turns are measured in bytes, because an entry is one datagram, or hundreds of messages from
   // TCP.
   constexpr std::size_t kTurnBytes = std::size_t{64} << 10;
-  bytes_max = std::min(bytes_max, pool_.options().units / 4);
+  // The writers' clients copy what is taken, and SyslogService has reserved memory for that.
+  bytes_max = std::min(bytes_max, pool_.options().units / std::max<std::size_t>(4, 2 * writers()));
   std::vector<Entry> taken;
   const MutexLock lock(mutex_);
-  while (turns_.empty() && !closed_) changed_.wait(mutex_);
-  for (std::size_t bytes = 0; !turns_.empty() && bytes < bytes_max; turns_.pop_front()) {
-    const auto sender = entries_.find(turns_.front());
+  std::deque<net::Account>& turns = turns_[writer];
+  while (turns.empty() && !closed_) changed_[writer].wait(mutex_);
+  for (std::size_t bytes = 0; !turns.empty() && bytes < bytes_max; turns.pop_front()) {
+    const auto sender = entries_.find(turns.front());
     std::list<Entry>& waiting = sender->second;
     for (const std::size_t end = bytes + kTurnBytes; !waiting.empty() && bytes < end;) {
       bytes += waiting.front().chunk.bytes;
@@ -65,7 +77,7 @@ std::vector<MessageQueue::Entry> MessageQueue::take(std::size_t bytes_max) {
     if (waiting.empty()) {
       entries_.erase(sender);
     } else {
-      turns_.push_back(sender->first);
+      turns.push_back(sender->first);
     }
   }
   return taken;
@@ -77,7 +89,7 @@ void MessageQueue::put_back(std::vector<Entry> taken) {
     if (entry.chunk.messages.empty()) continue;
     const MutexLock lock(mutex_);
     std::list<Entry>& waiting = entries_[entry.sender];
-    if (waiting.empty()) turns_.push_back(entry.sender);
+    if (waiting.empty()) turns_[writer_of(entry.sender)].push_back(entry.sender);
     waiting.push_front(std::move(entry));
   }
 }
@@ -85,7 +97,7 @@ void MessageQueue::put_back(std::vector<Entry> taken) {
 void MessageQueue::close() {
   const MutexLock lock(mutex_);
   closed_ = true;
-  changed_.notify_all();
+  for (ConditionVariable& changed : changed_) changed.notify_all();
 }
 
 }  // namespace lignum::server::syslog

@@ -1,9 +1,10 @@
 #pragma once
 
-// The queue between the threads that receive syslog messages and the one that appends them.
+// The queue between the threads that receive syslog messages and those that append them.
 //
 // Its memory is a pool (net/wire/resource_budget.h) in which each sender has an account. A sender
 // with a backlog therefore fills only its own share, and does not cause drops for the others.
+// Each sender is assigned to one of the writers, which keeps its messages in order.
 
 #include <cstddef>
 #include <deque>
@@ -29,9 +30,10 @@ class MessageQueue {
     net::Account sender{};
   };
 
-  // `counters` must outlive the queue.
-  MessageQueue(std::size_t bytes, Counters& counters);
+  // `counters` must outlive the queue. `writers` is at least 1.
+  MessageQueue(std::size_t bytes, Counters& counters, std::size_t writers = 1);
 
+  [[nodiscard]] std::size_t writers() const { return changed_.size(); }
   // A sender that can wait acquires Chunk::bytes from this pool, and then calls push().
   [[nodiscard]] const net::Budget& pool() const { return pool_; }
   void push(const net::Account& sender, Entry entry) EXCLUDES(mutex_);
@@ -41,25 +43,30 @@ class MessageQueue {
   // of a reserve, which has a quarter of the queue's size.
   void force(const net::Account& sender, Chunk chunk) EXCLUDES(mutex_);
 
-  // Blocks until there are entries, and returns about `bytes_max` of them, but at most about a
-  // quarter of the queue's size. The senders take turns, and the entries of each stay in order.
-  // Returns none only if the queue is closed and empty. `bytes_max` must be positive.
-  [[nodiscard]] std::vector<Entry> take(std::size_t bytes_max) EXCLUDES(mutex_);
+  // Blocks until there are entries for the writer with this number, and returns about `bytes_max`
+  // of them. A writer gets at most about a quarter of the queue's size, and all together half. The
+  // senders take turns, and the entries of each stay in order. Returns none only if the queue is
+  // closed and has no more for this writer. `bytes_max` must be positive.
+  [[nodiscard]] std::vector<Entry> take(std::size_t bytes_max, std::size_t writer = 0)
+      EXCLUDES(mutex_);
   // Returns the postponed messages in a result of take() to the front of their senders' queues, and
   // frees the entries that have none.
   void put_back(std::vector<Entry> taken) EXCLUDES(mutex_);
   void close() EXCLUDES(mutex_);
 
  private:
+  [[nodiscard]] std::size_t writer_of(const net::Account& sender) const;
+
   const net::Budget pool_;
   const net::Budget reserve_;
   Counters& counters_;
   Mutex mutex_;
-  ConditionVariable changed_;
+  // One for each writer.
+  std::vector<ConditionVariable> changed_;
   // Has no empty lists.
   std::map<net::Account, std::list<Entry>> entries_ GUARDED_BY(mutex_);
-  // The keys of entries_, in the order of their next turns.
-  std::deque<net::Account> turns_ GUARDED_BY(mutex_);
+  // The keys of entries_ for each writer, in the order of their next turns.
+  std::vector<std::deque<net::Account>> turns_ GUARDED_BY(mutex_);
   bool closed_ GUARDED_BY(mutex_) = false;
 };
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -115,13 +116,14 @@ std::string sender_address(const Message& message) {
   return sender == fields.end() ? std::string() : sender->value;
 }
 
-// With a write quota, a round takes about a second of it, so that no sender waits long for its
-// turn.
-std::size_t round_bytes(const Router& router, const Caller& caller) {
+// With a write quota, a round of all writers takes about a second of it, so that no sender waits
+// long for its turn.
+std::size_t round_bytes(const Router& router, const Caller& caller, std::size_t writers) {
   const auto users = router.users();
   const User* const user = acting_user(*users, caller);
-  return user != nullptr && user->write_rate > 0 ? user->write_rate
-                                                 : std::numeric_limits<std::size_t>::max();
+  return user != nullptr && user->write_rate > 0
+             ? std::max<std::size_t>(user->write_rate / writers, 1)
+             : std::numeric_limits<std::size_t>::max();
 }
 
 }  // namespace
@@ -129,17 +131,23 @@ std::size_t round_bytes(const Router& router, const Caller& caller) {
 MessageWriter::MessageWriter(Deps deps)
     : deps_(std::move(deps)),
       caller_(caller_for(deps_.user)),
-      splitter_(fmt::format("syslog-{:x}", to_micros(deps_.node.router.now().wall))),
+      splitter_(
+          fmt::format("syslog-{:x}-{}", to_micros(deps_.node.router.now().wall), deps_.number)),
       thread_([this] { run(); }) {}
 
-void MessageWriter::stop(Clock::time_point deadline) {
-  if (!thread_.joinable()) return;
+void MessageWriter::begin_stop() {
   {
     const MutexLock lock(mutex_);
-    state_ = State::kStopping;
+    // The thread may have ended already, because the stop of another writer closed the queue.
+    state_ = std::max(state_, State::kStopping);
     changed_.notify_all();
   }
   deps_.queue.close();
+}
+
+void MessageWriter::stop(Clock::time_point deadline) {
+  if (!thread_.joinable()) return;
+  begin_stop();
   pause(deadline - Clock::now(), State::kDone);
   std::shared_ptr<net::AsioClient> client;
   {
@@ -162,8 +170,8 @@ MessageWriter::State MessageWriter::pause(Clock::duration duration, State until)
 void MessageWriter::run() {
   set_thread_name("syslog-writer");
   while (true) {
-    std::vector<MessageQueue::Entry> entries =
-        deps_.queue.take(round_bytes(deps_.node.router, caller_));
+    std::vector<MessageQueue::Entry> entries = deps_.queue.take(
+        round_bytes(deps_.node.router, caller_, deps_.queue.writers()), deps_.number);
     if (entries.empty()) break;
     Messages messages;
     std::uint64_t bytes = 0;
@@ -241,7 +249,8 @@ Result<void> MessageWriter::append(Messages& messages) {
   messages = std::move(failed);
   if (summary.rejection) {
     deps_.access_log.count_refused_write({}, "syslog: " + summary.rejection->message());
-    warn(rejection_warning_, "a stream has rejected messages: " + summary.rejection->message());
+    warn(deps_.shared.next_rejection_warning,
+         "a stream has rejected messages: " + summary.rejection->message());
   }
   if (summary.failure || summary.rejection) {
     // The client sends nothing after a failure, which keeps the messages in order.
@@ -360,11 +369,12 @@ Result<void> MessageWriter::check_writable(const std::string& name) const {
 Result<void> MessageWriter::check_creatable(const std::string& sender) const {
   const auto found = created_by_sender_.find(sender);
   const std::size_t own = found == created_by_sender_.end() ? 0 : found->second;
-  if (created_streams_ + own >= kCreatedStreamsMax) {
+  const std::size_t created = deps_.shared.created_streams;
+  if (created + own >= kCreatedStreamsMax) {
     return fail(Errc::kTooLarge,
                 fmt::format("this node has created {} streams for syslog, {} of them for {}; "
                             "create the stream yourself, or simplify syslog.stream",
-                            created_streams_, own, sender));
+                            created, own, sender));
   }
   if (Clock::now() < creates_from_) {
     return fail(Errc::kTooLarge, "the creation of another stream was refused just before");
@@ -398,8 +408,8 @@ Result<MessageWriter::Destination> MessageWriter::destination_of(const Message& 
     if (!is_rejection(error) && error.code() != Errc::kPermissionDenied) {
       return std::unexpected(error);
     }
-    warn(redirect_warning_, fmt::format("the messages for {} go to {}: {}", name,
-                                        deps_.fallback_stream, error.message()));
+    warn(deps_.shared.next_redirect_warning, fmt::format("the messages for {} go to {}: {}", name,
+                                                         deps_.fallback_stream, error.message()));
   }
   return create(deps_.fallback_stream, message, client);
 }
@@ -419,7 +429,7 @@ Result<MessageWriter::Destination> MessageWriter::create(const std::string& name
   request.mutable_create_stream()->set_for_logs(true);
   const auto reply = client.call(std::move(request));
   if (reply) {
-    ++created_streams_;
+    ++deps_.shared.created_streams;
     ++created_by_sender_[sender_address(cause)];
     deps_.access_log.note(caller_, {.action = "create stream", .name = name});
     const int shards = reply->create_stream().stream().shards_size();
@@ -433,14 +443,15 @@ Result<MessageWriter::Destination> MessageWriter::create(const std::string& name
   return std::unexpected(reply.error());
 }
 
-void MessageWriter::warn(std::optional<Clock::time_point>& last, std::string_view text) {
-  if (last && Clock::now() - *last < std::chrono::minutes(1)) return;
-  last = Clock::now();
+void MessageWriter::warn(std::atomic<Clock::time_point>& next, std::string_view text) {
+  const Clock::time_point now = Clock::now();
+  Clock::time_point due = next;
+  if (now < due || !next.compare_exchange_strong(due, now + std::chrono::minutes(1))) return;
   deps_.logging.write(Severity::kWarn, fmt::format("syslog: {}", text));
 }
 
 void MessageWriter::warn_stalled(const Error& why) {
-  warn(stall_warning_, "messages are waiting to be stored: " + why.message());
+  warn(deps_.shared.next_stall_warning, "messages are waiting to be stored: " + why.message());
 }
 
 }  // namespace lignum::server::syslog

@@ -3,13 +3,13 @@
 // Passes the queued syslog messages through the ingest rules, appends them to their streams, and
 // creates those streams.
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -33,10 +33,19 @@ namespace lignum::server::syslog {
 
 // A thread that takes messages from the queue, and retries them until they are stored. It has its
 // own idempotent producer without a deadline, so an outage neither duplicates nor reorders them.
-// Owned by SyslogService.
+// Owned by SyslogService, which has one for each of MessageQueue::writers().
 class MessageWriter {
  public:
   using Clock = std::chrono::steady_clock;
+
+  // What the writers of a node have in common.
+  struct Shared {
+    std::atomic<std::size_t> created_streams = 0;
+    // The earliest time of the next warning of each kind.
+    std::atomic<Clock::time_point> next_stall_warning;
+    std::atomic<Clock::time_point> next_redirect_warning;
+    std::atomic<Clock::time_point> next_rejection_warning;
+  };
 
   struct Deps {
     // These must outlive the writer.
@@ -46,6 +55,9 @@ class MessageWriter {
     Counters& counters;
     AccessLog& access_log;
     Logging& logging;
+    Shared& shared;
+    // The number of this writer in `queue`.
+    std::size_t number = 0;
     // The user whose permissions and quotas apply. Empty: the node itself.
     std::string user;
     // Receives the messages whose own stream is forbidden or cannot be created.
@@ -53,7 +65,8 @@ class MessageWriter {
   };
 
   // Senders choose the values in a stream template, so a process creates at most this many streams.
-  // As in a pool, a sender may cause no more creations than remain afterwards.
+  // As in a pool, a sender may cause no more creations than remain afterwards. Writers that
+  // create the last streams at the same time can exceed the limit by one each.
   static constexpr std::size_t kCreatedStreamsMax = 1000;
 
   // Starts the thread.
@@ -62,8 +75,10 @@ class MessageWriter {
   MessageWriter(const MessageWriter&) = delete;
   MessageWriter& operator=(const MessageWriter&) = delete;
 
-  // Closes the queue and appends what it holds, until `deadline`. Messages that are not known to be
-  // stored by then remain in Counters::queued. Idempotent.
+  // Closes the queue, and makes the writer append the rest regardless of the write quota.
+  void begin_stop() EXCLUDES(mutex_);
+  // Like begin_stop(), but waits until `deadline` for these appends. Messages that are not known to
+  // be stored by then remain in Counters::queued. Idempotent.
   void stop(Clock::time_point deadline) EXCLUDES(mutex_);
 
  private:
@@ -102,8 +117,8 @@ class MessageWriter {
                                            net::AsioClient& client);
   // Waits for `duration`, or until the writer has reached the state `until`. Returns the state.
   State pause(Clock::duration duration, State until) EXCLUDES(mutex_);
-  // Logs a warning, unless `last` says that one of its kind was logged within a minute.
-  void warn(std::optional<Clock::time_point>& last, std::string_view text);
+  // Logs a warning, unless `next` says that one of its kind was logged within a minute.
+  void warn(std::atomic<Clock::time_point>& next, std::string_view text);
   void warn_stalled(const Error& why);
 
   const Deps deps_;
@@ -120,13 +135,10 @@ class MessageWriter {
   // ends.
   ingest::RecordSplitter splitter_;
   std::deque<Message> extra_parts_;
-  std::size_t created_streams_ = 0;
+  // The queue gives all messages of a sender to the same writer.
   std::map<std::string, std::size_t> created_by_sender_;
   // After a creation was refused, no other is tried until this time.
   Clock::time_point creates_from_;
-  std::optional<Clock::time_point> stall_warning_;
-  std::optional<Clock::time_point> redirect_warning_;
-  std::optional<Clock::time_point> rejection_warning_;
   std::thread thread_;
 };
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// What the UDP receiver and the TCP sessions of the syslog input share.
+// What the UDP receivers and the TCP sessions of the syslog input share.
 
 #include <functional>
 #include <string>
@@ -18,8 +18,7 @@
 
 namespace lignum::server::syslog {
 
-// Owned by SyslogService. Immutable; the objects that it refers to are thread-safe, except for
-// `connections`.
+// Owned by SyslogService. Immutable; the objects that it refers to are thread-safe.
 struct ReceiverContext {
   // The settings syslog.allow, syslog.stream and syslog.arrival_time.
   std::vector<AddressRange> allowed;

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <expected>
 #include <functional>
 #include <limits>
@@ -65,7 +66,7 @@ class SyslogService::Impl {
  public:
   explicit Impl(const Deps& deps)
       : deps_(deps),
-        queue_(queue_bytes_for(deps.node.budgets.memory), counters_),
+        queue_(queue_bytes_for(deps.node.budgets.memory), counters_, deps.threads),
         connections_(deps.node.budgets.connections, deps.node.budgets.memory),
         context_{.allowed = AddressRange::parse_list(deps.options.syslog_allow).value(),
                  .stream = deps.options.syslog_stream,
@@ -74,20 +75,26 @@ class SyslogService::Impl {
                  .connections = connections_,
                  .queue = queue_,
                  .counters = counters_,
-                 .log = deps.access_log},
-        writer_({.node = deps.node,
-                 .clients = deps.clients,
-                 .queue = queue_,
-                 .counters = counters_,
-                 .access_log = deps.access_log,
-                 .logging = deps.logging,
-                 .user = deps.options.syslog_user,
-                 .fallback_stream = expand_stream_template(
-                     context_.stream, [](std::string_view /*name*/) { return std::string(); })}) {}
+                 .log = deps.access_log} {
+    for (std::size_t number = 0; number < deps.threads; ++number) {
+      writers_.emplace_back(MessageWriter::Deps{
+          .node = deps.node,
+          .clients = deps.clients,
+          .queue = queue_,
+          .counters = counters_,
+          .access_log = deps.access_log,
+          .logging = deps.logging,
+          .shared = shared_,
+          .number = number,
+          .user = deps.options.syslog_user,
+          .fallback_stream = expand_stream_template(
+              context_.stream, [](std::string_view /*name*/) { return std::string(); })});
+    }
+  }
 
   Result<void> start() {
     const Options& options = deps_.options;
-    // The queue may exceed its size by a quarter, and the writer's client copies a part of it.
+    // The queue may exceed its size by a quarter, and the writers' clients copy up to half of it.
     TRY_ASSIGN(memory,
                deps_.node.budgets.memory.try_acquire({.name = std::string(kSyslogAccount),
                                                       .direction = net::Account::Direction::kWrite},
@@ -120,14 +127,15 @@ class SyslogService::Impl {
     for (const auto& listener : listeners_) {
       if (!listener->wait_closed(left_of(kConnectionsDrainMax))) listener->stop();
     }
-    udp_.reset();
+    udp_.clear();
     for (const auto& listener : listeners_) {
       static_cast<void>(listener->wait_closed(left_of(kSyslogStopMax)));
     }
     if (reactor_) reactor_->stop();
     listeners_.clear();
     reactor_.reset();
-    writer_.stop(begun + kSyslogStopMax);
+    for (MessageWriter& writer : writers_) writer.begin_stop();
+    for (MessageWriter& writer : writers_) writer.stop(begun + kSyslogStopMax);
     report_drops();
     if (counters_.queued == 0) return;
     deps_.logging.write(Severity::kWarn,
@@ -162,15 +170,21 @@ class SyslogService::Impl {
     return {};
   }
 
-  Result<std::uint16_t> listen(Transport transport, const HostPort& address) {
-    if (transport == Transport::kUdp) {
-      udp_ = std::make_unique<UdpReceiver>(context_);
-      return udp_->start(address);
+  Result<std::uint16_t> listen_udp(HostPort address) {
+    udp_.clear();
+    for (std::size_t number = 0; number < deps_.threads; ++number) {
+      TRY_ASSIGN(port, udp_.emplace_back(context_).start(address, /*joins=*/number > 0));
+      address.port = port;
     }
-    // Parsing on the node's own reactors would delay Raft. connections_ requires a single thread.
+    return address.port;
+  }
+
+  Result<std::uint16_t> listen(Transport transport, const HostPort& address) {
+    if (transport == Transport::kUdp) return listen_udp(address);
+    // Parsing on the node's own reactors would delay Raft.
     if (!reactor_)
       reactor_ = std::make_unique<net::EventLoopPool>(
-          net::ReactorsOptions{.count = 1, .name = "syslog-tcp"});
+          net::ReactorsOptions{.count = deps_.threads, .name = "syslog-tcp"});
     // The sessions take their connections from the node's pool instead.
     constexpr std::size_t kUnlimited = std::numeric_limits<std::size_t>::max();
     auto listener = std::make_unique<net::Listener>(
@@ -230,8 +244,9 @@ class SyslogService::Impl {
   MessageQueue queue_;
   ConnectionTable connections_;
   const ReceiverContext context_;
-  MessageWriter writer_;
-  std::unique_ptr<UdpReceiver> udp_;
+  MessageWriter::Shared shared_;
+  std::deque<MessageWriter> writers_;
+  std::deque<UdpReceiver> udp_;
   std::unique_ptr<net::EventLoopPool> reactor_;
   std::vector<std::unique_ptr<net::Listener>> listeners_;
   std::vector<std::string> addresses_;

@@ -4,6 +4,7 @@
 //
 //     UdpReceiver, SyslogSession  ->  MessageQueue  ->  MessageWriter  ->  the cluster
 
+#include <cstddef>
 #include <memory>
 
 #include "net/tls/tls_server.h"
@@ -28,6 +29,8 @@ class SyslogService {
     const net::TlsServer& tls;
     AccessLog& access_log;
     Logging& logging;
+    // The number of threads in each stage: UDP, connections, and writers. At least 1.
+    std::size_t threads = 1;
   };
 
   // True if the options have a syslog address.

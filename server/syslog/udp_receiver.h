@@ -26,7 +26,9 @@ class UdpReceiver {
   UdpReceiver& operator=(const UdpReceiver&) = delete;
 
   // Binds the socket, starts the thread and returns the port. Fails with kUnavailable. Called once.
-  [[nodiscard]] Result<std::uint16_t> start(const HostPort& address);
+  // With `joins`, another receiver already has this address, and the kernel divides the datagrams
+  // among them by source address and port.
+  [[nodiscard]] Result<std::uint16_t> start(const HostPort& address, bool joins);
 
  private:
   void run();

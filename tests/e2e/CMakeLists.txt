@@ -169,6 +169,13 @@ if(TARGET logd AND TARGET logctl)
         WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
     endforeach()
+    # Seven reactors come with four threads in each stage of the inputs, on any machine.
+    add_test(NAME syslog_several_threads COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/syslog_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} Transports Datagrams Senders Outages)
+    add_test(NAME planned_restart_several_threads COMMAND ${PYTHON3} -B
+      ${CMAKE_CURRENT_SOURCE_DIR}/planned_restart_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(syslog_several_threads planned_restart_several_threads PROPERTIES
+      LABELS e2e TIMEOUT 400 ENVIRONMENT LOGD_REACTOR_THREADS=7)
     foreach(test Rules Notifications Permissions Problems Quotas InternalAddresses Restore Failover)
       add_test(NAME alerts_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/alerts_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})

@@ -147,7 +147,8 @@ class Transports(SyslogCase):
                               (["--syslog-stream", "a-{pid}"], "only {app}, {host}, {facility}, {sender} are"),
                               (["--syslog-user", "__node"], "not the name of a user"),
                               (["--syslog-udp", "514"], "such as :514"),
-                              (["--syslog-tcp", f":{self.address('tcp')[1]}"], "syslog.tcp: cannot listen")]:
+                              (["--syslog-tcp", f":{self.address('tcp')[1]}"], "syslog.tcp: cannot listen"),
+                              (["--syslog-udp", f":{self.address('udp')[1]}"], "syslog.udp: cannot listen")]:
             done = subprocess.run([programs() / "logd", "--data", self.directory / "other", "--groups", "1",
                                    "--listen", "127.0.0.1:0", *flags], capture_output=True, text=True, timeout=60)
             self.assertNotEqual(done.returncode, 0)

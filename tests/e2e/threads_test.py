@@ -40,7 +40,7 @@ class ThreadNames(NodeCase):
                         ["--join", self.node.endpoint, "--token-file", self.directory / "data/token"])
         self.node.request("/v1/streams")
         self.expect_names(self.node.process, "reactor-0 flush-0 flush-7 read-0 search-0 background prepare "
-                          "idle-0 idle-1 leveldb signals stall-watch cpu-limiter reclaimer backup http",
+                          "idle-0 idle-1 leveldb signals stall-watch cpu-limiter reclaimer backup http-0",
                           others="http-worker")
 
     def test_logctl_names_its_threads(self):

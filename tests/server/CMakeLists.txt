@@ -12,7 +12,7 @@ lignum_test(server_syslog_tests
   SOURCES syslog/connection_table_test.cc syslog/framer_test.cc syslog/message_parser_test.cc
     syslog/message_queue_test.cc
   LIBRARIES lignum_syslog_formats lignum_text fmt::fmt
-  LABELS unit)
+  LABELS unit threads)
 lignum_test(server_quota_tests
   SOURCES access/quota_test.cc
   LIBRARIES lignum_process lignum_state

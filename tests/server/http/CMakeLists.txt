@@ -5,7 +5,7 @@ lignum_test(http_formats_tests
 lignum_test(http_service_tests
   SOURCES access_test.cc certificate_test.cc authenticator_test.cc http_service_test.cc
     loki_read_test.cc record_sender_test.cc repeated_push_test.cc http_client.cc
-    parser_slots_test.cc request_appender_test.cc dead_shards_test.cc
+    parser_slots_test.cc request_appender_test.cc dead_shards_test.cc several_threads_test.cc
   LIBRARIES lignum_app lignum_formats fmt::fmt
   LABELS server threads)
 # The WebSocket of Boost 1.83 uses std::aligned_storage, which C++23 deprecates.
@@ -26,6 +26,13 @@ if(PYTHON3 AND TARGET logd)
     add_test(NAME http_${test}
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 300)
+  endforeach()
+  # Seven reactors come with four HTTP threads and internal clients, on any machine.
+  foreach(test mixed_requests push)
+    add_test(NAME http_${test}_several_threads
+      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(http_${test}_several_threads PROPERTIES
+      LABELS "http;e2e" TIMEOUT 300 ENVIRONMENT LOGD_REACTOR_THREADS=7)
   endforeach()
   set_tests_properties(http_console http_console_features http_many_streams http_page PROPERTIES
     TIMEOUT 400 SKIP_RETURN_CODE 77)

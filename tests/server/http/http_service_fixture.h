@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 #include <stdlib.h>
 
+#include <cstdint>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -35,7 +36,7 @@ class HttpServiceTest : public ::testing::Test {
     settings.options.http = "127.0.0.1:0";
     settings.options.data = directory + "/data";
     settings.options.groups = 2;
-    settings.options.reactors = 2;
+    settings.options.reactors = reactors;
     settings.options.log_level = log_level;
     app = std::make_unique<App>(settings);
     const auto started = app->start();
@@ -51,6 +52,8 @@ class HttpServiceTest : public ::testing::Test {
     return HttpClient(app->http_port()).call(method, target, body, head);
   }
 
+  // Applies to the next start().
+  std::uint32_t reactors = 2;
   std::string directory;
   std::unique_ptr<App> app;
 };

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -55,6 +56,31 @@ TEST_F(SyslogConnections, NewSendersAreAdmittedAsEvictedConnectionsClose) {
   EXPECT_EQ(leases.back(), nullptr);
   leases.front().reset();
   EXPECT_NE(connect("b"), nullptr);
+}
+
+TEST_F(SyslogConnections, SendersOnSeveralThreadsEvictEachOtherAndReturnEverything) {
+  // Idle connections fill the share, so that the others have to evict from the start.
+  Leases idle = connect_until_refused("idle");
+  std::vector<std::thread> threads;
+  for (const char* const sender : {"a", "b", "c", "d"}) {
+    threads.emplace_back([this, sender] {
+      for (int round = 0; round < 200; ++round) {
+        Leases leases;
+        for (int i = 0; i < 5; ++i) {
+          auto lease = connect(sender);
+          if (!lease || !lease->charge_buffers(300)) continue;
+          lease->touch();
+          leases.push_back(std::move(lease));
+        }
+      }
+    });
+  }
+  for (std::thread& thread : threads) thread.join();
+  idle.clear();
+  EXPECT_GT(evictions_, 0U);
+  EXPECT_EQ(connections_.usage().held, 0U);
+  EXPECT_EQ(memory_.usage().held, 0U);
+  EXPECT_EQ(connect_until_refused("e").size(), 10U);
 }
 
 TEST_F(SyslogConnections, SenderWithMostBuffersLosesItsLargest) {

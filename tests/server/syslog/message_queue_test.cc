@@ -5,6 +5,8 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
+#include <map>
+#include <set>
 #include <string>
 
 #include "server/syslog/counters.h"
@@ -40,6 +42,32 @@ TEST(SyslogQueue, SendersTakeTurns) {
     rounds += " ";
   }
   EXPECT_EQ(rounds, "01 b 23 4 ");
+}
+
+TEST(SyslogQueue, EachSenderHasOneWriterThatGetsItsMessagesInOrder) {
+  constexpr std::size_t kWriters = 4;
+  constexpr std::size_t kSenders = 40;
+  Counters counters;
+  MessageQueue queue(1024 * kTestChunkBytes, counters, kWriters);
+  for (const char* const stream : {"1", "2", "3"}) {
+    for (std::size_t i = 0; i < kSenders; ++i)
+      queue.offer({.name = "10.0.0." + std::to_string(i)}, chunk_for(stream));
+  }
+  queue.close();
+  std::set<std::string> senders;
+  for (std::size_t writer = 0; writer < kWriters; ++writer) {
+    std::map<std::string, std::string> streams;
+    for (auto taken = queue.take(1, writer); !taken.empty(); taken = queue.take(1, writer)) {
+      for (const MessageQueue::Entry& entry : taken)
+        streams[entry.sender.name] += entry.chunk.messages.front().stream;
+    }
+    EXPECT_FALSE(streams.empty()) << writer;
+    for (const auto& [sender, order] : streams) {
+      EXPECT_EQ(order, "123") << sender;
+      senders.insert(sender);
+    }
+  }
+  EXPECT_EQ(senders.size(), kSenders);
 }
 
 }  // namespace
