@@ -57,6 +57,9 @@ EventLoopPool::EventLoopPool(const ReactorsOptions& options) {
   try {
     for (std::size_t i = 0; i < options.count; ++i) {
       Reactor& reactor = *reactors_.emplace_back(std::make_unique<Reactor>());
+      // Asio opens a loop's epoll descriptor for its first timer or socket. If that were an
+      // accepted connection, a lack of descriptors would throw in the accept loop instead of here.
+      const asio::steady_timer opens_descriptors(reactor.io);
       const std::string name = fmt::format("{}-{}", options.name, i);
       reactor.thread = std::thread([&reactor, options, name] {
         set_thread_name(name);
