@@ -671,7 +671,7 @@ class HttpServer::Impl {
   // The number of a loop, and an origin.
   using BacklogKey = std::pair<std::size_t, std::string>;
 
-  // The connections that an origin may start in one turn on each loop, summed over the loops.
+  // How many connections an origin may start per turn. The loops divide this number.
   static constexpr std::size_t kServedAtOnceMax = 16;
 
   // A burst of all the connections that one user may have should fit into the backlogs. Resources
