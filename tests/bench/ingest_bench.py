@@ -11,6 +11,7 @@ A thread that needs S seconds per GB limits the rate to 1000/S MB/s on any numbe
 table has S for the busiest thread of each kind. For the threads that only handle what their own node
 receives, such as http-0, the GB are those of that node. For all others they are those of the cluster.
 The ceiling is therefore a rate that the cluster reaches even if all senders use the same node.
+Below about 100 MB, the work of an idle node distorts the figures.
 
 The input "pushes" instead measures the memory that a stream keeps after 8,320 pushes to one node.
 The Kafka inputs need kcat.
@@ -37,6 +38,8 @@ import time
 from append_rig import Rig, print_run, print_table, set_up_process, wait_until
 
 FRONT_END_THREADS = "http", "lignum-client", "syslog"
+# These cannot limit the rate: each request gets a worker of its own, and the others wake by the clock.
+UNLIMITING_THREADS = "http-worker", "cpu-limiter", "stall-watch"
 # Each host runs ten services. The labels select the shard, so this many hosts reach all shards.
 HOSTS = 40
 MESSAGES = ["request completed", "cache miss for item:{}, loading from database", "calling upstream service",
@@ -119,7 +122,7 @@ def otlp_request(parts):
 def bulk_request(parts):
     body = b"".join(b'{"create":{"_index":"%b"}}\n%b\n' % (labels["app"].encode(), line)
                     for labels, lines in parts for line in lines)
-    return "/_bulk", body, JSON_LINES
+    return "/es/_bulk", body, JSON_LINES
 
 
 def native_request(parts):
@@ -272,7 +275,7 @@ def measure_input(programs, kind, options):
         pool = re.sub(r"-\d+$", "", name)
         totals[pool] += used / gb
         busiest[pool] = max(busiest[pool], used / received)
-    (limit, cost), = busiest.most_common(1)
+    limit, cost = next(each for each in busiest.most_common() if each[0] not in UNLIMITING_THREADS)
     title = {"programs": programs, "input": kind}
     return (title | {"MB": gb * 1000, "all": totals.total()} | {k: v for k, v in totals.most_common() if v >= 1},
             title | {"ceiling, MB/s": 1000 / cost, "limited by": limit} |

@@ -46,7 +46,7 @@ class SeveralThreadsTest : public HttpServiceTest {
         1797912751000000000 + round, text);
     EXPECT_EQ(client.call("POST", "/loki/api/v1/push", push, kJson).status, 204);
     const std::string bulk = fmt::format("{{\"create\":{{}}}}\n{{\"message\":\"{}\"}}\n", text);
-    EXPECT_EQ(client.call("POST", "/app/_bulk", bulk, kLines).status, 200);
+    EXPECT_EQ(client.call("POST", "/es/app/_bulk", bulk, kLines).status, 200);
     EXPECT_EQ(client.call("POST", kRecords, text).status, 200);
     EXPECT_EQ(client.call("GET", "/v1/streams/app/counts?query=" + text).body, "{\"records\":3}\n");
   }
@@ -84,7 +84,7 @@ TEST_F(SeveralThreadsTest, EveryClientFindsAStreamThatWasCreatedAgain) {
     // Documents without a time go through a producer, which remembers the ID of the stream.
     for (std::size_t i = 0; i < kLoops; ++i) {
       const HttpReply reply =
-          call("POST", "/app/_bulk", "{\"create\":{}}\n{\"message\":\"line\"}\n", kLines);
+          call("POST", "/es/app/_bulk", "{\"create\":{}}\n{\"message\":\"line\"}\n", kLines);
       EXPECT_THAT(reply.body, ::testing::HasSubstr("\"errors\":false"));
     }
     EXPECT_EQ(call("GET", "/v1/streams/app/counts").body, "{\"records\":4}\n");
