@@ -606,11 +606,13 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                             if (serves && applied_.id.index >= least)
                               housekeeper_.make_snapshot_file();
                           }}),
-      scrubber_({.env = env_,
-                 .log = *log_,
-                 .directory = housekeeper_.checkpoints().snapshot_files(),
-                 .pace = deps.scrub,
-                 .on_corruption = [this](const Error& error) { halt_unreadable(error); }}),
+      scrubber_(
+          {.env = env_,
+           .log = *log_,
+           .directory = housekeeper_.checkpoints().snapshot_files(),
+           .pace = deps.scrub,
+           .may_save = [level = deps.feature_level] { return level() >= kRestartCachesLevel; },
+           .on_corruption = [this](const Error& error) { halt_unreadable(error); }}),
       repaired_(deps.repaired) {
   CHECK(applied_.id.index <= log_->last().index);
   log_->on_preparation([this] {

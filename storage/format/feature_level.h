@@ -64,8 +64,8 @@ inline constexpr FeatureLevel kPermanentDropsLevel{2};
 inline constexpr FeatureLevel kCordonsLevel{2};
 // Since version 1.1, group 0 can have five voters. An older leader would remove two of them.
 inline constexpr FeatureLevel kFiveVotersLevel{2};
-// Since version 1.1, the log of a data group has a summary file.
-inline constexpr FeatureLevel kSummaryFileLevel{2};
+// Since version 1.1, a group has a summary file and a file with the position of its scrubber.
+inline constexpr FeatureLevel kRestartCachesLevel{2};
 // Since version 1.1, the shards of a stream are placed in distinct groups.
 inline constexpr FeatureLevel kDistinctGroupsLevel{2};
 // Since version 1.1, the cluster adds data groups by itself, which a rollback could not undo.

@@ -55,7 +55,7 @@ void LogScrubber::tick(MonotonicTime now) {
     pass_began_ = now;
     save_at_ = now + kSaveInterval;
   }
-  if (now >= save_at_) save_position(now);
+  if (now >= save_at_ && deps_.may_save()) save_position(now);
   busy_ = true;
   deps_.env.run<Chunk>(
       Pool::kRead,

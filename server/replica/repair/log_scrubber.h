@@ -50,6 +50,8 @@ class LogScrubber {
     // Holds the file with the position. Must outlive the jobs on the pools.
     storage::Directory& directory;
     ScrubRate pace;
+    // False while the feature level does not allow that file.
+    std::function<bool()> may_save;
     // The log is corrupt, or cannot be read.
     std::function<void(const Error&)> on_corruption;
   };
