@@ -7,13 +7,17 @@ One node has one data group, whose log is forged (forged_log.py). Each segment h
 of 100 shards, as with 200 streams in a cluster with default settings. A week at 1 TB a day makes
 13,000 segments per group, and 4 TB per node about 75,000.
 
-The table has CPU times, so a busy machine changes it little. A stall is one task of a reactor that
-has used at least 100 ms. The node warns again only when that time has doubled, so the figure is a
-lower bound. docs/design/0059-many-segments.md has results.
+The tables have CPU times, so a busy machine changes them little. The second one is from a repetition
+in which a client requests the metrics all the time. The group's reactor answers between its tasks, so
+the CPU time that it uses from one reply to the next is an upper bound for its longest task.
+docs/design/0059-many-segments.md has results.
 """
 
 import argparse
+import concurrent.futures
+import itertools
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -51,18 +55,25 @@ class OldNode(Node):
         action()
         return self.cpu_ms("reactor") - before
 
-    def idle_ms_per_second(self):
-        time.sleep(3)
-        return self.reactor_ms(lambda: time.sleep(5)) / 5
+    def process_cpu_ms(self):
+        """Includes the threads that have ended, but has a resolution of 10 ms."""
+        fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().split()
+        return 1000 * (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
 
     def heap_mib(self):
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
         return int(re.search(r"RssAnon:\s*(\d+)", status)[1]) / 1024
 
-    def longest_stall_ms(self):
-        """Covers the time since the last start."""
-        stalls = re.findall(r"reactor-\d+ stalled: one task has used (\d+) ms", (self.directory / "log").read_text())
-        return max(map(int, stalls), default=0)
+    def longest_task_ms(self, action):
+        """Returns an upper bound for the longest task of a reactor during `action`."""
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            running, longest, used = pool.submit(action), 0, self.cpu_ms("reactor")
+            while not running.done():
+                self.request("/metrics")
+                before, used = used, self.cpu_ms("reactor")
+                longest = max(longest, used - before)
+            running.result()
+        return longest
 
     def restart_with(self, *flags):
         self.stop()
@@ -95,38 +106,49 @@ def forge(programs, directory, segments):
         node.restart()
         node.wait_for(lambda: node.metric("raft_group_committed_entries_total") > log.last.index and
                       not node.metric("raft_group_unapplied_entries"), "the entries are applied")
+        # The node saves its summary file meanwhile.
+        time.sleep(7)
         node.stop()
     finally:
         node.process.kill()
 
 
-def measure(node):
-    figures = {"start, ms": node.cpu_ms(), "heap, MiB": node.heap_mib(), "idle, ms/s": node.idle_ms_per_second(),
-               "streams ls, ms": node.reactor_ms(lambda: node.logctl("streams", "ls")),
-               "metrics, ms": node.reactor_ms(lambda: node.request("/metrics"))}
-    stalls = [node.longest_stall_ms()]
-    node.restart_with("--limits-disk", "80%")
-    figures["with limits.disk, ms/s"] = node.idle_ms_per_second()
-    node.logctl("streams", "set", "app*", "--retention-bytes", "100GiB", "--yes")
-    figures["with size limits, ms/s"] = node.idle_ms_per_second()
-    stalls.append(node.longest_stall_ms())
-
+def measure(node, cost_of):
+    """Returns the cost of each scenario. Those that wait last five seconds."""
     def count_segments():
-        return sum(1 for _ in node.directory.glob("data/groups/1/*.seg"))
+        return sum(1 for _ in os.scandir(node.directory / "data/groups/1"))
 
-    def delete_a_tenth():
-        size = json.loads(node.logctl("streams", "ls", "-o", "json").splitlines()[0])["bytes"]
-        wanted = count_segments() * 0.93
-        node.logctl("streams", "set", "app*", "--retention-bytes", f"{size * 9 // 10}B", "--yes")
-        node.wait_for(lambda: count_segments() < wanted, "retention has deleted segments")
+    def set_all(*flags):
+        node.logctl("streams", "set", "app*", *flags, "--yes")
+
+    def delete(share, *flags):
+        """Changes the settings of all streams, and waits until most of that share of the segments is gone."""
+        wanted = count_segments() * (1 - 0.7 * share)
+        set_all(*flags)
+        node.wait_for(lambda: count_segments() < wanted, f"{' '.join(flags)} has deleted segments")
 
     def delete_a_stream():
         node.logctl("streams", "delete", "app0", "--yes")
         time.sleep(5)
 
-    figures["retention of 10%, ms"] = node.reactor_ms(delete_a_tenth)
-    figures["deleting a stream, ms"] = node.reactor_ms(delete_a_stream)
-    figures["longest stall, ms"] = max(*stalls, node.longest_stall_ms())
+    def idle():
+        time.sleep(3)
+        return cost_of(lambda: time.sleep(5))
+
+    figures = {"idle": idle(), "streams ls": cost_of(lambda: node.logctl("streams", "ls")),
+               "metrics": cost_of(lambda: node.request("/metrics"))}
+    node.restart_with("--limits-disk", "80%")
+    set_all("--retention-bytes", "100GiB")
+    figures["idle with limits"] = idle()
+    size = json.loads(node.logctl("streams", "ls", "-o", "json").splitlines()[0])["bytes"]
+    figures["size limits, 10%"] = cost_of(lambda: delete(0.1, "--retention-bytes", f"{size * 9 // 10}B"))
+    set_all("--evict", "never")
+    disk_bytes = sum(file.stat().st_size for file in os.scandir(node.directory / "data/groups/1")
+                     if file.name.endswith(".seg"))
+    node.restart_with("--limits-disk", f"{disk_bytes * 9 // 10}B")
+    figures["eviction, 10%"] = cost_of(lambda: delete(0.1, "--evict", "after:0s"))
+    figures["deleting a stream"] = cost_of(delete_a_stream)
+    figures["expiry of all"] = cost_of(lambda: delete(1, "--retention", "1s"))
     return figures
 
 
@@ -134,26 +156,31 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("builds", nargs="+", type=lambda text: pathlib.Path(text).resolve(), metavar="programs",
                         help="the directory of logd and logctl; several builds get copies of the same log")
-    parser.add_argument("--segments", default="1000,16000", help="the sizes to measure, from 500 on [1000,16000]")
+    parser.add_argument("--segments", default="1000,16000", help="the sizes to measure, from 1000 on [1000,16000]")
     parser.add_argument("--directory", default="/var/tmp", help="needs 72 KiB per segment [/var/tmp]")
     options = parser.parse_args()
     set_up_process()
-    rows = []
+    costs, longest = [], []
     for segments in map(int, options.segments.split(",")):
         with tempfile.TemporaryDirectory(dir=options.directory) as parent:
             original, copy = pathlib.Path(parent, "original"), pathlib.Path(parent, "copy")
             original.mkdir()
             forge(options.builds[0], original, segments)
-            for programs in options.builds:
+            for programs, rows in itertools.product(options.builds, [costs, longest]):
                 node = OldNode(programs, shutil.copytree(original, copy), FLAGS)
                 try:
-                    rows.append({"programs": programs, "segments": segments, **measure(node)})
+                    row = {"programs": programs, "segments": segments}
+                    if rows is costs:
+                        row |= {"start": node.process_cpu_ms(), "heap, MiB": node.heap_mib()}
+                    rows.append(row | measure(node, node.reactor_ms if rows is costs else node.longest_task_ms))
                 finally:
                     node.process.kill()
                     node.process.wait()
                 print_run("run", rows[-1])
                 shutil.rmtree(copy)
-    print_table(rows)
+    for title, rows in ("CPU time in ms", costs), ("Longest task in ms, at most", longest):
+        print(f"\n{title}:")
+        print_table(rows)
 
 
 if __name__ == "__main__":
