@@ -1,6 +1,6 @@
 #pragma once
 
-// What the UDP receivers and the TCP sessions of the syslog input share.
+// What the UDP receiver and the TCP sessions of the syslog input share.
 
 #include <functional>
 #include <string>

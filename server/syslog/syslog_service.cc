@@ -127,7 +127,7 @@ class SyslogService::Impl {
     for (const auto& listener : listeners_) {
       if (!listener->wait_closed(left_of(kConnectionsDrainMax))) listener->stop();
     }
-    udp_.clear();
+    udp_.reset();
     for (const auto& listener : listeners_) {
       static_cast<void>(listener->wait_closed(left_of(kSyslogStopMax)));
     }
@@ -170,17 +170,12 @@ class SyslogService::Impl {
     return {};
   }
 
-  Result<std::uint16_t> listen_udp(HostPort address) {
-    udp_.clear();
-    for (std::size_t number = 0; number < deps_.threads; ++number) {
-      TRY_ASSIGN(port, udp_.emplace_back(context_).start(address, /*joins=*/number > 0));
-      address.port = port;
-    }
-    return address.port;
-  }
-
   Result<std::uint16_t> listen(Transport transport, const HostPort& address) {
-    if (transport == Transport::kUdp) return listen_udp(address);
+    // Several sockets with SO_REUSEPORT would each receive a copy of a broadcast.
+    if (transport == Transport::kUdp) {
+      udp_ = std::make_unique<UdpReceiver>(context_);
+      return udp_->start(address);
+    }
     // Parsing on the node's own reactors would delay Raft.
     if (!reactor_)
       reactor_ = std::make_unique<net::EventLoopPool>(
@@ -246,7 +241,7 @@ class SyslogService::Impl {
   const ReceiverContext context_;
   MessageWriter::Shared shared_;
   std::deque<MessageWriter> writers_;
-  std::deque<UdpReceiver> udp_;
+  std::unique_ptr<UdpReceiver> udp_;
   std::unique_ptr<net::EventLoopPool> reactor_;
   std::vector<std::unique_ptr<net::Listener>> listeners_;
   std::vector<std::string> addresses_;

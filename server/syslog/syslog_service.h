@@ -29,7 +29,7 @@ class SyslogService {
     const net::TlsServer& tls;
     AccessLog& access_log;
     Logging& logging;
-    // The number of threads in each stage: UDP, connections, and writers. At least 1.
+    // The number of threads for connections, and of writers. At least 1.
     std::size_t threads = 1;
   };
 

@@ -66,7 +66,7 @@ UdpReceiver::~UdpReceiver() {
   ::close(socket_);
 }
 
-Result<std::uint16_t> UdpReceiver::start(const HostPort& address, bool joins) {
+Result<std::uint16_t> UdpReceiver::start(const HostPort& address) {
   const auto refuse = [&address](std::string_view why) {
     return fail(Errc::kUnavailable,
                 fmt::format("cannot listen on {}:{}: {}", address.host, address.port, why));
@@ -81,20 +81,12 @@ Result<std::uint16_t> UdpReceiver::start(const HostPort& address, bool joins) {
   }
   const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> found(first, ::freeaddrinfo);
   socket_ = ::socket(found->ai_family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  // The first receiver shares its port only after it has bound it. Otherwise a second logd with the
-  // same address would start without an error, and take half of the messages.
-  const auto share_port = [this] {
-    constexpr int kOn = 1;
-    ::setsockopt(socket_, SOL_SOCKET, SO_REUSEPORT, &kOn, sizeof kOn);
-  };
-  if (joins) share_port();
   sockaddr_storage bound{};
   socklen_t size = sizeof bound;
   if (socket_ < 0 || ::bind(socket_, found->ai_addr, found->ai_addrlen) != 0 ||
       ::getsockname(socket_, reinterpret_cast<sockaddr*>(&bound), &size) != 0) {
     return refuse(std::generic_category().message(errno));
   }
-  share_port();
   ::setsockopt(socket_, SOL_SOCKET, SO_RCVBUF, &kReceiveBufferBytes, sizeof kReceiveBufferBytes);
   thread_ = std::thread([this] { run(); });
   return endpoint_of(bound).port;

@@ -26,9 +26,7 @@ class UdpReceiver {
   UdpReceiver& operator=(const UdpReceiver&) = delete;
 
   // Binds the socket, starts the thread and returns the port. Fails with kUnavailable. Called once.
-  // With `joins`, another receiver already has this address, and the kernel divides the datagrams
-  // among them by source address and port.
-  [[nodiscard]] Result<std::uint16_t> start(const HostPort& address, bool joins);
+  [[nodiscard]] Result<std::uint16_t> start(const HostPort& address);
 
  private:
   void run();
