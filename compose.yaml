@@ -12,6 +12,8 @@ x-container: &container
   security_opt: ["no-new-privileges"]
 
 x-settings: &settings
+  # The nodes share a machine, of which each would otherwise take a quarter.
+  LOGD_LIMITS_MEMORY: 512MiB
   LOGD_PEERS: node1:7400,node2:7400,node3:7400
   LOGD_TOKEN_FILE: /run/lignum/token
   # Kafka clients on the host need a port for each node.

@@ -172,9 +172,11 @@ class App::Impl {
   [[nodiscard]] Pools pools_for(GroupId group) EXCLUDES(idle_mutex_);
   // The number of threads in each stage of the HTTP and syslog inputs. With small requests, such a
   // stage costs less than the reactors do for the same records, so half as many threads keep up.
-  // The upper limit exists because each internal client connects to every node.
+  // Each internal client connects to every node, and keeps buffers that no pool accounts for, so
+  // there is at most one for each 128 MiB.
   [[nodiscard]] std::size_t front_end_threads() const {
-    return std::min<std::size_t>((reactors_->count() + 1) / 2, 16);
+    const std::size_t most = std::clamp<std::uint64_t>(resources_->memory().total >> 27U, 1, 16);
+    return std::min((reactors_->count() + 1) / 2, most);
   }
   // Gives the HTTP requests and syslog messages in progress two seconds, and cancels the rest.
   void stop_inputs();

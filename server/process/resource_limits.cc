@@ -235,13 +235,13 @@ MemoryPlan divide_memory(std::uint64_t total, std::uint32_t groups) {
   plan.internal = std::max(rest / 8, kInternalMin);
   plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);
   plan.planned = reserved + plan.internal + plan.callers;
-  // One request may use all but an eighth of the pool. Beside retained data, that must leave room
-  // for an append of the largest size, and a large pool keeps a quarter of its size.
+  // One request may use all but an eighth of the pool, and the tier's cache a quarter. Beside those
+  // and retained data, there must be room for an append of the largest size.
   constexpr std::size_t kRequestMin = std::size_t{64} << 20;
-  const std::size_t kept = plan.callers / 8 + std::max(plan.callers / 8, kRequestMin);
+  const std::size_t kept = plan.callers / 8 + plan.callers / 4 + kRequestMin;
   plan.retained_data_charge = plan.callers - std::min(plan.callers, kept);
-  // A small pool has nothing to spare, but the parts of a node are rarely all full at once.
-  plan.retained_data = std::max<std::uint64_t>(plan.retained_data_charge, plan.total / 8);
+  // A small pool has little to spare, but the parts of a node are rarely all full at once.
+  plan.retained_data = std::max<std::uint64_t>(plan.retained_data_charge, plan.total / 4);
   // Each is an eighth of the total if this node has all shards.
   plan.consumer_shard = plan.total / 8 / kConsumersShards;
   plan.consumer_members = plan.total / 8 / std::clamp(groups, 1U, kConsumersShards);
@@ -286,14 +286,19 @@ std::uint64_t replicas_within(std::uint64_t limit_bytes, std::uint64_t free_byte
 namespace {
 
 // The caches cannot be resized, so the plan covers the groups that the node may get while it runs.
-std::uint32_t groups_to_plan_for(const Options& options, std::size_t cores) {
-  const std::uint64_t total = plan_memory(options.memory_max, memory_limit(), options.groups).total;
+MemoryPlan plan_for_node(const Options& options, std::size_t cores) {
+  const MemoryPlan initial = plan_memory(options.memory_max, memory_limit(), options.groups);
   std::error_code missing;
   const auto directories = std::distance(
       fs::directory_iterator(fs::path(options.data) / storage::kGroupsDirectoryName, missing), {});
   // One of the directories belongs to the metadata group.
   const auto hosted = static_cast<std::uint32_t>(std::max<std::ptrdiff_t>(directories - 1, 0));
-  return std::max(hosted, options.groups_fixed ? options.groups : replicas_for(cores, total));
+  const std::uint32_t wanted =
+      options.groups_fixed ? options.groups : replicas_for(cores, initial.total);
+  MemoryPlan plan = plan_memory(options.memory_max, memory_limit(), std::max(hosted, wanted));
+  // A leader enforces this limit, so it must not depend on the node's cores.
+  plan.consumer_members = initial.consumer_members;
+  return plan;
 }
 
 }  // namespace
@@ -345,7 +350,7 @@ Resources::Resources(const Options& options, Logging& logging)
     : files_(raise_file_limit().now),
       connections_(connections_within(files_, options.connections_max)),
       cores_(usable_cores(std::thread::hardware_concurrency())),
-      memory_(plan_memory(options.memory_max, memory_limit(), groups_to_plan_for(options, cores_))),
+      memory_(plan_for_node(options, cores_)),
       budgets_(make_budgets(memory_, files_, options.connections_max, cores_)),
       // No user has such a name.
       retained_data_(*budgets_.memory.try_acquire(
