@@ -342,7 +342,7 @@ Segment* IdleJobs::complete_conversion(IdleJob& job, bool ok) {
     return nullptr;
   }
   if (ok) finished_job.complete(*found);
-  if (found->record().sealed) cleaner_.totals().on_converted(*found);
+  if (ok && found->record().sealed) cleaner_.totals().on_converted(*found);
   return found.get();
 }
 

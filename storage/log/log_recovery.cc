@@ -154,7 +154,7 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
 }
 
 // This checks only that the file is there (invariant B3). If its footer is corrupt, or if it was
-// copied here from elsewhere, a read or the scrubber finds that, as they find a corrupt entry.
+// copied here from elsewhere, that is found in the same ways as a corrupt entry.
 SegmentPtr LogRecovery::open_summarized(const SegmentRecord& record, SummaryFile& summaries) const {
   std::optional<SavedSegment> saved = summaries.take(record);
   if (!saved) return nullptr;

@@ -99,7 +99,9 @@ Result<void> write_items(Directory& directory, const std::string& name,
     written += pending.size();
     pending.clear();
   }
-  return {};
+  // The file need not be durable. But this writes it in pieces between the flushes of the logs,
+  // whereas the rename would make ext4 write all of it at once.
+  return file->sync();
 }
 
 }  // namespace

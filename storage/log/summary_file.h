@@ -3,7 +3,7 @@
 // The summary file of a log, which lets it open without reading its sealed segments. A compressed
 // segment has no footer, so rebuilding its summary means decoding the header of every entry.
 //
-// The file is only a cache. It is not synced, and may be missing, torn or outdated. A summary is
+// The file is only a cache. It may be missing, torn or outdated. A summary is
 // used only if its hash, which covers the segment's owner and its entry in the manifest, is right.
 // docs/log_format.md describes the format.
 
