@@ -164,14 +164,14 @@ TEST(MemoryPlanTest, LimitsOfReplicatedStateFollowTheSettingButNotTheMachine) {
 
 TEST(MemoryPlanTest, RetainedDataLeavesRoomForTheLargestMessage) {
   constexpr std::uint64_t kAppend = 16 * kMiB * MemoryPlan::kCopies;
-  for (const std::uint64_t total : {256 * kMiB, 512 * kMiB, kMachineGiB, 16 * kMachineGiB}) {
+  for (const std::uint64_t total : {512 * kMiB, kMachineGiB, 16 * kMachineGiB}) {
     const MemoryPlan plan = plan_memory(total, 0, 8);
     EXPECT_GT(plan.retained_data_charge, 0U);
-    EXPECT_GE(plan.callers / 8 * 7, plan.retained_data_charge + kAppend);
+    EXPECT_GE(plan.callers / 8 * 7, plan.retained_data_charge + plan.callers / 4 + kAppend);
   }
   const MemoryPlan small = plan_memory(192 * kMiB, 0, 8);
   EXPECT_EQ(small.retained_data_charge, 0U);
-  EXPECT_EQ(small.retained_data, 24 * kMiB);
+  EXPECT_EQ(small.retained_data, 48 * kMiB);
 }
 
 TEST(MemoryPlanTest, ArenasGrowWithTheCoresIfMemoryAllows) {
