@@ -227,6 +227,14 @@ class Senders(SyslogCase):
         self.assertEqual([connection.recv(1) for connection in idle[:2]], [b"", b""])
         wait_until(lambda: "make room for another syslog sender" in self.log(), "the warning")
 
+    def test_a_broadcast_is_stored_once(self):
+        with socket.socket(type=socket.SOCK_DGRAM) as sender:
+            sender.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+            for number in range(20):
+                sender.sendto(messages("broadcast", [number]), ("127.255.255.255", self.address("udp")[1]))
+        records = self.wait_for_records("syslog-broadcast", 20)
+        self.assertEqual([record["msg"] for record in records], [line(number) for number in range(20)])
+
     def test_many_senders_use_all_shards_and_each_stays_in_one(self):
         senders = [f"127.0.1.{number}" for number in range(1, 33)]
         for start in 0, 2:
