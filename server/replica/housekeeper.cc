@@ -72,7 +72,8 @@ bool Housekeeper::snapshot_file_current() const {
 void Housekeeper::begin_routine() {
   if (checkpoints_->busy() || checkpoints_->durable_checkpoint() >= applied_.id.index) return;
   const bool useful = checkpoints_without_snapshot_file_ + 1 >= kCheckpointsPerSnapshotFileMax ||
-                      log_.usage().wasteful_segments > 0;
+                      (log_.usage().wasteful_segments > 0 &&
+                       env_.now().monotonic >= checkpoints_->snapshot_file_pause_end());
   begin(useful ? Checkpoints::SnapshotFile::kNeeded : Checkpoints::SnapshotFile::kNotNeeded);
 }
 

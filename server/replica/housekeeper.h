@@ -42,7 +42,8 @@ inline constexpr std::size_t kLogEntryOverheadBytes = 192;
 //
 // A routine checkpoint includes a snapshot file in two cases. Either the log has segments to free,
 // which requires two snapshot files that are newer than those segments (invariant D2), or
-// kCheckpointsPerSnapshotFileMax checkpoints would otherwise pass without a snapshot file.
+// kCheckpointsPerSnapshotFileMax checkpoints would otherwise pass without a snapshot file. The
+// first case waits for Checkpoints::snapshot_file_pause_end().
 class Housekeeper {
  public:
   static constexpr std::size_t kCheckpointLogBytes = std::size_t{32} << 20;

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <cstring>
 #include <expected>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -343,17 +344,21 @@ Result<void> Checkpoints::write(Plan& plan) const {
 }
 
 // Merges two sorted lists: the pairs of the store, and the batch.
-Result<void> Checkpoints::write_snapshot_file(const Plan& plan) const {
+Result<void> Checkpoints::write_snapshot_file(Plan& plan) const {
   const std::size_t key_at = prefix_.size() + 1;
   std::map<std::string_view, const std::optional<std::string>*> changes;
   for (const storage::StateWrite& change : std::span(plan.batch).first(plan.batch.size() - 1)) {
     changes.insert_or_assign(change.key, &change.value);
   }
   TRY_ASSIGN(writer, storage::SnapshotFileWriter::create(*snapshot_files_, plan.info));
+  const auto add = [&](std::string_view key, std::string_view value) {
+    plan.file_bytes += std::ssize(key) + std::ssize(value);
+    return writer->add(key.substr(key_at), value);
+  };
   const auto add_changes = [&](auto end) -> Result<void> {
     for (auto at = changes.begin(); at != end; at = changes.erase(at)) {
       const std::optional<std::string>& value = *at->second;
-      if (value) TRY(writer->add(at->first.substr(key_at), *value));
+      if (value) TRY(add(at->first, *value));
     }
     return {};
   };
@@ -365,7 +370,7 @@ Result<void> Checkpoints::write_snapshot_file(const Plan& plan) const {
       return {};
     }
     TRY(add_changes(changes.lower_bound(key)));
-    return changes.contains(key) ? Result<void>() : writer->add(key.substr(key_at), value);
+    return changes.contains(key) ? Result<void>() : add(key, value);
   };
   if (!plan.rewrite) {
     TRY(store_.scan(prefix_, add_stored));
@@ -392,6 +397,8 @@ void Checkpoints::completed(const Plan& plan, const Result<void>& outcome, WorkD
   busy_ = false;
   if (outcome) {
     checkpoint_ = plan.info.applied.index;
+    if (plan.snapshot_file)
+      snapshot_file_pause_end_ = env_.now().monotonic + plan.file_bytes * (kSecond / 1'000'000);
     // A second file at the same index replaces the first, so it must not count as another copy.
     if (plan.snapshot_file && newest_snapshot_file() < checkpoint_)
       retained_.push_back(checkpoint_);

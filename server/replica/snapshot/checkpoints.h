@@ -128,6 +128,10 @@ class Checkpoints {
   // The index up to which deleted records may be removed from the log: the index of the older of
   // two durable snapshot files, or 0 if there are fewer.
   [[nodiscard]] Index durable_snapshot_file() const;
+  // The time before which no snapshot file should be written unless something waits for it. All
+  // groups share the thread that writes them, and a state with many content IDs takes 0.4 s. The
+  // pause lasts a second for each MB of the last file.
+  [[nodiscard]] MonotonicTime snapshot_file_pause_end() const { return snapshot_file_pause_end_; }
   // The index of the newest durable checkpoint.
   [[nodiscard]] Index durable_checkpoint() const { return checkpoint_; }
 
@@ -143,6 +147,8 @@ class Checkpoints {
     // write() also sets both flags if the state store has no space for the batch.
     bool snapshot_file = false;
     bool store_stale = false;
+    // The size of the pairs that were written to the snapshot file.
+    std::int64_t file_bytes = 0;
   };
 
   // Finds out which snapshot files are intact.
@@ -151,7 +157,7 @@ class Checkpoints {
   Result<AppliedPosition> restore_from_snapshot_file(StateMachine& machine,
                                                      std::string_view name) const;
   [[nodiscard]] Result<void> write(Plan& plan) const;
-  [[nodiscard]] Result<void> write_snapshot_file(const Plan& plan) const;
+  [[nodiscard]] Result<void> write_snapshot_file(Plan& plan) const;
   [[nodiscard]] Result<void> write_store(const Plan& plan) const;
   void completed(const Plan& plan, const Result<void>& outcome, WorkDone done);
 
@@ -168,6 +174,7 @@ class Checkpoints {
   // The next checkpoint writes every pair, because the changes of a failed one are lost.
   bool rewrite_ = false;
   bool log_starts_after_states_ = false;
+  MonotonicTime snapshot_file_pause_end_;
   bool busy_ = false;
   Lifetime lifetime_;
 };
