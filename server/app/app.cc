@@ -169,7 +169,13 @@ class App::Impl {
   void start_threads();
   void start_idle_pool();
   // Returns the pools for an Env of `group`. May be called from any thread.
-  [[nodiscard]] Pools pools_for(GroupId group) EXCLUDES(idle_mutex_);
+  [[nodiscard]] Pools pools_for(GroupId group) EXCLUDES(groups_mutex_);
+  // The groups take the reactors in turn. Their IDs would not spread them, because a node of a
+  // large cluster may get every tenth ID. May be called from any thread.
+  [[nodiscard]] std::size_t reactor_for(GroupId group) EXCLUDES(groups_mutex_) {
+    const MutexLock lock(groups_mutex_);
+    return turns_.try_emplace(group, turns_.size()).first->second % reactors_->count();
+  }
   // The number of threads in each stage of the HTTP and syslog inputs. With small requests, such a
   // stage costs less than the reactors do for the same records, so half as many threads keep up.
   // Each internal client connects to every node, and keeps buffers that no pool accounts for, so
@@ -211,8 +217,9 @@ class App::Impl {
   std::unique_ptr<WorkPool> background_pool_;
   std::unique_ptr<WorkPool> prepare_pool_;
   std::unique_ptr<WorkPool> idle_pool_;
-  Mutex idle_mutex_;
-  std::map<GroupId, SerialQueue> idle_queues_ GUARDED_BY(idle_mutex_);
+  Mutex groups_mutex_;
+  std::map<GroupId, SerialQueue> idle_queues_ GUARDED_BY(groups_mutex_);
+  std::map<GroupId, std::size_t> turns_ GUARDED_BY(groups_mutex_);
   // That of host_, for the idle threads, which start before it exists.
   std::atomic<const storage::SpaceLedger*> ledger_ = nullptr;
   std::unique_ptr<WorkPool> search_pool_;
@@ -499,7 +506,7 @@ void App::Impl::start_idle_pool() {
 }
 
 Pools App::Impl::pools_for(GroupId group) {
-  const MutexLock lock(idle_mutex_);
+  const MutexLock lock(groups_mutex_);
   return {.flush = flush_pool_.get(),
           .read = read_pool_.get(),
           .background = background_pool_.get(),
@@ -524,7 +531,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .store = storage_->state_store(),
       .reset_store = [this] { return storage_->reset_state_store(); },
       .make_env = [this](GroupId group) -> std::unique_ptr<Env> {
-        const std::size_t reactor = group.value() % reactors_->count();
+        const std::size_t reactor = reactor_for(group);
         return std::make_unique<AsioEnv>(
             reactors_->context(reactor), pools_for(group), clock_, logging_,
             [this, reactor](net::PeerMessage& message) { links_->send(reactor, message); });
