@@ -362,7 +362,8 @@ Each setting has a *LOGD\_\** variable; see *SETTINGS*.
 	immediately.
 
 *SIGHUP*
-	Reload _log.level_ from the configuration file. An environment variable or flag still overrides
+	Reload _log.level_ and _cluster.snapshot_rate_ from the configuration file.
+	An environment variable or flag still overrides
 	the file. If the file is invalid or unreadable, the level is unchanged and the reason is
 	logged.
 

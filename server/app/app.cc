@@ -953,6 +953,8 @@ void App::Impl::reload(const Result<Settings>& settings) {
   }
   // The level was validated when the settings were parsed.
   CHECK(change_log_level(settings->options.log_level).has_value());
+  // A restart in the middle of a rebuild could cost the groups their quorum.
+  if (host_) host_->set_snapshot_rate(settings->options.snapshot_rate.value_or(0));
 }
 
 Result<std::string> App::Impl::change_log_level(std::string_view level) {

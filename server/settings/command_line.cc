@@ -35,7 +35,7 @@ Settings are read from four sources, each overriding the previous one: defaults,
 (or LOGD_CONFIG), LOGD_* environment variables, flags.
 
 Signals: SIGTERM and SIGINT shut down gracefully within five seconds; a second signal exits
-immediately. SIGHUP reloads log.level.
+immediately. SIGHUP reloads log.level and cluster.snapshot_rate.
 
 Exit status:
   0  success

@@ -91,6 +91,8 @@ class GroupHost {
   [[nodiscard]] Router& router() { return shared_.router; }
   // The node has no disk limit until one is set here.
   [[nodiscard]] DiskLimit& disk_limit() { return shared_.disk_limit; }
+  // Changes GroupHostDeps::snapshot_bytes_per_second. May be called from any thread.
+  void set_snapshot_rate(std::uint64_t rate) { shared_.pace.set_rate(rate); }
   // The replicas that are open, the metadata group's first. For observers such as the simulator,
   // where all groups share one reactor. Call on that reactor.
   [[nodiscard]] std::vector<Replica*> replicas();

@@ -34,8 +34,9 @@
 namespace lignum::server {
 
 bool TransferRateLimiter::take(std::size_t bytes, MonotonicTime now) {
-  if (rate_ == 0) return true;
-  const Duration cost(static_cast<std::int64_t>(bytes * std::uint64_t{1'000'000} / rate_));
+  const std::uint64_t rate = rate_;
+  if (rate == 0) return true;
+  const Duration cost(static_cast<std::int64_t>(bytes * std::uint64_t{1'000'000} / rate));
   MonotonicTime paid_at = paid_at_.load(std::memory_order_relaxed);
   do {
     if (paid_at > now + kBurst) return false;

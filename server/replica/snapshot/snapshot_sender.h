@@ -41,6 +41,7 @@ class TransferRateLimiter {
 
   // A rate of 0 means no limit.
   explicit TransferRateLimiter(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
+  void set_rate(std::uint64_t bytes_per_second) { rate_ = bytes_per_second; }
 
   // Returns true, and counts `bytes` against the limit, if they may be sent now. Otherwise the
   // caller retries later.
@@ -49,7 +50,7 @@ class TransferRateLimiter {
  private:
   static constexpr Duration kBurst = 100 * kMillisecond;
 
-  const std::uint64_t rate_;
+  std::atomic<std::uint64_t> rate_;
   // The time at which the bytes sent so far conform to the rate.
   std::atomic<MonotonicTime> paid_at_ = MonotonicTime();
 };
