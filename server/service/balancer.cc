@@ -114,7 +114,7 @@ void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
   if (term != state_.term) {
     state_ = {.term = term};
     const MutexLock lock(mutex_);
-    advice_.reset();
+    advice_.clear();
   }
   const Now now = context.router.now();
   const auto table = context.router.table();
@@ -178,12 +178,31 @@ void Balancer::note(ClusterLoad load, const ServiceContext& context, MetaGroup& 
   const bool busy =
       std::ranges::any_of(group_weights(*context.router.table()),
                           [](const GroupWeight& group) { return group.load >= kLoadMin; });
-  auto advice = state_.growth.on_load(context, state_.last, busy, meta);
+  std::vector<NodeProblem> advice;
+  for (const auto& problem :
+       {state_.growth.on_load(context, state_.last, busy, meta), find_overloaded_shard(context)}) {
+    if (problem) advice.push_back(*problem);
+  }
   const MutexLock lock(mutex_);
   advice_ = std::move(advice);
 }
 
-std::optional<NodeProblem> Balancer::advice() const {
+std::optional<NodeProblem> Balancer::find_overloaded_shard(const ServiceContext& context) const {
+  const auto busiest =
+      std::ranges::max_element(state_.shards, {}, [](const auto& each) { return each.second; });
+  if (busiest == state_.shards.end() || state_.measurements < kMeasurementsMin) return std::nullopt;
+  const double load = busiest->second / state_.weight;
+  const auto table = context.router.table();
+  const net::StreamRoute* const stream = table->find(busiest->first.stream);
+  if (stream == nullptr || load <= context.info.growth_policy().shard_load_max) return std::nullopt;
+  // Only administrators see the detail, which names a stream.
+  return NodeProblem{
+      .code = "too_few_shards",
+      .text = fmt::format("one shard takes {}", rate_text(load)),
+      .detail = fmt::format("{} has {} shards", stream->name, stream->shards.size())};
+}
+
+std::vector<NodeProblem> Balancer::advice() const {
   const MutexLock lock(mutex_);
   return advice_;
 }

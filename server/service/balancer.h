@@ -59,12 +59,14 @@ class Balancer {
   // moves. Must be called on the reactor of `meta`, which must be the leader.
   [[nodiscard]] wire::BalanceState describe(const ServiceContext& context,
                                             const MetaGroup& meta) const;
-  // Returns the warning about too few groups, if this node is the leader. Thread-safe.
-  [[nodiscard]] std::optional<NodeProblem> advice() const EXCLUDES(mutex_);
+  // Returns the warnings about too few groups or shards, if this node is the leader. Thread-safe.
+  [[nodiscard]] std::vector<NodeProblem> advice() const EXCLUDES(mutex_);
 
  private:
   void tick(const ServiceContext& context, MetaGroup& meta);
   void note(ClusterLoad load, const ServiceContext& context, MetaGroup& meta) EXCLUDES(mutex_);
+  [[nodiscard]] std::optional<NodeProblem> find_overloaded_shard(
+      const ServiceContext& context) const;
   void average(const ClusterLoad& load);
   // Withdraws plans that are too old. Returns true if a move is planned.
   static bool expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta);
@@ -96,7 +98,7 @@ class Balancer {
   MonotonicTime spread_until_;
   double load_min_ = kLoadMin;
   mutable Mutex mutex_;
-  std::optional<NodeProblem> advice_ GUARDED_BY(mutex_);
+  std::vector<NodeProblem> advice_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

@@ -69,14 +69,14 @@ std::optional<NodeProblem> GroupGrowth::on_load(const ServiceContext& context,
   std::uint32_t replicas = policy.replicas;
   bool fixed = false;
   for (const net::NodeRoute& node : table->nodes()) {
-    if (node.draining) continue;
     const NodeId id = node.replica.node;
+    const auto report = std::ranges::find(load.nodes, id.value(), &wire::NodeLoad::node);
+    fixed = fixed || (report != load.nodes.end() && report->groups_fixed());
+    if (node.draining) continue;
     members.push_back(id);
     nodes.push_back({.node = id, .zone = node.zone});
     // A node that has not replied counts as 0, like one whose version lacks the field.
-    const auto report = std::ranges::find(load.nodes, id.value(), &wire::NodeLoad::node);
     replicas = report == load.nodes.end() ? 0 : std::min(replicas, report->replicas_wanted());
-    fixed = fixed || (report != load.nodes.end() && report->groups_fixed());
   }
   const std::size_t wanted = std::min(groups_that_fit(nodes, replicas), kPlacementsPerCommandMax) /
                              policy.step * policy.step;
@@ -96,7 +96,8 @@ std::optional<NodeProblem> GroupGrowth::on_load(const ServiceContext& context,
     if (wanted < 2 * std::max<std::size_t>(groups, policy.step)) return std::nullopt;
     return NodeProblem{
         .code = "too_few_groups",
-        .text = fmt::format("{}, but the setting 'groups' keeps it at {}", reason, groups)};
+        .text = fmt::format("{}, but the setting 'groups' keeps it at {}, which is {} too few",
+                            reason, groups, wanted - groups)};
   }
   // New streams use a group at once, so it must not begin on nodes that cannot serve it.
   const auto is_fit = [&](NodeId node) {

@@ -23,6 +23,8 @@ struct GrowthPolicy {
   std::uint32_t replicas = 0;
   // True if the operator has set `groups`. The cluster then only advises.
   bool fixed = false;
+  // A shard with a higher load (shard_balance.h) may outrun its group's compression thread.
+  double shard_load_max = 15 << 20;
   // The cluster grows to multiples of this number. Only the simulator changes the last two members.
   std::uint32_t step = 8;
   // How often the same members must have been measured again with the same result.

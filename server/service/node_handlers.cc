@@ -249,7 +249,7 @@ std::vector<NodeProblem> own_problems(const ServiceContext& context) {
   const Router& router = context.router;
   const Now now = router.now();
   std::vector<NodeProblem> problems = context.info.problems();
-  if (auto advice = context.balancer->advice()) problems.push_back(*std::move(advice));
+  for (NodeProblem& advice : context.balancer->advice()) problems.push_back(std::move(advice));
   const auto fitness = router.fitness().view();
   for (const net::UnfitReason& reason : fitness->own.reasons) {
     const std::string_view code = problem_code(reason.cause);

@@ -105,10 +105,10 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "Unless the backlog is shrinking, give the node more cores and limits.memory, or spread the "
      "writes over more groups and nodes."},
     {"memory_low", "warning", "",
-     "Raise limits.memory, with the container's limit if it has one. Otherwise add nodes or "
-     "shorten the retention."},
+     "Raise limits.memory, with the container's limit if it has one. Otherwise add nodes."},
     {"group_too_large", "warning", "",
-     "Add groups with 'logctl groups add COUNT', or shorten the retention."},
+     "Run 'logctl groups add 8' once, so that shards move away. This warning lasts until the "
+     "group's old records expire."},
     {"certificate_expiring", "warning", "", "Replace the certificate. No restart is needed."},
     {"clock_skew", "warning", "", "Check the time service there (timedatectl)."},
     {"no_direct_route", "warning", "",
@@ -125,7 +125,10 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
     {"replica_moving", "warning", "",
      "Keep all nodes running. If no node can take over, add one with 'logd --join HOST:PORT'."},
     {"too_few_groups", "warning", "",
-     "Remove that setting from all nodes, or run 'logctl groups add COUNT'."},
+     "Remove that setting from all nodes, or add the missing ones with 'logctl groups add COUNT'."},
+    {"too_few_shards", "warning", "",
+     "Double its shards with 'logctl streams set STREAM --shards COUNT', unless one key or sender "
+     "causes this load."},
     {"upgrade_pending", "warning", "",
      "Upgrade the nodes one at a time. Finalize only when you no longer need to roll back."},
     {"insecure_node", "warning", "", "Give every client a login, then restart without --insecure."},
@@ -315,7 +318,7 @@ class ProblemList {
       if (has(code, node) || (is_symptom && has_network_fault(node))) continue;
       // The node that evaluates the rules or measures the load is not at fault for them.
       const bool of_cluster =
-          code == "alerts_stopped" || code == "rule_failing" || code == "too_few_groups";
+          code == "alerts_stopped" || code == "rule_failing" || code.starts_with("too_few_");
       add(code, of_cluster ? std::vector<ClusterMember>() : std::vector{node.member},
           reported.text + (reported.detail.empty() ? "" : ": ") + reported.detail)
           .duration = reported.duration;

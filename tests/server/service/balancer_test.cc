@@ -329,6 +329,17 @@ TEST_F(BalancerClusterTest, FixedGroupsOnOneNodeTurnGrowthIntoAdvice) {
   EXPECT_EQ(table()->groups().size(), 2U);
 }
 
+TEST_F(BalancerClusterTest, AShardNearItsCeilingIsReported) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  load_group_one();
+  run(80);
+  EXPECT_THAT(problems(), Not(Contains(HasSubstr("too_few_shards"))));
+  for (std::size_t i = 0; i < kNodes; ++i) cluster.node(i).growth_policy.shard_load_max = 400'000;
+  run(kMeasureSeconds);
+  EXPECT_THAT(problems(), Contains(HasSubstr("too_few_shards: one shard takes")));
+  EXPECT_THAT(problems(), Contains(HasSubstr("app has 32 shards")));
+}
+
 TEST_F(BalancerClusterTest, QuietShardsMoveOnlyAfterGroupsWereAdded) {
   ASSERT_NO_FATAL_FAILURE(begin(2));
   batches_per_second = 1;
