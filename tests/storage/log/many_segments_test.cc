@@ -24,6 +24,7 @@
 #include "storage/log/log.h"
 #include "storage/log/segment.h"
 #include "storage/log/segmented_log.h"
+#include "storage/log/staged_log.h"  // IWYU pragma: keep
 #include "tests/storage/log_fixture.h"
 
 namespace lignum::storage {
@@ -212,6 +213,8 @@ TEST(ManySegments, SizesOfAShardSurviveDeletionsInItsMiddle) {
   const std::uint64_t part = world.log().estimate_bytes_below(shard_key(1), world.end(0, 1));
   const std::uint64_t segments = world.log().usage().segments;
   world.trim_through(5, 1);
+  // This keeps the segments from being merged.
+  const auto stage = world.log().begin_stage({});
   EXPECT_EQ(clean_log(world.log(), world.log().last().index), true);
   EXPECT_EQ(world.log().usage().segments, segments - 1);
   EXPECT_EQ(world.log().estimate_bytes_below(shard_key(0), world.end(7)), 2 * part);
