@@ -45,7 +45,7 @@ enum class ByteUse : std::uint8_t {
   kCorrupt,       // should be one of the above, but is corrupt
   kUnused,        // files that the server does not read
 };
-inline constexpr std::size_t kByteUses = 18;
+inline constexpr std::size_t kByteUses = static_cast<std::size_t>(ByteUse::kUnused) + 1;
 
 // Returns the printed name of `use`, such as "header", "entries" or "zero tail".
 [[nodiscard]] std::string_view byte_use_name(ByteUse use);
