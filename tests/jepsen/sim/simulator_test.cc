@@ -171,6 +171,7 @@ TEST(Simulator, ClusterAddsGroupsForItsNodesUnderLoad) {
   plan.node.members = 1;
   plan.node.data_groups = 2;
   plan.node.replicas_wanted = 3;
+  plan.node.replace_after = 2 * kSecond;
   plan.node.feature_level = kMaxFeatureLevel;
   plan.node.raft.pre_vote = true;
   plan.node.raft.check_quorum = true;

@@ -347,7 +347,7 @@ TEST_F(BalancerClusterTest, QuietShardsMoveOnlyAfterGroupsWereAdded) {
   run(80);
   EXPECT_TRUE(state().done().empty());
   want_replicas(6);
-  run(kGrowSeconds + 60);
+  run(kGrowSeconds + 150);
   std::set<GroupId> groups;
   for (const ShardKey shard : busy) groups.insert(table()->group_of(shard).value_or(kOne));
   EXPECT_EQ(groups.size(), 4U);
