@@ -332,7 +332,9 @@ void draw_transfer_pace(std::uint64_t seed, NodePlan& node) {
   node.snapshot_bytes_per_second = (2 + pace.below(14)) << 20;
 }
 
-void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
+void draw_idle_work(std::uint64_t seed, NodePlan& node) {
+  if (Random(seed, "idle threads").chance(1, 2)) node.idle_threads = 4;
+  server::SegmentStoreOptions& segments = node.segments;
   segments.audit_totals = true;
   Random idle(seed, "idle work");
   if (idle.chance(3, 4)) segments.search_keys = columns::key_extractor();
@@ -523,8 +525,7 @@ RunPlan draw_plan(std::uint64_t seed, bool tier) {
   if (sessions.chance(1, 4)) plan.node.producer_sessions_max = 1 + sessions.below(3);
   plan.buggify_points = draw_buggify_rates(random, seed);
   draw_transfer_pace(seed, plan.node);
-  draw_idle_work(seed, plan.node.segments);
-  if (Random(seed, "idle threads").chance(1, 2)) plan.node.idle_threads = 4;
+  draw_idle_work(seed, plan.node);
   draw_erasing(seed, plan);
   draw_corruption(seed, plan);
   draw_faulty_disks(seed, plan.faults);

@@ -246,12 +246,7 @@ void SimNode::create_cluster(const storage::ClusterId& cluster, std::vector<std:
   bootstrap_->founders = std::move(founders);
 }
 
-void SimNode::boot() {
-  if (!bootstrap_) return watcher_.on_joining(*this);
-  life_ = std::make_unique<Life>();
-  Life& life = *life_;
-  life.root = storage::with_disk_reserve(disk_->root(), kReserveBytes);
-  life.store = std::make_unique<ResourceLimitedStore>(store_, *disk_);
+void SimNode::start_pools(Life& life) {
   const storage::SpaceOptions space = plan_.segments.for_log({}).space();
   const auto idle_jobs_max = [this, &life, space] {
     return std::min<std::size_t>(
@@ -273,13 +268,22 @@ void SimNode::boot() {
           .idle_jobs_max = idle_jobs_max,
           .run_beside = run_beside},
       pace_);
+}
+
+void SimNode::boot() {
+  if (!bootstrap_) return watcher_.on_joining(*this);
+  life_ = std::make_unique<Life>();
+  Life& life = *life_;
+  life.root = storage::with_disk_reserve(disk_->root(), kReserveBytes);
+  life.store = std::make_unique<ResourceLimitedStore>(store_, *disk_);
+  start_pools(life);
   life.boot_env = std::make_unique<SimEnv>(*this, life.lines++, kMetaGroup);
   life.host = std::make_unique<server::GroupHost>(deps(life));
   life.host->router().set_internal_client(internal_client_);
   if (plan_.disk_limit != 0) {
     life.host->disk_limit().set({.limit = plan_.disk_limit,
                                  .capacity = plan_.disk.capacity_bytes,
-                                 .space = space,
+                                 .space = plan_.segments.for_log({}).space(),
                                  .reserve_bytes = kReserveBytes});
   }
   const auto opened = life.host->open();

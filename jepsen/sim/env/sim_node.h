@@ -292,6 +292,7 @@ class SimNode final : public StreamHandler {
   struct Life;
 
   void boot();
+  void start_pools(Life& life);
   void on_boot_failed(const Error& error);
   void serve();
   void tick();

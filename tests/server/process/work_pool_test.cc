@@ -178,7 +178,8 @@ TEST(WorkPool, UsesMoreThreadsOnceItsLimitRises) {
   WorkPool pool({.threads = 4, .running_max = [&] { return running_max.load(); }});
   submit(pool, [&] { released.wait(); });
   submit(pool, [&] { ++ran; });
-  std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(100);
+  while (std::chrono::steady_clock::now() < end) std::this_thread::yield();
   EXPECT_EQ(ran, 0);
   running_max = 2;
   submit(pool, [&] { ++ran; });

@@ -68,7 +68,8 @@ TEST(DiskPacerTest, FlushWithSeveralTurnsWakesSeveralWaiters) {
       const std::jthread first(wait);
       const std::jthread second(wait);
       while (waiting < 2) std::this_thread::yield();
-      std::this_thread::sleep_for(std::chrono::microseconds(200));
+      const auto end = std::chrono::steady_clock::now() + std::chrono::microseconds(200);
+      while (std::chrono::steady_clock::now() < end) std::this_thread::yield();
       pacer.on_flushed(DiskPacer::kPieceBytes);
     }
     if (served == 2) return;
