@@ -43,6 +43,8 @@ class MemoryLog final : public storage::Log {
 
   storage::SpaceStatus free_space_now = storage::SpaceStatus::kReady;
   storage::SpaceStatus housekeeping_now = storage::SpaceStatus::kReady;
+  // The result of usage().
+  Usage reported_usage{};
   // An entry that shard reads skip, as if an index had lost it.
   std::optional<Index> lost;
   // If false, read_cached() finds nothing.
@@ -210,7 +212,7 @@ class MemoryLog final : public storage::Log {
     return nullptr;
   }
   void complete_clean(std::unique_ptr<storage::FlushJob> /*job*/, bool /*ok*/) override {}
-  [[nodiscard]] Usage usage() const override { return {}; }
+  [[nodiscard]] Usage usage() const override { return reported_usage; }
   [[nodiscard]] std::vector<ShardKey> shards() const override {
     std::vector<ShardKey> found;
     for (const Entry& entry : entries_) {

@@ -369,6 +369,37 @@ TEST_F(ReplicaTest, WritesSnapshotFileOnRequestWithoutStateScan) {
   EXPECT_EQ(machine.counts, counts);
 }
 
+TEST_F(ReplicaTest, RoutineSnapshotFilesPauseASecondPerMegabyte) {
+  serve();
+  log->reported_usage.wasteful_segments = 1;
+  machine.counts[std::string(2'000'000, 'k')] = 1;
+  Entry large;
+  large.header.kind = EntryKind::kCommand;
+  large.payload = Payload(std::vector<std::byte>(Replica::kCheckpointLogBytes / 32));
+  const Checkpoints& checkpoints = replica->checkpoints();
+  const auto next_checkpoint_has_file = [&] {
+    const Index before = checkpoints.durable_checkpoint();
+    for (int i = 0; i < 64 && checkpoints.durable_checkpoint() == before; ++i) {
+      EXPECT_TRUE(replica->propose(large));
+      world->run();
+    }
+    EXPECT_GT(checkpoints.durable_checkpoint(), before);
+    return checkpoints.newest_snapshot_file() == checkpoints.durable_checkpoint();
+  };
+  EXPECT_TRUE(next_checkpoint_has_file());
+  world->advance(1900 * kMillisecond);
+  EXPECT_FALSE(next_checkpoint_has_file());
+  world->advance(200 * kMillisecond);
+  EXPECT_TRUE(next_checkpoint_has_file());
+
+  // Evictions and erasures request their files, which do not wait.
+  propose();
+  world->run();
+  replica->checkpoint();
+  world->run();
+  EXPECT_TRUE(replica->snapshot_file_current());
+}
+
 TEST_F(ReplicaTest, WritesNoSnapshotFileFromIncompleteStore) {
   serve();
   replica->checkpoint();
