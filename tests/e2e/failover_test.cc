@@ -23,6 +23,7 @@
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/random.h"
 #include "tests/e2e/append_history.h"
 #include "tests/e2e/load_generator.h"
 
@@ -299,6 +300,50 @@ TEST(Failover, NodeRejoinsAfterDiskLoss) {
   const RunResult read = lost.logctl({"read", "app", "-o", "cat"});
   EXPECT_EQ(read.out, "one\ntwo\n") << read.err;
   EXPECT_EQ(lost.logctl({"append", "app"}, "three\n").exit_code, 0);
+}
+
+// Leaves 24 MiB of random text in group 1, which another node can get only as a snapshot.
+void fill_and_trim(Node& node) {
+  ASSERT_EQ(node.logctl({"streams", "create", "app", "--shards", "1"}).exit_code, 0);
+  Random random(1);
+  std::string lines(std::size_t{4} << 20, '\n');
+  for (int part = 0; part < 8; ++part) {
+    for (std::size_t at = 0; at < lines.size(); ++at) {
+      if (at % 1024 != 1023) lines[at] = static_cast<char>('!' + random.below(94));
+    }
+    ASSERT_EQ(node.logctl({"append", "app"}, lines).exit_code, 0);
+  }
+  ASSERT_EQ(node.logctl({"streams", "trim", "app/0", "--before", "8192", "--yes"}).exit_code, 0);
+  const auto is_cleaned = [&node] {
+    const std::string stat = node.logctl({"stat", "-o", "json"}).out;
+    const std::size_t at = stat.find("\"first_index\":", stat.find("\"group\":1,"));
+    return at != std::string::npos && std::stoul(stat.substr(stat.find(':', at) + 1)) > 1;
+  };
+  const auto end = steady_clock::now() + kPatience;
+  while (!is_cleaned()) {
+    ASSERT_LT(steady_clock::now(), end) << node.errors();
+    ASSERT_FALSE(node.process().wait(milliseconds(200))) << node.errors();
+  }
+}
+
+// This lowers the rate, because a busy machine cannot break a lower bound on the time.
+TEST(Failover, SighupChangesTheSnapshotRate) {
+  const TemporaryDirectory here;
+  const std::filesystem::path file = here.path() / "logd.toml";
+  write_file(file, "");
+  Cluster cluster;
+  Node& founder = cluster.node(0);
+  founder.set_flags({"--config", file.string(), "--groups", "1", "--compress-segments=false",
+                     "--search-index=false"});
+  ASSERT_TRUE(cluster.start_first()) << cluster.errors();
+  ASSERT_NO_FATAL_FAILURE(fill_and_trim(founder));
+  write_file(file, "[cluster]\nsnapshot_rate = \"2MiB/s\"\n");
+  founder.process().send_signal(SIGHUP);
+  const auto begun = steady_clock::now();
+  ASSERT_TRUE(cluster.start_others()) << cluster.errors();
+  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  // Even if it were compressed, one copy would take over 9 s.
+  EXPECT_GE(steady_clock::now() - begun, std::chrono::seconds(8));
 }
 
 TEST(Failover, WipedFounderExitsInsteadOfFormingNewCluster) {
