@@ -247,7 +247,9 @@ void LogMaintenance::reclaim_space(MonotonicTime now) {
     hurry(last_trim_, now);
   } else if (replica.admitting() || !replica.snapshot_file_current() ||
              usage.wasteful_segments > 0) {
-    if (now >= replica.checkpoints().snapshot_file_pause_end()) hurry(last_trim_, now);
+    // A full disk refuses appends until the space of the trim is free.
+    if (replica.log().prepare_error() || now >= replica.checkpoints().snapshot_file_pause_end())
+      hurry(last_trim_, now);
   } else {
     // A follower with nothing to free waits for the next entry instead of asking for one.
     next_snapshot_file_ = now + kCleanInterval;
