@@ -88,6 +88,7 @@
 #include "storage/node/identity_file.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -954,7 +955,10 @@ void App::Impl::reload(const Result<Settings>& settings) {
   // The level was validated when the settings were parsed.
   CHECK(change_log_level(settings->options.log_level).has_value());
   // A restart in the middle of a rebuild could cost the groups their quorum.
-  if (host_) host_->set_snapshot_rate(settings->options.snapshot_rate.value_or(0));
+  const std::optional<std::uint64_t> rate = settings->options.snapshot_rate;
+  if (host_) host_->set_snapshot_rate(rate.value_or(0));
+  logging_.write(Severity::kInfo, fmt::format("cluster.snapshot_rate is {}",
+                                              rate ? exact_size(*rate) + "/s" : "unlimited"));
 }
 
 Result<std::string> App::Impl::change_log_level(std::string_view level) {

@@ -61,8 +61,8 @@ class App {
   // The bounded resource pools, such as memory and connections, that all clients share. Valid after
   // start().
   [[nodiscard]] const net::Budgets& budgets() const;
-  // Applies the log level of a reloaded configuration. If reloading failed, logs the error and
-  // keeps the current level.
+  // Applies the log level and the snapshot rate of a reloaded configuration. If reloading failed,
+  // logs the error and keeps both.
   void reload(const Result<Settings>& settings);
 
  private:

@@ -412,6 +412,7 @@ TEST(Daemon, FailedReloadKeepsConfiguration) {
   write_file(logd.file(), "[log]\nlevel = \"debug\"\n");
   logd.node().process().send_signal(SIGHUP);
   EXPECT_TRUE(logd.says("log level debug (was info)\n"));
+  EXPECT_TRUE(logd.says("cluster.snapshot_rate is 100MiB/s\n"));
   EXPECT_EQ(logd.node().logctl({"streams", "ls"}).exit_code, 0);
   const auto ending = logd.node().terminate();
   ASSERT_TRUE(ending.has_value());
