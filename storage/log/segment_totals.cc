@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <ranges>
 #include <span>
 #include <tuple>
 #include <utility>
@@ -156,18 +157,49 @@ void SegmentTotals::update(const Inputs& inputs) {
 
 void SegmentTotals::move(Gauge& gauge, const ShardOffsets& offsets, Changed& changed) {
   if (gauge.offsets == offsets) return;
+  std::vector<Sweep> sweeps;
   const auto move_shard = [&](ShardKey shard, Offset old, Offset offset) {
     const ShardParts& parts = segments_.parts_of(shard);
     const auto [from, to] =
         parts.overlapping({.from = std::min(old, offset), .to = std::max(old, offset)});
     for (std::size_t at = from; at < to; ++at) {
+      if (parts.ascends() && at > from && at + 1 < to) {
+        sweeps.push_back(
+            {.parts = &parts, .rest = {.from = at, .to = to - 1}, .rises = old < offset});
+        at = to - 1;
+      }
       // The difference wraps around if the offset falls.
       edit(parts.segment(at), changed).*gauge.measure +=
           parts.bytes_below(at, offset).*gauge.bound - parts.bytes_below(at, old).*gauge.bound;
     }
   };
   for_each_difference(gauge.offsets, offsets, gauge.otherwise, move_shard);
+  sweep(gauge, std::move(sweeps), changed);
   gauge.offsets = offsets;
+}
+
+// A shorter retention can move every shard over most of the log. Taking one shard after another
+// would then miss the CPU's caches for each part, so all shards advance through a block of segments
+// together.
+void SegmentTotals::sweep(const Gauge& gauge, std::vector<Sweep> sweeps, Changed& changed) {
+  constexpr std::size_t kBlockSegments = 256;
+  const auto next_index = [](const Sweep& each) {
+    return each.parts->segment(each.rest.from).record().before.id.index;
+  };
+  while (!sweeps.empty()) {
+    const Index first = std::ranges::min(sweeps | std::views::transform(next_index));
+    const std::span<const SegmentPtr> rest = segments_.all().subspan(segments_.count_before(first));
+    const Index last = rest[std::min(rest.size(), kBlockSegments) - 1]->record().before.id.index;
+    for (Sweep& each : sweeps) {
+      each.rest.from =
+          each.parts->visit_while(each.rest, [&](Segment& segment, std::uint64_t bytes) {
+            if (segment.record().before.id.index > last) return false;
+            edit(segment, changed).*gauge.measure += each.rises ? bytes : -bytes;
+            return true;
+          });
+    }
+    std::erase_if(sweeps, [](const Sweep& each) { return each.rest.from == each.rest.to; });
+  }
 }
 
 void SegmentTotals::set_erased(const ErasedOffsets& erased, Changed& changed) {

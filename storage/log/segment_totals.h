@@ -16,6 +16,7 @@
 #include "storage/log/segment_list.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_tally.h"
+#include "storage/log/shard_parts.h"
 #include "storage/log/shard_summaries.h"
 
 namespace lignum::storage {
@@ -128,10 +129,18 @@ class SegmentTotals final : public SegmentList::Observer {
 
     [[nodiscard]] Offset offset_of(ShardKey shard) const;
   };
+  // Parts that lie entirely between the old and the new offset of their shard.
+  struct Sweep {
+    const ShardParts* parts = nullptr;
+    ShardParts::Range rest;
+    // False if the new offset is the lower one.
+    bool rises = true;
+  };
   // The segments whose measures have changed, each once.
   using Changed = std::vector<Segment*>;
 
   void move(Gauge& gauge, const ShardOffsets& offsets, Changed& changed);
+  void sweep(const Gauge& gauge, std::vector<Sweep> sweeps, Changed& changed);
   void set_erased(const ErasedOffsets& erased, Changed& changed);
   [[nodiscard]] bool has_unchecked_erasures(const Segment& segment) const;
   [[nodiscard]] std::uint64_t internal_bytes(const Segment& segment) const;

@@ -48,6 +48,18 @@ class ShardParts {
   // Equals summary(number).bytes_below(offset), but needs the summary only inside the part.
   [[nodiscard]] ByteEstimate bytes_below(std::size_t number, Offset offset) const;
 
+  // Calls `visit` with the segment and the size of each part of `range`, until it returns false.
+  // Returns the number of that part, or else range.to. This is far faster than access by number.
+  std::size_t visit_while(Range range, const auto& visit) const {
+    std::uint64_t sum = bytes_before(range.from);
+    auto part = parts_.begin() + static_cast<std::ptrdiff_t>(range.from);
+    while (range.from < range.to && visit(*part->segment, part->sum - sum)) {
+      sum = part++->sum;
+      ++range.from;
+    }
+    return range.from;
+  }
+
   // Returns a range that includes every part with one of the `offsets`. If the offsets of the shard
   // ascend, at most its last part has none of them.
   [[nodiscard]] Range overlapping(OffsetRange offsets) const;
