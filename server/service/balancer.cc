@@ -120,7 +120,10 @@ void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
   const auto table = context.router.table();
   const std::size_t before = std::exchange(groups_, table->groups().size());
   if (before != 0 && before < groups_) spread_until_ = now.monotonic + kSpreadPeriod;
-  load_min_ = now.monotonic < spread_until_ ? 0 : kLoadMin;
+  // Until the new groups are ready, a quiet shard could only use up its move on an old one.
+  const bool spreads = now.monotonic < spread_until_ &&
+                       std::ranges::all_of(group_weights(*table), &GroupWeight::may_give);
+  load_min_ = spreads ? 0 : kLoadMin;
   if (term == Term()) return;
   if (now.monotonic >= state_.next_measure) {
     // Ticks may come a little early.
