@@ -294,6 +294,7 @@ class RoleResolver {
 }  // namespace
 
 MemberRole role_of(std::string_view name) {
+  if (!may_be_usual(name)) return MemberRole::kNone;
   const auto [begin, end] = usual_names().equal_range(name);
   const auto best = std::min_element(begin, end, [](const auto& left, const auto& right) {
     return left.second.rank < right.second.rank;

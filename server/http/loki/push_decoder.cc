@@ -86,6 +86,8 @@ class LokiLines {
     // label. So it takes precedence over a detected_level, which is only a guess.
     sent.record.level = stated_level(labels_);
     if (!sent.record.level) sent.record.level = stated_level(metadata);
+    // The nanoseconds and the service are added later. Without this, the vector grows four times.
+    sent.record.fields.reserve(metadata.size() + labels_.size() + 2);
     add_fields(metadata, sent.record);
     // As in Loki, metadata does not hide the stream's label of the same name.
     for (Field& field : sent.record.fields) {
