@@ -4,7 +4,7 @@
     tests/bench/ingest_bench.py build/release/bin --inputs loki,loki-small --mb 150
 
 Three nodes receive JSON lines of about 350 bytes, evenly and over TLS, and compress all of them. They
-run the 15 reactors and 8 front-end threads of a machine with 16 cores, unless a flag says otherwise.
+have the threads and groups of machines with 16 cores, unless a flag says otherwise.
 The results are CPU times, so a small or busy machine changes them little.
 
 A thread that needs S seconds per GB limits the rate to 1000/S MB/s on any number of cores. The second
@@ -37,6 +37,9 @@ import time
 
 from append_rig import Rig, print_run, print_table, set_up_process, wait_until
 
+# The defaults of three nodes with 16 cores and 64 GiB. The front-end threads follow from the reactors.
+SIXTEEN_CORES = {"LOGD_REACTOR_THREADS": "15", "LOGD_COMPRESSION_THREADS": "8", "LOGD_GROUPS": "16",
+                 "LOGD_LIMITS_MEMORY": "16GiB"}
 FRONT_END_THREADS = "http", "lignum-client", "syslog"
 # These cannot limit the rate: each request gets a worker of its own, and the others wake by the clock.
 UNLIMITING_THREADS = "http-worker", "cpu-limiter", "stall-watch"
@@ -314,7 +317,7 @@ def main():
     if unknown := set(options.inputs.split(",")) - {*INPUTS, "pushes"}:
         parser.error(f"unknown inputs: {', '.join(unknown)}")
     set_up_process()
-    os.environ.setdefault("LOGD_REACTOR_THREADS", "15")
+    os.environ.update(SIXTEEN_CORES | dict(os.environ))
     totals, threads, memory = [], [], []
     for kind in options.inputs.split(","):
         for programs in options.builds:

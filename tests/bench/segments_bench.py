@@ -143,8 +143,7 @@ def measure(node, cost_of):
     size = json.loads(node.logctl("streams", "ls", "-o", "json").splitlines()[0])["bytes"]
     figures["size limits, 10%"] = cost_of(lambda: delete(0.1, "--retention-bytes", f"{size * 9 // 10}B"))
     set_all("--evict", "never")
-    disk_bytes = sum(file.stat().st_size for file in os.scandir(node.directory / "data/groups/1")
-                     if file.name.endswith(".seg"))
+    disk_bytes = int(node.metric("raft_group_disk_bytes"))
     node.restart_with("--limits-disk", f"{disk_bytes * 9 // 10}B")
     figures["eviction, 10%"] = cost_of(lambda: delete(0.1, "--evict", "after:0s"))
     figures["deleting a stream"] = cost_of(delete_a_stream)
@@ -157,7 +156,8 @@ def main():
     parser.add_argument("builds", nargs="+", type=lambda text: pathlib.Path(text).resolve(), metavar="programs",
                         help="the directory of logd and logctl; several builds get copies of the same log")
     parser.add_argument("--segments", default="1000,16000", help="the sizes to measure, from 1000 on [1000,16000]")
-    parser.add_argument("--directory", default="/var/tmp", help="needs 72 KiB per segment [/var/tmp]")
+    parser.add_argument("--directory", default="/var/tmp",
+                        help="needs 72 KiB per segment; /dev/shm is faster [/var/tmp]")
     options = parser.parse_args()
     set_up_process()
     costs, longest = [], []
