@@ -11,7 +11,8 @@ of prepared data, and beside the appends it runs one of these:
   nothing
   compression  the nodes compress a backlog of JSON records
   searches:N   N clients [2] search compressed records for a pattern that no index can answer
-  tails:N      N processes [100] of `logctl tail -f` read the stream of the appends
+  tails:N      N processes [100] of `logctl tail -f -o raw` read the stream of the appends
+  formatted:N  the same with the default output, which fills two cores; not run by default
   http:N       the same with curl; not run by default
   kafka:N      the same with kcat; not run by default
   purge        the nodes rewrite every segment after an erasure
@@ -219,6 +220,10 @@ def tails(rig, count=100):
     return readers(rig, count, rig.command("tail", "-f", "live", "-o", "raw"))
 
 
+def formatted(rig, count=100):
+    return readers(rig, count, rig.command("tail", "-f", "live"))
+
+
 def http(rig, count=100):
     node = rig.leader_of("live")
     return readers(rig, count, ["curl", "-fsSN", f"http://{node.http_host}:{node.port()}"
@@ -259,6 +264,7 @@ ROWS = {"nothing": Row(lambda rig: None, "compressed", ""),
         "compression": Row(compression, "plain", "MB/s read"),
         "searches": Row(searches, "compressed", "matches/s"),
         "tails": Row(tails, "compressed", "records/s, slowest"),
+        "formatted": Row(formatted, "compressed", "records/s, slowest"),
         "http": Row(http, "compressed", "records/s, slowest"),
         "kafka": Row(kafka, "compressed", "records/s, slowest"),
         "purge": Row(purge, "compressed", "MB/s read"),
