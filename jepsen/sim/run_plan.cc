@@ -519,8 +519,7 @@ RunPlan draw_plan(std::uint64_t seed, bool tier) {
   draw_producers(seed, plan.workload);
   Random resuming_readers(seed, "wanderers");
   plan.workload.resuming_readers = resuming_readers.chance(1, 2) ? 1 : 0;
-  // Fewer than the number of users, so that each producer is evicted repeatedly. Uses its own
-  // random stream.
+  // Fewer than the number of users, so that each producer is evicted repeatedly.
   Random sessions(seed, "sessions");
   if (sessions.chance(1, 4)) plan.node.producer_sessions_max = 1 + sessions.below(3);
   plan.buggify_points = draw_buggify_rates(random, seed);

@@ -47,6 +47,7 @@
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "storage/format/checksums.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
 #include "storage/io/reactor_reads.h"

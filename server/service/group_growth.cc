@@ -19,7 +19,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
-#include "server/audit/audit_log.h"
+#include "server/audit/audit_log.h"  // IWYU pragma: keep
 #include "server/base/env.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/meta/replica_allocator.h"

@@ -31,7 +31,6 @@
 #include "storage/io/file.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
-#include "storage/log/shard_summaries.h"
 
 namespace lignum::storage {
 

@@ -15,6 +15,7 @@
 
 #include "net/peer/fitness_report.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
 #include "net/proto/moves.pb.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
