@@ -158,7 +158,10 @@ void Evictor::continue_forecast() {
   if (!forecast) return deps_.env.post(lifetime_.guard([this] { continue_forecast(); }));
   forecast_steps_ = nullptr;
   const MonotonicTime now = deps_.env.now().monotonic;
-  next_forecast_ = now + static_cast<std::int64_t>(forecast->cost) * kPausePerCost;
+  // An operator who allows more evictions must not wait for minutes while the disk fills.
+  constexpr Duration kPauseMax = 30 * kSecond;
+  next_forecast_ =
+      now + std::min(static_cast<std::int64_t>(forecast->cost) * kPausePerCost, kPauseMax);
   forecast_epoch_ = next_forecast_epoch_;
   snapshot_file_needed_ = forecast->snapshot_file;
   deps_.limit.report_forecast(deps_.replica.group(), *std::move(forecast), now);
