@@ -5,7 +5,8 @@
 
 Three nodes receive JSON lines of about 350 bytes, evenly and over TLS, and compress all of them. They
 have the threads and groups of machines with 16 cores, unless a flag says otherwise.
-The results are CPU times, so a small or busy machine changes them little.
+The results are CPU times, so a small machine changes them little. But they include the heartbeats and
+timers during the run, which a busy machine prolongs.
 
 A thread that needs S seconds per GB limits the rate to 1000/S MB/s on any number of cores. The second
 table has S for the busiest thread of each kind. For the threads that only handle what their own node
@@ -286,7 +287,8 @@ def measure_input(programs, kind, options):
 
 
 def measure_pushes(programs, options):
-    flags = ["--compress-segments=false", "--search-index=false", *options.flag]
+    # With more memory, the caches of the newest records would be most of the result.
+    flags = ["--compress-segments=false", "--search-index=false", "--limits-memory=512MiB", "--groups=8", *options.flag]
     with IngestRig(programs, options.directory, flags, tls=True) as rig:
         rig.start_with_user(1)
 
