@@ -94,6 +94,7 @@ class SnapshotEncoder {
     out.set_status(static_cast<std::uint32_t>(body.status));
     put(body.after, *out.mutable_after());
     out.set_end(body.end.value());
+    if (body.committed) out.set_committed(body.committed->value());
     put_items(body.items, out);
   }
   void operator()(const RepairSnapshotFileRequest& body) {
@@ -300,6 +301,7 @@ Result<void> decode(const peer::RepairReply& in, GroupIncarnation group, const P
   out.status = static_cast<RepairReply::RepairStatus>(in.status());
   out.after = log_position_of(in.after());
   out.end = Index(in.end());
+  if (in.has_committed()) out.committed = Index(in.committed());
   if (!bounded(out.after) || !net::bounded(in.end())) return broken("an index out of bounds");
   TRY_ASSIGN(items, items_of(in, {.group = group, .before = out.after.id}, payload));
   out.items = std::move(items);

@@ -69,6 +69,8 @@ struct RepairReply {
   // Leader only: the last entry of its log. For kCleaned: the entry before its first one.
   Index end;
   std::vector<storage::RetainedItem> items;
+  // The sender knows that its log is committed up to this index. Version 1.0 does not say.
+  std::optional<Index> committed = std::nullopt;
 };
 
 struct RepairSnapshotFileRequest {

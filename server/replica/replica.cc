@@ -594,6 +594,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                       .log = *log_,
                       .snapshot_files = housekeeper_.checkpoints().snapshot_files(),
                       .core = core_,
+                      .applied = [this] { return applied_.id.index; },
                       .chunk_bytes = deps.snapshot_chunk_bytes,
                       .confirm =
                           [this](ReadWaiters::Callback callback) {

@@ -84,6 +84,9 @@ class LogRepair {
     return corruption_map_;
   }
 
+  // The intact frames are committed up to this index, because the local state contains them.
+  [[nodiscard]] Index committed() const { return evidence_.index; }
+
   // Continues the repair until entries are missing, and returns their range. Returns nullopt when
   // the log is complete. Fails with kNoSpace or kIo, or with kCorrupt if the added entries do not
   // chain to the next intact frame.

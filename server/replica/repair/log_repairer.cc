@@ -27,6 +27,21 @@ namespace lignum::server {
 
 using RepairStatus = net::RepairReply::RepairStatus;
 
+namespace {
+
+// Returns the index up to which the items of `reply` are committed in the history of `recovery`.
+Index committed_items(const net::RepairReply& reply, std::uint64_t recovery) {
+  if (reply.recovery < recovery) return {};
+  // Doubting a member of version 1.0 would make every rebuild from it fail.
+  return reply.committed.value_or(Index(UINT64_MAX));
+}
+
+bool is_entry_after(const storage::RetainedItem& item, Index index) {
+  return !item.skip_to && item.entry.header.index > index;
+}
+
+}  // namespace
+
 LogRepairer::LogRepairer(Deps deps)
     : deps_(std::move(deps)),
       fetch_(
@@ -87,6 +102,7 @@ void LogRepairer::begin() {
   state_missing_ = false;
   rebuilding_ = false;
   goal_.reset();
+  unverified_.reset();
   run(
       [this, work_state = work_state_, before]() -> Result<void> {
         if (before->repair) before->repair->discard();
@@ -126,6 +142,7 @@ void LogRepairer::work(std::move_only_function<Result<void>(storage::LogRepair&)
 void LogRepairer::on_work_done(const Result<void>& outcome) {
   if (work_state_->repair) {
     corruption_map_ = work_state_->repair->corruption_map();
+    committed_ = work_state_->repair->committed();
     repaired_ = repaired_ || !corruption_map_->intact();
   }
   if (!outcome && work_state_->repair && work_state_->repair->disk_failed()) {
@@ -246,6 +263,7 @@ void LogRepairer::fetched(const std::optional<storage::LogPosition>& position) {
   repaired_ = true;
   if (here) return finish();
   rebuilding_ = std::exchange(state_missing_, false);
+  unverified_.reset();
   work_state_->state = *position;
   work([state = *position](storage::LogRepair& repair) { return repair.begin_rebuild(state); });
 }
@@ -276,6 +294,7 @@ void LogRepairer::on_reply(net::RepairReply reply) {
   }
   // A late reply to a bounded request does not tell where the log ends.
   if (!missing_->end && reply.status == RepairStatus::kItems && reply.end == Index()) return;
+  drop_unverifiable(reply);
   // A useful reply is accepted even if it is late.
   const bool of_leader =
       reply.status == RepairStatus::kEnd || reply.status == RepairStatus::kCleaned;
@@ -291,10 +310,32 @@ void LogRepairer::on_reply(net::RepairReply reply) {
     return try_next_peer();
   }
   if (!missing_->end && !goal_) goal_ = reply.end;
-  add(std::move(reply.items));
+  add(std::move(reply.items), committed_items(reply, deps_.recovery));
 }
 
-void LogRepairer::add(std::vector<storage::RetainedItem> items) {
+// The chain value at the end of a range verifies only the entries after the last hole. Those before
+// it could be a deposed leader's, and would then appear as records that were never committed.
+void LogRepairer::drop_unverifiable(net::RepairReply& reply) const {
+  std::vector<storage::RetainedItem>& items = reply.items;
+  const Index after = reply.after.id.index;
+  // What was committed before a recovery from a lost quorum may have been discarded by it.
+  if (reply.recovery < deps_.recovery) {
+    const auto is_hole = [](const storage::RetainedItem& item) { return item.skip_to.has_value(); };
+    items.erase(std::ranges::find_if(items, is_hole), items.end());
+  }
+  if (!items.empty() && items.front().skip_to && unverified_ == after) items.clear();
+  // That refusal leads to a rebuild, which must not get stuck in the same way. It can wait for
+  // committed entries, because the member whose state it has fetched knows them to be committed.
+  if (!work_state_->state || after >= work_state_->state->id.index) return;
+  const Index committed = committed_items(reply, deps_.recovery);
+  while (!items.empty() && is_entry_after(items.back(), committed)) items.pop_back();
+}
+
+void LogRepairer::add(std::vector<storage::RetainedItem> items, Index committed) {
+  std::optional<Index> unverified;
+  if (is_entry_after(items.back(), committed)) unverified = items.back().entry.header.index;
+  // The end of the range has a known chain value.
+  if (missing_ && missing_->end && unverified >= missing_->end->index) unverified.reset();
   auto added = std::make_shared<storage::LogRepair::Added>();
   run(
       [this, work_state = work_state_, added, items = std::move(items)]() -> Result<void> {
@@ -303,7 +344,8 @@ void LogRepairer::add(std::vector<storage::RetainedItem> items) {
         if (outcome != storage::LogRepair::Added::kTaken) return {};
         return advance(*work_state, deps_);
       },
-      [this, added](const Result<void>& outcome) {
+      [this, added, unverified](const Result<void>& outcome) {
+        if (outcome && *added == storage::LogRepair::Added::kTaken) unverified_ = unverified;
         if (!outcome || *added == storage::LogRepair::Added::kTaken) return on_work_done(outcome);
         // The next member may still have the entries.
         denied_ = true;
@@ -321,6 +363,7 @@ void LogRepairer::on_request(const net::RepairRequest& request) {
                                                                    .after = request.after});
   // Do not reply before the log has been scanned, because kNothing would count as a denial.
   if (!corruption_map_) return;
+  reply->committed = committed_;
   if (!request.last) return send(std::move(*reply));
   serving_ = true;
   deps_.env.run(

@@ -146,7 +146,10 @@ class LogRepairer {
   void work(std::move_only_function<Result<void>(storage::LogRepair&)> step);
   void run(Work work, std::function<void(const Result<void>&)> then, Pool pool = Pool::kBackground);
   void on_work_done(const Result<void>& outcome);
-  void add(std::vector<storage::RetainedItem> items);
+  // Removes the items that could put an uncommitted entry before a hole.
+  void drop_unverifiable(net::RepairReply& reply) const;
+  // `committed` is the index up to which the items are known to be committed.
+  void add(std::vector<storage::RetainedItem> items, Index committed);
   void back_off();
   // Schedules a rescan of the log after this round, if one is due and may help.
   void rescan_if_due();
@@ -177,6 +180,10 @@ class LogRepairer {
   std::shared_ptr<const storage::CorruptionMap> corruption_map_;
   // The range that is requested from the members. Used on the reactor.
   std::optional<storage::MissingRange> missing_;
+  // The last entry that was added, if it may be uncommitted.
+  std::optional<Index> unverified_;
+  // See LogRepair::committed().
+  Index committed_;
   // A pool task is running.
   bool busy_ = false;
   // See wait_for_preallocation().

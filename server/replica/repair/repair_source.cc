@@ -92,7 +92,10 @@ void RepairSource::on_request(const net::RepairRequest& request) {
                          .number = request.number,
                          .recovery = deps_.core.recovery(),
                          .status = RepairStatus::kNothing,
-                         .after = request.after};
+                         .after = request.after,
+                         .committed = deps_.applied()};
+  // This member has heard of a recovery, but its log still has the history from before it.
+  if (deps_.core.missed_recovery()) reply.recovery = deps_.core.membership().recovery;
   if (request.last) return serve(request, std::move(reply));
   if (deps_.core.role() != raft::Role::kLeader) return send(std::move(reply));
   busy_.insert(request.from);

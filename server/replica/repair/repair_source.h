@@ -54,6 +54,9 @@ class RepairSource {
     storage::Log& log;
     storage::Directory& snapshot_files;
     const raft::Core& core;
+    // Returns the last applied entry. The core's commit index would not do: it can cover entries
+    // that have yet to replace those of a deposed leader in `log`.
+    std::function<Index()> applied;
     std::size_t chunk_bytes = net::kRepairChunkBytes;
     // Confirms with a majority that this replica still leads, then calls the callback (ReadIndex).
     std::function<void(ReadWaiters::Callback)> confirm;

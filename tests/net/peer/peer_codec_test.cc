@@ -459,6 +459,9 @@ TEST(RaftCodecTest, LogRepairMessagesRoundTripAndAreValidated) {
   EXPECT_EQ(reply->status, RepairReply::RepairStatus::kItems);
   EXPECT_EQ(reply->after, mark(10));
   EXPECT_EQ(reply->end, Index(90));
+  EXPECT_EQ(reply->committed, std::nullopt);
+  status.committed = Index();
+  EXPECT_EQ(snapshot_back(status)->committed, Index());
   ASSERT_EQ(reply->items.size(), 2U);
   EXPECT_EQ(reply->items[0].entry.header, status.items[0].entry.header);
   EXPECT_EQ(reply->items[1].skip_to, mark(40));

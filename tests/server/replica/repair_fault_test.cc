@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <variant>
 
@@ -14,6 +15,7 @@
 #include "net/peer/repair_messages.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
 #include "raft/messages.h"
 #include "server/replica/replica.h"
 #include "storage/format/log_position.h"
@@ -73,6 +75,48 @@ TEST_F(RepairTest, LateReplyToEarlierRequestDoesNotEndLog) {
   ASSERT_TRUE(cluster.start(leads));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+// A member that is behind supplies an entry of a deposed leader, and the next reply begins with a
+// hole. No chain value can then reveal that the entry is wrong.
+TEST_F(RepairTest, KeepsNoUncommittedEntryBeforeAHole) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  const Index had = cluster.status_of(victim, kGroup).log_last;
+  cluster.kill(victim);
+  fill(60);
+  trim(100);
+  ASSERT_TRUE(wait_until_cleaned(had));
+  corrupt_record(victim, 40);
+  // One for the repair, and one for the rebuild that follows it.
+  std::map<bool, EntryHeader> forged;
+  cluster.on_deliver([&](net::PeerMessage& message) {
+    auto* const reply = std::get_if<net::RepairReply>(&message.body);
+    if (reply == nullptr || reply->items.empty() || !reply->items.front().skip_to) return true;
+    Entry entry;
+    entry.header.group = message.incarnation;
+    entry.header.index = reply->after.id.index.next();
+    entry.header.term = std::max(reply->after.id.term, Term(1));
+    entry.header.append_time = reply->after.append_time + Duration(1);
+    entry.header.previous_chain = reply->after.chain;
+    if (!forged.emplace(reported(victim, "is rebuilt from"), entry.header).second) return true;
+    reply->items = {{.skip_to = std::nullopt, .entry = entry}};
+    reply->committed = reply->after.id.index;
+    return true;
+  });
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return replica(victim) != nullptr; }));
+  cluster.on_deliver([](const net::PeerMessage&) { return true; });
+  ASSERT_EQ(forged.size(), 2U);
+  storage::Log& log = replica(victim)->log();
+  for (const auto& [in_rebuild, header] : forged) {
+    const auto kept = log.read_retained(Index(header.index.value() - 1), log.durable(), 1)();
+    ASSERT_TRUE(kept && !kept->empty());
+    EXPECT_FALSE(kept->front().entry.header == header) << in_rebuild;
+  }
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim, 100);
 }
 
 // An entry is on the disk of a follower, and not yet on that of the leader. The leader counts on
