@@ -326,7 +326,8 @@ void LogRepairer::drop_unverifiable(net::RepairReply& reply) const {
   if (!items.empty() && items.front().skip_to && unverified_ == after) items.clear();
   // That refusal leads to a rebuild, which must not get stuck in the same way. It can wait for
   // committed entries, because the member whose state it has fetched knows them to be committed.
-  if (!work_state_->state || after >= work_state_->state->id.index) return;
+  const std::optional<storage::LogPosition>& state = work_state_->state;
+  if (!state || after >= state->id.index) return;
   const Index committed = committed_items(reply, deps_.recovery);
   while (!items.empty() && is_entry_after(items.back(), committed)) items.pop_back();
 }
