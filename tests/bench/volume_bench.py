@@ -73,7 +73,8 @@ class Run:
         while concurrent.futures.wait(senders, timeout=10).not_done:
             trace = re.search(rb'"trace_id":"(\w+)"', random.choice(self.pool)[0])[1].decode()
             before = time.monotonic()
-            self.rig.logctl("count", "*", "--query", f"trace_id={trace}")
+            # Retention can delete the oldest records before the search reaches them.
+            self.rig.logctl("count", "*", "--skip-gaps", "--query", f"trace_id={trace}")
             self.search_ms.append(1000 * (time.monotonic() - before))
 
     def sample(self):
