@@ -157,6 +157,18 @@ class Interface(NodeCase):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text("".join(f"{item}\n" for item in sorted(items)))
 
+    def test_only_a_marked_field_of_a_peer_message_needs_no_feature_level(self):
+        def complaints(file, comment):
+            path = self.directory / file
+            path.write_text(f"message M {{\n  uint64 new = 1;  // {comment}\n}}\n")
+            return len(list(ungated_fields(interface.proto_fields(path), 2, recorded_lists())))
+
+        marked = "An older receiver may ignore it."
+        self.assertEqual(complaints("peer.proto", marked), 0)
+        self.assertEqual(complaints("peer.proto", "Since version 1.1."), 1)
+        for file in STORED_PROTOS - {"peer.proto"}:
+            self.assertEqual(complaints(file, marked), 1, file)
+
 
 def missing_items(items, lists):
     for item in sorted(set().union(*lists.values()) - items):
@@ -172,6 +184,9 @@ def ungated_fields(fields, supported_level, lists):
     released_level = max_level(recorded)
     for field in fields:
         if field.file not in STORED_PROTOS or field.item in recorded:
+            continue
+        # Peers exchange these messages without storing them, so no state can diverge.
+        if field.file == "peer.proto" and field.ignorable:
             continue
         place = f"net/proto/{field.file}:{field.line}: {field.name}"
         if field.level <= released_level:

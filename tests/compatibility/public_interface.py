@@ -134,6 +134,8 @@ class ProtoField(typing.NamedTuple):
     name: str
     # From the comment "Since feature level N" on it or on a block around it; 0 without one.
     level: int
+    # Its own comment says "An older receiver may ignore it".
+    ignorable: bool
 
 
 def proto_fields(path):
@@ -147,6 +149,7 @@ def proto_fields(path):
             continue
         since = re.search(r"Since feature level (\d+)", comment)
         level = int(since[1]) if since else blocks[-1][2] if blocks else 0
+        ignorable = "An older receiver may ignore it" in comment
         comment = ""
         scope = ".".join(name for kind, name, _ in blocks if kind != "oneof")
         if block := re.fullmatch(r"(message|enum|oneof) (\w+) \{", code):
@@ -157,7 +160,7 @@ def proto_fields(path):
             label, kind, name, tag = field.groups()
             label = label or {"message": "singular", "oneof": "oneof", "enum": "enum"}[blocks[-1][0]]
             yield ProtoField(f"proto {path.name} {scope} {tag} {label} {kind or 'value'}", path.name, number,
-                             f"{scope}.{name}", level)
+                             f"{scope}.{name}", level, ignorable)
         elif not re.fullmatch(r"(syntax|package|import|option|reserved) .*;|message \w+ \{\}", code):
             raise ValueError(f"{path}:{number}: cannot parse '{code}'")
 
