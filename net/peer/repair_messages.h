@@ -61,8 +61,8 @@ struct RepairReply {
   ReplicaId to;
   std::uint64_t number = 0;
   // The number of the latest quorum-loss recovery (a forced reconfiguration,
-  // raft/quorum_loss_recovery.h) that the sender has seen. A requester that knows a newer recovery
-  // ignores what this member says about the end of the log.
+  // raft/quorum_loss_recovery.h) whose history the sender's log has. A requester that knows a newer
+  // recovery ignores what this member says about holes, commitment and the end of the log.
   std::uint64_t recovery = 0;
   RepairStatus status = RepairStatus::kNothing;
   storage::LogPosition after;

@@ -24,6 +24,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
+#include "raft/membership.h"
 #include "raft/messages.h"
 #include "raft/options.h"
 #include "server/base/env.h"
@@ -72,7 +73,7 @@ Result<void> HostedGroup::check_opened(const OpenedGroup& opened) {
   // This is a resource limit of the process, not a fault of the group.
   if (opened.error->code() == Errc::kTooManyFiles) return std::unexpected(*opened.error);
   if (const auto lost = files_.sync_error()) return std::unexpected(*lost);
-  if (opened.checkpoints) note_members(opened.checkpoints->members());
+  if (opened.checkpoints) note_membership(opened.checkpoints->membership());
   shared_.host.boot_env.report(Severity::kError, fmt::format("group {} is halted: {}", id_.value(),
                                                              opened.error->message()));
   return {};
@@ -298,8 +299,10 @@ bool HostedGroup::may_repair() const {
 }
 
 // Members that joined after the group was created may have the missing entries.
-void HostedGroup::note_members(std::vector<ReplicaId> members) {
-  if (!members.empty()) members_ = std::move(members);
+void HostedGroup::note_membership(const raft::Membership& membership) {
+  if (membership.voters.empty()) return;
+  members_ = membership.members();
+  log_recovery_ = membership.recovery;
 }
 
 bool HostedGroup::finish_if_stopping() {
@@ -310,7 +313,7 @@ bool HostedGroup::finish_if_stopping() {
 
 void HostedGroup::on_corrupt() {
   if (repairing_) return;
-  note_members(group()->replica().core().membership().members());
+  note_membership(group()->replica().core().membership());
   if (!may_repair()) return;
   // Post, to avoid re-entering the replica.
   env_->post([this] { retire_corrupt(); });
@@ -387,6 +390,7 @@ void HostedGroup::repair(const Repair& how) {
                         .incarnation = files_.incarnation(),
                         .self = self(),
                         .recovery = recovery(),
+                        .log_recovery = log_recovery_,
                         .state_from = how.state_from,
                         .rebuild_log = how.rebuild_log,
                         .peers = members_,

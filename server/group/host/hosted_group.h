@@ -18,6 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/membership.h"
 #include "server/base/env.h"
 #include "server/group/data/data_group.h"
 #include "server/group/group.h"
@@ -134,8 +135,8 @@ class HostedGroup {
 
   // True if the group has other members and the host supports the repair of logs.
   [[nodiscard]] bool may_repair() const;
-  // Remembers the group's members. Ignores an empty list.
-  void note_members(std::vector<ReplicaId> members);
+  // Remembers what a repair needs from the membership, unless it has no voters.
+  void note_membership(const raft::Membership& membership);
   // Called when the replica was halted because its log is corrupt.
   void on_corrupt();
   // Stops the corrupt replica, and then schedules its repair.
@@ -173,6 +174,8 @@ class HostedGroup {
 
   // The group's members, as far as this node knows.
   std::vector<ReplicaId> members_;
+  // See LogRepairer::Deps.
+  std::uint64_t log_recovery_ = 0;
   std::optional<Repair> repair_wanted_;
   std::unique_ptr<LogRepairer> repairer_;
   // True from when the corrupt replica stops until its replacement is installed.

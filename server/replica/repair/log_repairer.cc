@@ -359,7 +359,7 @@ void LogRepairer::on_request(const net::RepairRequest& request) {
   auto reply = std::make_shared<net::RepairReply>(net::RepairReply{.from = deps_.self,
                                                                    .to = request.from,
                                                                    .number = request.number,
-                                                                   .recovery = deps_.recovery,
+                                                                   .recovery = deps_.log_recovery,
                                                                    .status = RepairStatus::kNothing,
                                                                    .after = request.after});
   // Do not reply before the log has been scanned, because kNothing would count as a denial.

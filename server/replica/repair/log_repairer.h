@@ -91,6 +91,9 @@ class LogRepairer {
     // The number of the newest forced recovery from a lost quorum (raft/quorum_loss_recovery.h)
     // that this replica knows.
     std::uint64_t recovery = 0;
+    // The newest recovery whose history the log is known to have. Replies carry this number,
+    // because a replica may have heard of a recovery and still have the entries that it discarded.
+    std::uint64_t log_recovery = 0;
     // Set if the log is intact and begins at this entry, but no local state reaches it. The state
     // of another member is fetched and used when the log is opened.
     std::optional<Index> state_from{};

@@ -22,6 +22,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/membership.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "storage/format/byte_order.h"
@@ -147,12 +148,12 @@ Result<storage::LogEvidence> Checkpoints::evidence() const {
   return found;
 }
 
-std::vector<ReplicaId> Checkpoints::members() const {
-  std::vector<ReplicaId> found;
+raft::Membership Checkpoints::membership() const {
+  raft::Membership found;
   (void)store_.scan(prefix_ + kStateKey + std::string(ConfiguredState::kKey),
                     [&found](std::string_view, std::string_view value) -> Result<void> {
                       TRY_ASSIGN(config, ConfiguredState::decode(value));
-                      found = config.membership.members();
+                      found = std::move(config.membership);
                       return {};
                     });
   return found;

@@ -19,6 +19,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/membership.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "storage/io/file.h"
@@ -71,9 +72,9 @@ class Checkpoints {
   // opened, because recovery must not cut the log below this entry. Fails with kIo. Blocks; only
   // called at startup.
   Result<storage::LogEvidence> evidence() const;
-  // Returns the members of the group at the last checkpoint. The list is empty if they are unknown.
+  // Returns the group's membership at the last checkpoint, without members if it is unknown.
   // Blocks; only called at startup.
-  [[nodiscard]] std::vector<ReplicaId> members() const;
+  [[nodiscard]] raft::Membership membership() const;
 
   struct Restored {
     AppliedPosition position;

@@ -10,13 +10,16 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/peer_message.h"
+#include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/stream_route.h"
@@ -797,6 +800,38 @@ TEST(LostQuorum, CorruptSurvivorIgnoresStaleLeader) {
   const auto after = trial.bytes_of(*cluster.leader(kData));
   ASSERT_GT(after.size(), acknowledged.size());
   EXPECT_TRUE(std::equal(acknowledged.begin(), acknowledged.end(), after.begin()));
+}
+
+// A corrupt replica must not vouch for entries that a recovery may have discarded, although it has
+// stored the number of that recovery.
+TEST(LostQuorum, CorruptSourceNamesTheRecoveryOfItsLog) {
+  for (const bool has_new_history : {false, true}) {
+    LostQuorum trial(5);
+    SimCluster& cluster = trial.cluster;
+    trial.serve();
+    ASSERT_TRUE(trial.same_applied());
+    trial.kill_all();
+    const SurvivorsByGroup facts = trial.facts_of({0, 1});
+    for (std::size_t i = 0; i < 2; ++i) ASSERT_TRUE(trial.recover_on(i, facts));
+    if (has_new_history) {
+      for (std::size_t i = 0; i < 2; ++i) ASSERT_TRUE(cluster.start(i));
+      ASSERT_TRUE(trial.append(2) && trial.same_applied());
+      for (std::size_t i = 0; i < 2; ++i) ASSERT_TRUE(cluster.stop(i));
+    }
+    std::set<std::uint64_t> named;
+    cluster.on_deliver([&](const net::PeerMessage& message) {
+      const auto* const reply = std::get_if<net::RepairReply>(&message.body);
+      if (reply != nullptr) named.insert(reply->recovery);
+      return true;
+    });
+    for (std::size_t i = 0; i < 2; ++i) {
+      trial.lose_active_segment(i);
+      ASSERT_TRUE(cluster.start(i));
+    }
+    cluster.advance(10 * kSecond);
+    EXPECT_THAT(named, ElementsAre(has_new_history ? 1U : 0U));
+    trial.kill_all();
+  }
 }
 
 // Cuts power at every disk-modifying call. The recovery is atomic, and a retry completes it.
