@@ -24,6 +24,8 @@ from node_case import NodeCase, main  # noqa: E402
 
 # What these describe is replicated or stored, so that a node of an older version may read it.
 STORED_PROTOS = {"alert_log.proto", "backup.proto", "commands.proto", "peer.proto", "rules.proto"}
+# The receiver stores no field of these messages themselves, so ignoring one cannot make its state diverge.
+UNSTORED_MESSAGES = {("peer.proto", "RepairReply")}
 
 # In all commands, URL stands for a backup location, and DIR for the data directory.
 SETUP = [
@@ -157,17 +159,17 @@ class Interface(NodeCase):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text("".join(f"{item}\n" for item in sorted(items)))
 
-    def test_only_a_marked_field_of_a_peer_message_needs_no_feature_level(self):
-        def complaints(file, comment):
+    def test_only_a_marked_field_of_an_unstored_message_needs_no_feature_level(self):
+        def complaints(file, message, comment):
             path = self.directory / file
-            path.write_text(f"message M {{\n  uint64 new = 1;  // {comment}\n}}\n")
+            path.write_text(f"message {message} {{\n  uint64 new = 99;  // {comment}\n}}\n")
             return len(list(ungated_fields(interface.proto_fields(path), 2, recorded_lists())))
 
         marked = "An older receiver may ignore it."
-        self.assertEqual(complaints("peer.proto", marked), 0)
-        self.assertEqual(complaints("peer.proto", "Since version 1.1."), 1)
-        for file in STORED_PROTOS - {"peer.proto"}:
-            self.assertEqual(complaints(file, marked), 1, file)
+        self.assertEqual(complaints("peer.proto", "RepairReply", marked), 0)
+        self.assertEqual(complaints("peer.proto", "RepairReply", "Since version 1.1."), 1)
+        self.assertEqual(complaints("peer.proto", "Membership", marked), 1)
+        self.assertEqual(complaints("commands.proto", "RepairReply", marked), 1)
 
 
 def missing_items(items, lists):
@@ -185,8 +187,7 @@ def ungated_fields(fields, supported_level, lists):
     for field in fields:
         if field.file not in STORED_PROTOS or field.item in recorded:
             continue
-        # Peers exchange these messages without storing them, so no state can diverge.
-        if field.file == "peer.proto" and field.ignorable:
+        if field.ignorable and (field.file, field.name.rpartition(".")[0]) in UNSTORED_MESSAGES:
             continue
         place = f"net/proto/{field.file}:{field.line}: {field.name}"
         if field.level <= released_level:
