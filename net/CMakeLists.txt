@@ -183,7 +183,9 @@ lignum_library(lignum_backup FRONT_END
     backup/bundle.cc
     backup/sublist.cc
     backup/cluster_reader.cc
+    backup/object_inventory.cc
     backup/raft_group_backup.cc
+    backup/tier_publisher.cc
     backup/tiered_group_backup.cc
   PUBLIC lignum_base lignum_schema lignum_wire_schema lignum_formats
   PRIVATE lignum_column_search lignum_log lignum_text lignum_tls fmt::fmt OpenSSL::Crypto)
