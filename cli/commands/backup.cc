@@ -16,9 +16,11 @@
 #include <expected>
 #include <functional>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
 #include <ranges>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -120,6 +122,8 @@ struct BackupDeleteOptions {
   std::string cluster;
   bool yes = false;
   bool including_tier = false;
+  // Delete a tier although it was written recently.
+  bool now = false;
 };
 
 namespace json = boost::json;
@@ -273,8 +277,8 @@ struct Listing {
   std::string lines;
   // Why the newest backup of a cluster is not complete.
   std::string warnings;
-  // The ids of the clusters that have a complete backup.
-  std::vector<std::string> ids;
+  // The directories of the clusters that a restored one has succeeded.
+  std::set<std::string> replaced;
   bool corrupt = false;
 };
 
@@ -344,10 +348,32 @@ Result<void> list_corrupt(net::BackupRepository& repository, const std::string& 
   return {};
 }
 
-// Returns true if a cluster of the listing was restored in place of the one that made `backup`.
-bool is_replaced(const Listing& listing, const schema::BackupRecord& backup) {
-  return std::ranges::any_of(
-      listing.ids, [&](const std::string& id) { return net::replaces(id, backup.cluster_id()); });
+// Returns the clusters that have made no backup since a successor began to make its own. The
+// original keeps running beside the successor of a drill, so the ids alone prove nothing. The
+// listing reports the errors.
+std::set<std::string> replaced_clusters(storage::ObjectStore& store,
+                                        const std::vector<std::string>& clusters) {
+  std::map<std::string, WallTime> first_backups;
+  std::map<std::string, WallTime> last_backups;
+  for (const std::string& cluster : clusters) {
+    net::BackupRepository repository(store, cluster);
+    const auto ages = net::read_ages(repository);
+    const auto names = repository.backups();
+    if (!ages || !ages->newest || !names || names->empty()) continue;
+    last_backups[cluster] = *ages->newest;
+    // The original must not be deleted until its successor can be restored.
+    if (!ages->complete) continue;
+    const auto oldest = repository.backup(names->back());
+    first_backups[cluster] = oldest ? net::backup_start_time(*oldest) : *ages->complete;
+  }
+  std::set<std::string> replaced;
+  for (const auto& [original, last] : last_backups) {
+    for (const auto& [successor, first] : first_backups) {
+      if (last <= first && net::replaces(net::cluster_id(successor), net::cluster_id(original)))
+        replaced.insert(original);
+    }
+  }
+  return replaced;
 }
 
 void warn_if_incomplete(const net::BackupRepository& repository, const schema::BackupRecord& newest,
@@ -385,7 +411,7 @@ Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing&
     if (!speed) speed.emplace(repository, *backup);
     const std::chrono::seconds time = speed->time_for(*backup);
     if (name == files.rbegin()->first) warn_if_incomplete(repository, *backup, listing);
-    const bool replaced = is_replaced(listing, *backup);
+    const bool replaced = listing.replaced.contains(repository.cluster());
     listing.table.add({rfc3339(wall_time(backup->cutoff_us()), zone), grouped(backup->streams()),
                        grouped(backup->records()), human_bytes(backup->bytes()),
                        "~" + human_duration(time), cluster_label(repository, replaced),
@@ -488,13 +514,7 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
   Listing listing;
-  for (const std::string& cluster : clusters) {
-    // The original must not be deleted until its successor can be restored. An error is reported
-    // below.
-    net::BackupRepository repository(*store, cluster);
-    const auto ages = net::read_ages(repository);
-    if (ages && ages->complete) listing.ids.push_back(net::cluster_id(cluster));
-  }
+  listing.replaced = replaced_clusters(*store, clusters);
   for (const std::string& cluster : clusters) {
     net::BackupRepository repository(*store, cluster, keys);
     TRY(list_cluster(repository, global.zone, listing));
@@ -603,6 +623,10 @@ Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions
                                    const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(store, open_with_cluster(options.url, options.cluster, interrupted));
   net::BackupRepository repository(*store, options.cluster);
+  if (options.including_tier && !options.now) {
+    TRY_ASSIGN(now, store->now());
+    TRY(net::check_tier_unused(repository, now));
+  }
   if (!options.yes) {
     TRY(net::check_removable(repository, options.including_tier));
     TRY_ASSIGN(names, repository.backups());
@@ -645,6 +669,7 @@ struct BackupArguments {
   bool accept_loss = false;
   bool yes = false;
   bool including_tier = false;
+  bool now = false;
 
   // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
@@ -686,8 +711,10 @@ void BackupArguments::declare(CLI::App& app) {
   }
   backup->add_subcommand("create-key", "Print a new key for encrypting backups");
   CLI::App* remove = add_command("delete", "Delete all backups of one cluster");
-  remove->add_flag("--including-tier", including_tier,
-                   "Also delete the only copy of its offloaded records");
+  CLI::Option* const tier = remove->add_flag("--including-tier", including_tier,
+                                             "Also delete the only copy of its offloaded records");
+  remove->add_flag("--now", now, "Delete them even if the cluster has written within three days")
+      ->needs(tier);
   for (CLI::App* activity :
        {remove,
         add_command("resume-expiry", "Let backups expire again after a clone or a rollback")}) {
@@ -712,7 +739,7 @@ Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
   if (name == "delete" || name == "resume-expiry") {
     const auto run = name == "delete" ? run_backup_delete : run_backup_resume_expiry;
     const BackupDeleteOptions options{
-        .url = url, .cluster = cluster, .yes = yes, .including_tier = including_tier};
+        .url = url, .cluster = cluster, .yes = yes, .including_tier = including_tier, .now = now};
     return [run, options](Runtime& runtime) {
       return run(runtime.terminal, options, runtime.interrupted);
     };

@@ -782,9 +782,10 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	status 7.
 *backups create-key*
 	Generate a key for encrypting backups. Encrypted backups cannot be restored without it.
-*backups delete* _URL_ _CLUSTER_ [*--including-tier*] [*-y*, *--yes*]
+*backups delete* _URL_ _CLUSTER_ [*--including-tier* [*--now*]] [*-y*, *--yes*]
 	Delete all backups of one cluster, after confirmation. If the cluster offloads records to this
-	location, they have no other copy, and *--including-tier* is required.
+	location, they have no other copy, and *--including-tier* is required. A cluster that has written
+	to its tier within three days may still be running, so deleting that tier also needs *--now*.
 *backups resume-expiry* _URL_ _CLUSTER_ [*-y*, *--yes*]
 	Let backups expire again after a clone or a rolled-back copy of a cluster with tiered streams has
 	used the location. Only the copy that made the newest backup keeps its offloaded records, so first

@@ -1,17 +1,20 @@
 #include "net/backup/backup_retention.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <functional>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include <fmt/format.h>
 #include "net/backup/cluster_reader.h"
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
@@ -20,6 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/object/object_store.h"
+#include "storage/text/units.h"
 
 namespace lignum::net {
 
@@ -330,6 +334,26 @@ Result<void> check_removable(BackupRepository& repository, bool including_tier) 
   return fail(Errc::kInvalidArgument, "the backups of cluster " + repository.cluster() +
                                           " hold the only copy of its offloaded records; if that "
                                           "cluster is no longer in use, add --including-tier");
+}
+
+Result<void> check_tier_unused(BackupRepository& repository, WallTime now) {
+  // The marker is written by each attempt to publish, and by a restore.
+  TRY_ASSIGN(used, repository.tier_marker_time());
+  TRY_ASSIGN(files, repository.objects(BackupRepository::Part::kBackups));
+  // The marker may have been lost.
+  for (const auto& [name, file] : files | std::views::reverse) {
+    if (file.written <= used) continue;
+    const auto backup = repository.backup(name);
+    if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
+    if (backup && backup->published()) used = file.written;
+  }
+  if (!used || *used + kTierInUseFor <= now) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("cluster {} last wrote to its tier at {}, so it may still be running and "
+                          "need these records; repeat this after {} without a write, or add --now "
+                          "if you have checked that the cluster is gone for good",
+                          repository.cluster(), rfc3339(*used, Zone::kUtc),
+                          human_duration(std::chrono::ceil<std::chrono::seconds>(kTierInUseFor))));
 }
 
 Result<Expired> remove_backups(BackupRepository& repository,

@@ -78,6 +78,12 @@ struct Expired {
 // unless `including_tier` is set.
 [[nodiscard]] Result<void> check_removable(BackupRepository& repository, bool including_tier);
 
+// A cluster whose tier was written more recently is presumed to be running. With the default
+// backup.interval, this allows for two backups that have failed.
+inline constexpr Duration kTierInUseFor = 3 * kDay;
+// Fails with kInvalidArgument if the directory holds such a tier. `now` is the store's time.
+[[nodiscard]] Result<void> check_tier_unused(BackupRepository& repository, WallTime now);
+
 // Deletes all backups of a cluster. If interrupted, the remaining backups are still complete.
 // `progress` is called regularly with the fraction done; an error aborts the removal.
 [[nodiscard]] Result<Expired> remove_backups(

@@ -352,8 +352,14 @@ Result<void> BackupRepository::for_each(
 }
 
 Result<bool> BackupRepository::has_tier_marker() {
+  TRY_ASSIGN(written, tier_marker_time());
+  return written.has_value();
+}
+
+Result<std::optional<WallTime>> BackupRepository::tier_marker_time() {
   const auto found = find(Part::kBackups, kTierMarkerName);
-  if (found || found.error().code() == Errc::kNotFound) return found.has_value();
+  if (found) return found->written;
+  if (found.error().code() == Errc::kNotFound) return std::nullopt;
   return std::unexpected(found.error());
 }
 

@@ -110,6 +110,8 @@ class BackupRepository {
   // the tier. It lies in backups/, where version 1.0 takes it for the newest backup, of a newer
   // format, and therefore writes and deletes nothing. objects() and backups() leave it out.
   [[nodiscard]] Result<bool> has_tier_marker();
+  // Returns when the marker was last written, by the store's clock; nullopt if there is none.
+  [[nodiscard]] Result<std::optional<WallTime>> tier_marker_time();
   [[nodiscard]] Result<void> put_tier_marker();
   // Also removes the files that record a fork.
   [[nodiscard]] Result<void> remove_tier_marker();

@@ -102,6 +102,13 @@ class Backups(BackupCase):
         new.write_bytes(b"corrupt")
         self.assertNotIn("(replaced)", self.run_alone("logctl", "backups", "ls", store).stdout)
 
+    def test_cluster_that_continues_after_a_drill_is_not_replaced(self):
+        store = self.back_up()
+        drill = self.start_node(self.restore(store, *self.in_place).home)
+        self.expect(self.run_on(drill, "backups", "create", store), 0, "")
+        self.back_up(store=store)
+        self.assertNotIn("(replaced)", self.run_alone("logctl", "backups", "ls", store).stdout)
+
     def test_replaced_key_of_an_administrator_is_refused(self):
         store = self.back_up()
         backup, = store.glob("*/backups/*")

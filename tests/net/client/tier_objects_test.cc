@@ -366,6 +366,21 @@ TEST_F(TierObjects, PublishedBackupProtectsTheTierWithoutMarker) {
   EXPECT_FALSE(remove_all(false));
 }
 
+TEST_F(TierObjects, TierCountsAsUsedForThreeDaysAfterItsMarkerOrAPublishedBackup) {
+  const auto is_used = [this](Duration later) {
+    return !check_tier_unused(repository_, store_.clock + later);
+  };
+  back_up({}, false);
+  EXPECT_FALSE(is_used({}));
+  back_up({sublist({next_bundle()})});
+  EXPECT_TRUE(is_used(3 * kDay - kSecond));
+  EXPECT_FALSE(is_used(3 * kDay));
+  store_.clock += 10 * kDay;
+  ASSERT_TRUE(repository_.put_tier_marker());
+  EXPECT_TRUE(is_used(3 * kDay - kSecond));
+  EXPECT_FALSE(is_used(3 * kDay));
+}
+
 // Version 1.0 checks the hash in the name, and then the format.
 TEST_F(TierObjects, MarkerIsANewerBackupToTheFirstVersion) {
   schema::BackupRecord newer;
